@@ -13,7 +13,6 @@ use aws_sdk_s3::types::{
 };
 use clap::ValueEnum;
 use rand::RngExt;
-use tokio::sync::RwLock;
 
 use crate::check;
 use crate::checker::judge::{Judgement, Verdict};
@@ -254,8 +253,9 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
         tokio::time::sleep(args.time).await;
         Aftermath::default()
     } else {
-        let (recorder, stop, calm) = (&shared.recorder, &shared.stop, &RwLock::new(()));
-        let ctx = RunContext { recorder, time: args.time, restarts_min: args.restarts, stop, calm };
+        let recorder = &shared.recorder;
+        let stop = &shared.stop;
+        let ctx = RunContext { recorder, time: args.time, restarts_min: args.restarts, stop };
         execution::run(&mut cluster, origin.as_ref(), seed, &possible, ctx).await
     };
     if let Some(damage) = args.damage() {

@@ -15,7 +15,7 @@ use crate::name::{BucketName, ObjectKey};
 use crate::object::{Blob, Location, Version, VersionEntry};
 use crate::response::Response;
 use crate::row::audit::AuditRecord;
-use crate::row::custody::{Deviation, OriginTotals, Stray};
+use crate::row::custody::{Deviation, OriginTotals, Stray, WritePermit};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::identity::{ChangeRecord, Entity, SsoAccount, SsoBinding};
 use crate::row::inventory::Inventory;
@@ -258,6 +258,8 @@ pub enum Query {
     Remnants { shard: GroupId, bucket: BucketId, until: TimeMs, limit: usize },
     /// Its strays, from a key on.
     Strays { shard: GroupId, bucket: BucketId, from: String, limit: usize },
+    /// The oldest permits for writes to an adopted bucket's origin.
+    WritePermits { shard: GroupId, bucket: BucketId, limit: usize },
 }
 
 /// Where a scan over all versions of a shard continues.
@@ -433,6 +435,7 @@ pub enum Answer {
     OriginTotals(OriginTotals),
     Deviations(Vec<Deviation>),
     Strays(Vec<Stray>),
+    WritePermits(Vec<WritePermit>),
 }
 
 /// Which groups answer a query.
@@ -509,6 +512,7 @@ impl Query {
             | Self::Deviations { shard, .. }
             | Self::Remnants { shard, .. }
             | Self::Strays { shard, .. }
+            | Self::WritePermits { shard, .. }
             | Self::Successors { shard, .. }
             | Self::SourcesOf { shard, .. }
             | Self::BlobOf { shard, .. } => *shard,

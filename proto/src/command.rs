@@ -14,7 +14,7 @@ pub mod tiers;
 
 use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::command::changes::{BucketChange, SetGuard, UserRulesChange};
-use crate::command::custody::{CustodyChange, OriginalChange};
+use crate::command::custody::{CustodyChange, OriginalChange, PermitChange};
 use crate::command::disks::{MoveCopy, PutDisk};
 use crate::command::identity::ChangeIdentity;
 use crate::command::members::MemberChange;
@@ -583,6 +583,11 @@ pub enum Operation {
     /// Removes a page of the rows about the origin.
     PurgeOrigin {
         bucket: BucketId,
+    },
+    ChangePermit {
+        bucket: BucketId,
+        id: RequestId,
+        change: PermitChange,
     },
 
     // Every group.

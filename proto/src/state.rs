@@ -41,6 +41,7 @@ pub mod deletion_guard;
 pub mod origin;
 pub mod custody;
 pub mod original;
+mod permit;
 pub mod deviation;
 pub mod pack;
 pub mod pass;
@@ -382,6 +383,9 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
             original::change(context, (*bucket, *owner), key, change)
         }
         Operation::PurgeOrigin { bucket } => original::purge(context, *bucket),
+        Operation::ChangePermit { bucket, id, change } => {
+            permit::change(context, *bucket, *id, change)
+        }
         Operation::ReserveLinkNumber { bucket, link } => {
             link::reserve_number(context, *bucket, *link)
         }

@@ -13,7 +13,8 @@ mod upload;
 mod documents;
 mod deletions;
 mod copy;
-mod forwarded;
+mod permit;
+pub(crate) mod forwarded;
 pub(crate) mod owned;
 
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use vaultaire_storage::origin::refusal::LOOP;
 use vaultaire_storage::origin::{self, OriginRequest, VIA};
 
 use self::clients::Origin;
+use self::permit::Permit;
 use self::table::Way;
 use crate::accesses::AccessKind;
 use crate::call::{Call, Context};
@@ -55,7 +57,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     if matches!(table::way(call.operation), Way::Write | Way::Copy)
         && let Some(row) = call.row.take_if(|row| row.rules.is_forwarded())
     {
-        call.row = Some(Box::pin(forwarded::admit(ctx, row)).await?);
+        call.row = Some(Box::pin(permit::wait_for_cutover(ctx, row)).await?);
     }
     let name = call.bucket_name()?.as_str();
     let row = call
@@ -136,18 +138,34 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let retention = documents::retention(ctx, &mut call).await;
     let bucket = rights::to_write(ctx, &mut call).await?;
     let origin = ctx.origins.of(ctx, &bucket).await?;
+
+    let mut permit = Permit::default();
+    if needs_permit_now(&call)? {
+        let keys = [call.object_key()?.clone()];
+        let Some(granted) = Permit::acquire(ctx, &bucket, &keys).await? else {
+            return after_cutover(ctx, call).await;
+        };
+        permit = granted;
+    }
+
     let answer = match call.operation {
         Operation::DeleteObjects => return deletions::handle(ctx, call, &bucket, &origin).await,
         Operation::PutObject | Operation::UploadPart => {
-            upload::send(ctx, &mut call, &bucket, &origin).await
+            upload::send(ctx, &mut call, &bucket, &origin, &mut permit).await
         }
         Operation::DeleteObject
         | Operation::DeleteObjectTagging
         | Operation::AbortMultipartUpload => origin.send(request::of(&call, Method::DELETE)).await,
         Operation::CreateMultipartUpload => origin.send(request::of(&call, Method::POST)).await,
-        _ => origin.send(documents::request(ctx, &mut call, retention?).await?).await,
+        _ => match documents::request(ctx, &mut call, retention?).await {
+            Ok(request) => origin.send(request).await,
+            Err(error) => {
+                permit.release();
+                return Err(error);
+            }
+        },
     };
-    let answer = match forwarded::confirm(ctx, &call, bucket.id, answer).await {
+    let answer = match forwarded::confirm(ctx, &call, bucket.id, permit, answer).await {
         Ok(answer) => answer,
         Err(error) => {
             let wanted = access::Wanted::of(&call);
@@ -158,6 +176,23 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
         ctx.log_access(&bucket.name, call.object_key()?, AccessKind::Delete);
     }
     Ok(answer::reply(&call, &origin, answer))
+}
+
+/// Whether a write needs its permit before its body is read. `deletions` must read the keys first.
+fn needs_permit_now(call: &Call) -> Result<bool, Error> {
+    Ok(match call.operation {
+        Operation::PutObject => !upload::is_long(call)?,
+        Operation::DeleteObject
+        | Operation::CompleteMultipartUpload
+        | Operation::PutObjectTagging
+        | Operation::DeleteObjectTagging => true,
+        _ => false,
+    })
+}
+
+/// Serves a write that a cutover has overtaken before anything was sent or read.
+async fn after_cutover(ctx: &Arc<Context>, call: Call) -> Result<Reply, Error> {
+    s3::dispatch(ctx, Call { row: None, ..call }).await
 }
 
 /// The tags of an object, for a policy that asks for them. One that is not there has none.

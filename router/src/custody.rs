@@ -13,17 +13,20 @@ use http::HeaderMap;
 use http::header::ETAG;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::{Occasion, OriginalChange};
+use vaultaire_proto::command::level::FENCED_CUTOVER_LEVEL;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::custody::{self, Deviation, Fingerprint};
 use vaultaire_proto::row::origin::AdoptionMode;
-use vaultaire_proto::{BucketId, Consistency, ETag, ObjectKey, Operation, Rejection, Response};
+use vaultaire_proto::{
+    BucketId, Catalog, CatalogError, Consistency, ETag, ObjectKey, Operation, Rejection, Response,
+};
 use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::tags::Original;
 use vaultaire_storage::origin::{OriginClient, listing};
 
 use crate::adopted::clients::Origin;
-use crate::adopted::rights;
+use crate::adopted::{forwarded, rights};
 use crate::call::Context;
 use crate::error::Error;
 use crate::error::code::Code;
@@ -121,6 +124,11 @@ impl OwnedBucket {
         self.tell(&self.look(key).await?, occasion).await
     }
 
+    /// Lets the rows follow a key that a node may have written. False: other writes were faster each time.
+    pub async fn follow_write(&self, key: &ObjectKey) -> Result<bool, Error> {
+        forwarded::note_key(self, key, None).await
+    }
+
     /// False: the key or the bucket has changed meanwhile, or it is too early.
     async fn change(&self, key: &ObjectKey, change: OriginalChange) -> Result<bool, Error> {
         let Bucket { id: bucket, owner, .. } = self.row;
@@ -150,6 +158,12 @@ impl OwnedBucket {
         rights::other_readings(key.as_str())?;
         Ok(Original { client: self.client(), key: key.as_str(), version: None })
     }
+}
+
+/// Whether every node has the commands of [`FENCED_CUTOVER_LEVEL`].
+pub async fn is_fenced(catalog: &dyn Catalog) -> Result<bool, CatalogError> {
+    Ok(catalog.supports(FENCED_CUTOVER_LEVEL)
+        || queries::knows(catalog, FENCED_CUTOVER_LEVEL).await?)
 }
 
 /// A refusal keeps its status and its code.

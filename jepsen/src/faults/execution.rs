@@ -117,10 +117,6 @@ async fn inject_and_heal(
         if is_over || ctx.stop.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let _unrest = match fault.nemesis.group() == FaultGroup::Object {
-            true => None,
-            false => Some(ctx.calm.read().await),
-        };
         if !injector.inject(&fault, &ctx).await? {
             if is_first_round {
                 plan.postpone(fault.nemesis);

@@ -3,8 +3,6 @@
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use tokio::sync::RwLock;
-
 use super::Fault;
 use crate::error::Error;
 use crate::history::{Line, Phase, Recorder};
@@ -24,8 +22,6 @@ pub struct RunContext<'a> {
     pub restarts_min: u64,
     /// Set when some part of the run has failed and the others should end.
     pub stop: &'a AtomicBool,
-    /// Read by each fault of processes, links and membership, and written by one that needs none of them.
-    pub calm: &'a RwLock<()>,
 }
 
 impl RunContext<'_> {

@@ -118,8 +118,6 @@ impl FaultInjector for ObjectFaults<'_> {
             }
             Nemesis::Custody => {
                 let Some(origin) = self.origin else { return Ok(false) };
-                // A write whose node dies during the last comparison counts as a direct one.
-                let _calm = ctx.calm.write().await;
                 ctx.begin(fault)?;
                 origin.take_over().await?;
             }

@@ -17,7 +17,7 @@ use crate::id::{
 use crate::name::{BucketName, ObjectKey};
 use crate::object::{Blob, Location, VersionEntry};
 use crate::row::audit::AuditRecord;
-use crate::row::custody::{Deviation, OriginTotals, Stray};
+use crate::row::custody::{Deviation, OriginTotals, Stray, WritePermit};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::inventory::Inventory;
 use crate::row::link::{Lane, Links, Taken, Unsent, UnsentPlace};
@@ -203,6 +203,8 @@ typed_queries! {
         = Query::Remnants { shard, bucket, until, limit };
     strays(shard: GroupId, bucket: BucketId, from: String, limit: usize) -> Strays(Vec<Stray>)
         = Query::Strays { shard, bucket, from, limit };
+    write_permits(shard: GroupId, bucket: BucketId, limit: usize) -> WritePermits(Vec<WritePermit>)
+        = Query::WritePermits { shard, bucket, limit };
 }
 
 /// Whether every node knows the commands and queries of replication. Until then nothing replicates.

@@ -12,6 +12,9 @@ use crate::time::TimeMs;
 /// A claim lasts `gc.drain`, and at least so long.
 pub const CLAIM_MS_MIN: u64 = 10_000;
 
+/// A write permit lasts so long after it was granted or renewed.
+pub const PERMIT_MS: u64 = 10_000;
+
 /// The command level of [`OriginalChange::Revert`].
 pub const REVERT_LEVEL: u32 = 21;
 
@@ -40,6 +43,26 @@ pub enum CustodyChange {
     },
     Obstacle(String),
     ReleaseBrake(TimeMs),
+    /// Records an audit that has proved the rows, and holds writes. The bucket gets a new generation, so once
+    /// that is settled, no shard grants a permit to a node that has not seen the hold.
+    Fence {
+        audit: Audit,
+    },
+}
+
+/// For the shard that keeps a write permit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PermitChange {
+    /// Succeeds only if the shard has this generation of the bucket.
+    Grant {
+        generation: u64,
+        keys: Vec<ObjectKey>,
+    },
+    Renew,
+    /// The rows show the write, or it had no effect.
+    Release,
+    /// The rows show what the origin had after this time, at which the permit ended.
+    Expire(TimeMs),
 }
 
 /// For the shard of one key. Each is a compare-and-set.

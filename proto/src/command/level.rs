@@ -53,6 +53,9 @@ pub const SEALED_REPLICAS_LEVEL: u32 = 22;
 /// From this level on, shards know which remotes are plain S3 services.
 pub const FOREIGN_CONTACT_LEVEL: u32 = 22;
 
+/// From this level on, a cutover is fenced, and a migration handles keys that its source hides or normalizes.
+pub const FENCED_CUTOVER_LEVEL: u32 = 22;
+
 /// The kinds that every release can apply.
 pub const COMMAND_LEVEL_MIN: u32 = 1;
 

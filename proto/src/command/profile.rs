@@ -5,7 +5,7 @@ use self::CommandScope::{Control, Everywhere, ShardOf, Shards};
 use self::RepeatRule::{ByDigest, Harmless, Remembered};
 use super::archives::RequestRestore;
 use super::changes::{BucketChange, SetGuard, UserRulesChange};
-use super::custody::{OriginalChange, REVERT_LEVEL};
+use super::custody::{CustodyChange, OriginalChange, PermitChange, REVERT_LEVEL};
 use super::identity::IdentityChange;
 use super::members::MemberChange;
 use super::replication::{
@@ -100,7 +100,7 @@ impl Operation {
             Self::AdoptBucket { origin, .. } => row(15, Control, Remembered)
                 .with_bytes(origin.authority.len()).with_endpoint(&origin.endpoint),
             Self::ForgetOrigin { .. }      => row(15, Control, Remembered),
-            Self::ChangeCustody { .. }     => row(16, Control, Remembered),
+            Self::ChangeCustody { change, .. } => row(level_of_custody(change), Control, Remembered),
             Self::BeginSharing { .. }      => row(8, Control, Harmless),
             Self::ChangeUserRules(change)  => row(level_of_rules(change), Control, Remembered)
                 .with_bytes(rules_bytes(change)),
@@ -298,6 +298,10 @@ impl Operation {
                 .with_bytes(rows.iter().map(|(key, _)| key.as_str().len() + LISTED_PART_BYTES).sum()),
             Self::ChangeOriginal { key, change, .. } => profile_of_original(key, change),
             Self::PurgeOrigin { .. }       => row(16, Shards, Harmless),
+            // A permit that a late repeat brings back expires.
+            Self::ChangePermit { change: PermitChange::Grant { keys, .. }, .. } => row(22, Shards, Harmless)
+                .with_bytes(keys.iter().map(|key| key.as_str().len()).sum()),
+            Self::ChangePermit { .. }      => row(22, Shards, Harmless),
         }
     }
 
@@ -472,6 +476,20 @@ fn profile_of_replica(put: &PutReplica) -> CommandProfile<'_> {
     match &put.bytes {
         ReplicaBytes::Whole(blob) => profile.with_blob(blob),
         ReplicaBytes::Absent | ReplicaBytes::Uploaded { .. } => profile,
+    }
+}
+
+fn level_of_custody(change: &CustodyChange) -> u32 {
+    match change {
+        CustodyChange::Mode { .. }
+        | CustodyChange::Claimed { .. }
+        | CustodyChange::KeepOriginals(_)
+        | CustodyChange::StoreGone(_)
+        | CustodyChange::BeginAudit
+        | CustodyChange::Audited { .. }
+        | CustodyChange::Obstacle(_)
+        | CustodyChange::ReleaseBrake(_) => 16,
+        CustodyChange::Fence { .. } => 22,
     }
 }
 

@@ -46,6 +46,7 @@ choice!(
         AddOriginals { bucket, owner, rows },
         ChangeOriginal { bucket, owner, key, change },
         PurgeOrigin { bucket },
+        ChangePermit { bucket, id, change },
         RejoinRemote { remote },
         BeginSharing { bucket },
         ConfigureEvents { bucket, events },

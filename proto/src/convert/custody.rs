@@ -1,15 +1,16 @@
 //! Converts the rows and commands of adopted buckets that the cluster owns.
 
 use super::shape::{Choice, ConversionError, Field, Wire};
-use crate::command::custody::{CustodyChange, Occasion, OriginalChange};
+use crate::command::custody::{CustodyChange, Occasion, OriginalChange, PermitChange};
 use crate::name::ObjectKey;
 use crate::row::custody::{
-    Audit, Custody, CustodyTerms, Deviation, Fingerprint, OriginTotals, Stray,
+    Audit, Custody, CustodyTerms, Deviation, Fingerprint, OriginTotals, Stray, WritePermit,
 };
 use crate::wire::v1 as wire;
 use crate::wire::v1::custody_change::{self, Change as CustodyOneof};
 use crate::wire::v1::occasion::{self, Kind as OccasionOneof};
 use crate::wire::v1::original_change::{self, Change as OriginalOneof};
+use crate::wire::v1::permit_change::{self, Change as PermitOneof};
 
 record!(
     Custody, "custody of a bucket", { terms, audit, last_audit, obstacle },
@@ -27,6 +28,7 @@ record!(
     Deviation, "deviation", { key, revision, remnant, is_moved, returning, claim }, renamed { due: due_ms }
 );
 record!(Stray, "stray", { key, found });
+record!(WritePermit, "write permit", { id, keys }, renamed { began: began_ms, due: due_ms });
 record!(
     OriginTotals, "totals of an origin",
     { originals, original_bytes, deviations, remnants, strays, refusals, refusal }
@@ -44,7 +46,12 @@ choice!(
         Obstacle in Obstacle { text },
         ReleaseBrake in ReleaseBrake { until_ms },
     },
-    records { Mode { generation, mode }, Claimed { checks_writes, checks_deletions }, Audited { audit, is_over } },
+    records {
+        Mode { generation, mode },
+        Claimed { checks_writes, checks_deletions },
+        Audited { audit, is_over },
+        Fence { audit },
+    },
 );
 wrapped!(CustodyChange in wire::CustodyChange, change);
 
@@ -68,3 +75,11 @@ choice!(
     records { Forwarded { etag } },
 );
 wrapped!(Occasion in wire::Occasion, kind);
+
+choice!(
+    PermitChange => PermitOneof in permit_change, "change of a write permit",
+    units [Renew, Release],
+    values { Expire in Expire { due_ms } },
+    records { Grant { generation, keys } },
+);
+wrapped!(PermitChange in wire::PermitChange, change);

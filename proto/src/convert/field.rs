@@ -127,6 +127,23 @@ newtype!(
     RequestId: [u8; 16],
 );
 
+impl Field for Vec<ObjectKey> {
+    type Wire = Vec<String>;
+
+    fn to_field(&self) -> Vec<String> {
+        self.iter().map(Field::to_field).collect()
+    }
+
+    fn from_field(field: Vec<String>, name: &'static str) -> Result<Self, ConversionError> {
+        field.into_iter().map(|key| ObjectKey::from_field(key, name)).collect()
+    }
+
+    #[cfg(test)]
+    fn values() -> BoxedStrategy<Self> {
+        vec(<ObjectKey as Field>::values(), 0..5).boxed()
+    }
+}
+
 /// A limit, which has 64 bits on every machine.
 impl Field for usize {
     type Wire = u64;

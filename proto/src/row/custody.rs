@@ -3,6 +3,7 @@
 //! home is over when there are none.
 
 use crate::etag::ETag;
+use crate::id::RequestId;
 use crate::name::ObjectKey;
 use crate::object::Version;
 use crate::time::TimeMs;
@@ -128,6 +129,16 @@ pub struct Stray {
     pub key: ObjectKey,
     /// None: it was deleted there.
     pub found: Option<Fingerprint>,
+}
+
+/// The record of a write that a node forwards to an origin. A cutover waits until no permit is left.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WritePermit {
+    pub id: RequestId,
+    pub keys: Vec<ObjectKey>,
+    pub began: TimeMs,
+    /// Unless its node renews it by then, the write counts as abandoned.
+    pub due: TimeMs,
 }
 
 /// Counts these rows, in one shard or in all.

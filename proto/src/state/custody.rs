@@ -33,6 +33,17 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &CustodyCh
         CustodyChange::StoreGone(is_gone) => custody.terms.is_store_gone = *is_gone,
         CustodyChange::Obstacle(obstacle) => custody.obstacle.clone_from(obstacle),
         CustodyChange::ReleaseBrake(until) => custody.released_until = Some(*until),
+        CustodyChange::Fence { audit } => {
+            let is_current = custody.audit.is_some_and(|row| row.revision == audit.revision);
+            if former != Indexing || !is_current {
+                return Err(Rejection::Superseded);
+            }
+
+            let revision = context.position_number();
+            let fenced = Audit { revision, holds_writes: true, ..audit.clone() };
+            bucket::change_extras(context, id, |extras| extras.custody.audit = Some(fenced));
+            return Ok(bucket::put_changed(context, row));
+        }
         CustodyChange::BeginAudit => {
             let first = custody.audit.filter(|audit| audit.attempt == 0);
             custody.audit = Some(first.unwrap_or_else(|| new_audit(context, 1)));

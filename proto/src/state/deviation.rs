@@ -29,7 +29,7 @@ pub fn stray(reader: &dyn Reader, bucket: BucketId, key: &ObjectKey) -> Option<S
     rows::get(reader, &key::at_origin(Prefix::Stray, bucket, key.as_str()))
 }
 
-/// Deviations or strays, from a key on.
+/// Deviations, strays or write permits, from a key on.
 pub fn page<T: Stored>(
     reader: &dyn Reader,
     (prefix, bucket): (Prefix, BucketId),

@@ -168,6 +168,8 @@ pub enum Prefix {
     RemovedElsewhere = 0x53,
     /// (bucket, link, end of the hour, key): a deleted key that the mass-deletion guard has counted.
     GuardedKey = 0x70,
+    /// (bucket, id) -> a write that a node forwards to the bucket's origin.
+    WritePermit = 0x7b,
 }
 
 /// Ends an escaped object key inside a longer row key. Sorts below every continuation.
@@ -443,6 +445,10 @@ pub fn origin_totals(bucket: BucketId) -> Vec<u8> {
 /// The deviation or the stray of a key.
 pub fn at_origin(prefix: Prefix, bucket: BucketId, key: &str) -> Vec<u8> {
     joined(prefix, &[&bucket.0.to_be_bytes(), key.as_bytes()])
+}
+
+pub fn write_permit(bucket: BucketId, id: RequestId) -> Vec<u8> {
+    joined(Prefix::WritePermit, &[&bucket.0.to_be_bytes(), &id.0])
 }
 
 pub fn remnant(bucket: BucketId, due: TimeMs, key: &str) -> Vec<u8> {

@@ -151,6 +151,12 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         Query::Remnants { bucket, until, limit, .. } => {
             Answer::Deviations(deviation::due(reader, *bucket, *until, *limit))
         }
+        Query::WritePermits { bucket, limit, .. } => Answer::WritePermits(deviation::page(
+            reader,
+            (Prefix::WritePermit, *bucket),
+            "",
+            *limit,
+        )),
         Query::Strays { bucket, from, limit, .. } => {
             Answer::Strays(deviation::page(reader, (Prefix::Stray, *bucket), from, *limit))
         }

@@ -26,6 +26,7 @@ mod model;
 mod identity;
 mod inventory;
 mod sites;
+mod migration;
 mod move_sources;
 mod moved;
 mod packs;

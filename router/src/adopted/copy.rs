@@ -9,6 +9,7 @@ use s3s::{Body, dto};
 use vaultaire_proto::row::Bucket;
 use vaultaire_storage::origin::VIA;
 
+use super::permit::Permit;
 use super::request;
 use super::{answer, forwarded, rights};
 use crate::access::{self, Wanted, actions, facts};
@@ -56,6 +57,13 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
             && !access::object::affects_decision(ctx, &source, wanted).await?
         {
             check_source(ctx, &source, wanted).await?;
+
+            let is_part = call.operation == Operation::UploadPartCopy;
+            let keys = Vec::from_iter(call.key.clone().filter(|_| !is_part));
+            let Some(permit) = Permit::acquire(ctx, &bucket, &keys).await? else {
+                return super::after_cutover(ctx, call).await;
+            };
+
             let version =
                 named.version.iter().map(|id| format!("?versionId={}", attributes::url_encode(id)));
             let place: String =
@@ -65,7 +73,8 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
                 .headers
                 .insert(SOURCE, place.try_into().map_err(|_| Error::new(Code::InvalidArgument))?);
 
-            return match forwarded::confirm(ctx, &call, bucket.id, to.send(request).await).await {
+            let outcome = to.send(request).await;
+            return match forwarded::confirm(ctx, &call, bucket.id, permit, outcome).await {
                 Ok(answer) => Ok(answer::reply(&call, &to, answer)),
                 Err(error) => Err(access::hide_absence(ctx, &source, wanted, error).await),
             };

@@ -10,7 +10,8 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_storage::origin::{self, documents::texts};
 
 use super::clients::Origin;
-use super::{answer, documents, forwarded, rights};
+use super::permit::Permit;
+use super::{answer, documents, forwarded, owned, rights};
 use crate::access::{self, Wanted, actions};
 use crate::accesses::AccessKind;
 use crate::call::{Call, Context};
@@ -44,6 +45,7 @@ pub async fn handle(
     xml.open_root(ROOT);
     if !allowed.is_empty() {
         let document = reply::serialized(&dto::Delete { objects: allowed, quiet })?;
+        let permit = Permit::acquire(ctx, bucket, &keys).await?.ok_or_else(owned::changing)?;
         let answer =
             origin.send(documents::with_document(&call, Method::POST, document.into())).await?;
         let outcome = origin::whole(answer.into_body()).await.map_err(answer::error)?;
@@ -52,6 +54,7 @@ pub async fn handle(
         keys.retain(|key| !failed.iter().any(|other| other == key.as_str()));
         keys.iter().for_each(|key| ctx.log_access(&bucket.name, key, AccessKind::Delete));
         forwarded::note(ctx, bucket.id, &keys, None).await?;
+        permit.release();
     }
     for (object, error) in refused {
         xml.open("Error").element("Key", &object.key);

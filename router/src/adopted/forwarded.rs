@@ -1,8 +1,6 @@
 //! What follows a write that went to an origin. The cluster may have begun to own the bucket while it was under way,
 //! so the mode is read again. If there are rows by then, the write is acknowledged only once they show it.
-//!
-//! A reader may see such a write before it has a row, and a condition that the rows decide would not. So new writes
-//! wait for the last seconds before the change, in which those under way end.
+//! Its `permit` ends then, or expires if the outcome is unknown.
 
 use std::sync::Arc;
 
@@ -10,22 +8,21 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use http::Response;
 use http::header::CONTENT_LENGTH;
-use tokio::time::{Instant, sleep};
-use vaultaire_proto::catalog::queries;
+use tokio::time::sleep;
 use vaultaire_proto::command::custody::Occasion;
 use vaultaire_proto::planted::{self, PlantedFault};
-use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::origin::AdoptionMode;
-use vaultaire_proto::{BucketId, Consistency, ETag, ObjectKey};
+use vaultaire_proto::{BucketId, ETag, ObjectKey};
 use vaultaire_storage::origin::AnswerBody;
 use vaultaire_storage::origin::documents::texts;
 
+use super::permit::Permit;
 use super::{answer, owned};
 use crate::call::{Call, Context};
 use crate::custody::{self, OwnedBucket};
 use crate::error::Error;
 use crate::operation::Operation;
-use crate::{commit, limits, markup};
+use crate::{limits, markup};
 
 const KEYS_AT_ONCE: usize = 32;
 
@@ -34,36 +31,21 @@ const ATTEMPTS_MAX: u32 = 16;
 
 type Outcome = Result<Response<AnswerBody>, Error>;
 
-/// Waits while the audit of a bucket holds writes, and returns the bucket as it is then.
-pub async fn admit(ctx: &Context, mut bucket: Bucket) -> Result<Bucket, Error> {
-    let deadline = commit::deadline();
-    while bucket.rules.adoption == Some(AdoptionMode::Indexing) {
-        let extras = queries::bucket_extras(&*ctx.catalog, Consistency::Linearizable, bucket.id);
-        if extras.await?.custody.audit.is_some_and(|audit| !audit.holds_writes) {
-            break;
-        }
-        if Instant::now() >= deadline {
-            return Err(owned::changing());
-        }
-        sleep(limits::BACKOFF_MAX).await;
-        bucket = custody::bucket(ctx, bucket.id).await?;
-    }
-    Ok(bucket)
-}
-
 /// Returns the origin's answer to a write of one key, if that counts.
 pub async fn confirm(
     ctx: &Arc<Context>,
     call: &Call,
     bucket: BucketId,
+    permit: Permit,
     outcome: Outcome,
 ) -> Outcome {
     use Operation as Op;
     let keys = [call.object_key()?.clone()];
     match (call.operation, outcome) {
         (Op::PutObject | Op::DeleteObject, Ok(answer)) => {
-            let etag = custody::etag_in(answer.headers());
-            note(ctx, bucket, &keys, etag).await.map(|()| answer)
+            note(ctx, bucket, &keys, custody::etag_in(answer.headers())).await?;
+            permit.release();
+            Ok(answer)
         }
         // These take effect after their status was sent.
         (Op::CopyObject | Op::CompleteMultipartUpload, Ok(mut answer)) => {
@@ -72,13 +54,16 @@ pub async fn confirm(
                 let etag = texts(&document, &["ETag"])
                     .ok()
                     .and_then(|texts| ETag::parse(texts.first()?).ok());
-                let Err(error) = note(&ctx, bucket, &keys, etag).await else { return document };
+                let Err(error) = note(&ctx, bucket, &keys, etag).await else {
+                    permit.release();
+                    return document;
+                };
                 error.xml("", &id, ctx.clock.now()).replacen(markup::DECLARATION, "", 1).into()
             };
             answer.headers_mut().remove(CONTENT_LENGTH);
             Ok(answer.map(|body| answer::with_document(body, noted)))
         }
-        // It may have taken effect all the same.
+        // It may have taken effect all the same, or may still do so.
         (
             Op::PutObject | Op::DeleteObject | Op::CopyObject | Op::CompleteMultipartUpload,
             Err(error),
@@ -87,12 +72,17 @@ pub async fn confirm(
                 .await;
             Err(error)
         }
+        (_, Err(error)) if error.status().is_server_error() => Err(error),
         // A move may have read the former tags.
         (Op::PutObjectTagging | Op::DeleteObjectTagging, Ok(answer)) => {
             let is_forwarded = custody::bucket(ctx, bucket).await?.rules.is_forwarded();
+            permit.release();
             is_forwarded.then_some(answer).ok_or_else(owned::changing)
         }
-        (_, outcome) => outcome,
+        (_, outcome) => {
+            permit.release();
+            outcome
+        }
     }
 }
 
@@ -121,7 +111,7 @@ pub async fn note(
 }
 
 /// Returns whether the write counts. It does not if the key was changed here meanwhile.
-async fn note_key(
+pub async fn note_key(
     bucket: &OwnedBucket,
     key: &ObjectKey,
     etag: Option<ETag>,

@@ -115,9 +115,15 @@ async fn write(ctx: &Arc<Context>, call: Call, bucket: &Bucket) -> Result<Reply,
 async fn read(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Result<Reply, Error> {
     let key = call.key.clone().filter(|_| call.operation != Operation::ListParts);
     if let Some(key) = &key {
-        for _ in 0..limits::RESOLVE_ATTEMPTS_MAX {
-            let head = custody::head(ctx, bucket.id, key).await?;
-            let Some(original) = head.filter(Version::is_original) else { break };
+        let mut attempts = 0;
+        while let Some(original) =
+            custody::head(ctx, bucket.id, key).await?.filter(Version::is_original)
+        {
+            if attempts == limits::RESOLVE_ATTEMPTS_MAX {
+                return Err(Error::slow_down("The object keeps changing; send the request again."));
+            }
+            attempts += 1;
+
             let outcome = read_original(ctx, &mut call, &original).await;
             if shows(&outcome, &original) || is_still_current(ctx, &bucket, key, &original).await? {
                 return outcome;
@@ -199,8 +205,8 @@ fn shows(outcome: &Result<Reply, Error>, original: &Version) -> bool {
     }
 }
 
-/// If the row has not changed, somebody has written at the origin directly. The client gets the newer object, and
-/// the rows learn of it.
+/// If the row has not changed, somebody has written at the origin. The client gets the newer object only
+/// once the rows show it, or a later condition could still match the former one.
 async fn is_still_current(
     ctx: &Arc<Context>,
     bucket: &Bucket,
@@ -211,10 +217,9 @@ async fn is_still_current(
     if !head.is_some_and(|head| head.id == original.id && head.is_original()) {
         return Ok(false);
     }
-    if let Err(error) =
-        OwnedBucket::open(ctx, bucket.clone()).await?.sight(key, Occasion::Doubt).await
-    {
-        tracing::warn!(%key, %error, "an original may have changed in the source bucket");
-    }
-    Ok(true)
+
+    let owned = OwnedBucket::open(ctx, bucket.clone()).await?;
+    let seen = owned.look(key).await?;
+    let is_same_row = seen.head.as_ref().is_some_and(|head| head.id == original.id);
+    Ok(is_same_row && owned.tell(&seen, Occasion::Doubt).await?)
 }

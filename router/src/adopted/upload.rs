@@ -2,6 +2,8 @@
 //! been verified to its end, so that no store ever has the whole of a body that is refused here. Checksums go
 //! along, in the header or the trailer in which they came, and the store verifies them.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures::channel::mpsc::{self, Sender};
 use futures::{SinkExt, StreamExt, stream};
@@ -14,7 +16,8 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_storage::origin::{AnswerBody, OriginRequest, Payload};
 
 use super::clients::Origin;
-use super::{request, rights};
+use super::permit::Permit;
+use super::{owned, request, rights};
 use crate::accesses::AccessKind;
 use crate::body::{store, verify};
 use crate::call::{Call, Context};
@@ -29,11 +32,20 @@ const CHUNK_BYTES: u64 = 1 << 20;
 /// Enough for all that an empty body becomes.
 const PIECES_WAITING_MAX: usize = 2;
 
+const SHORT_BYTES_MAX: u64 = 1 << 20;
+
+/// A long PUT takes its permit only for its last bytes, so that it does not delay a cutover.
+pub fn is_long(call: &Call) -> Result<bool, Error> {
+    let is_put = call.operation == Operation::PutObject;
+    Ok(is_put && store::size(call)?.is_some_and(|size_bytes| size_bytes > SHORT_BYTES_MAX))
+}
+
 pub async fn send(
-    ctx: &Context,
+    ctx: &Arc<Context>,
     call: &mut Call,
     bucket: &Bucket,
     origin: &Origin,
+    permit: &mut Permit,
 ) -> Result<Response<AnswerBody>, Error> {
     let size_bytes = store::size(call)?.ok_or_else(|| Error::new(Code::MissingContentLength))?;
     let trailer = match checksum::announced(&call.headers)? {
@@ -46,7 +58,8 @@ pub async fn send(
     let mut request =
         OriginRequest { payload: payload(rx.boxed()), ..request::of(call, Method::PUT) };
     framing.announce(&mut request.headers);
-    let (pump, answer) = (pump(ctx, call, bucket, body, framing, tx), origin.send(request));
+    let pump = pump(ctx, call, bucket, body, framing, tx, permit);
+    let answer = origin.send(request);
     let answer = match size_bytes {
         // Its headers are the whole request.
         0 => {
@@ -68,12 +81,13 @@ pub async fn send(
 
 /// If nobody takes the pieces any more, the store's answer says why.
 async fn pump(
-    ctx: &Context,
+    ctx: &Arc<Context>,
     call: &Call,
     bucket: &Bucket,
     mut body: Body,
     mut framing: Framing,
     mut tx: Sender<Bytes>,
+    permit: &mut Permit,
 ) -> Result<(), Error> {
     let (began, mut last) = (Instant::now(), Vec::new());
     while let Some(chunk) = body.next().await {
@@ -91,6 +105,12 @@ async fn pump(
         last.push(trailer(algorithm, &verify::trailing(call.trailers.as_ref(), algorithm)?).into());
     }
     rights::confirm(ctx, call, bucket, began).await?;
+
+    if is_long(call)? {
+        let keys = [call.object_key()?.clone()];
+        *permit = Permit::acquire(ctx, bucket, &keys).await?.ok_or_else(owned::changing)?;
+    }
+
     let _ = tx.send_all(&mut stream::iter(last).map(Ok)).await;
     Ok(())
 }

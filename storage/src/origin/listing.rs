@@ -9,6 +9,10 @@ use super::OriginClient;
 use super::documents::{records, texts};
 use super::refusal::OriginError;
 
+/// The codes with which a store says that no object can have a key.
+const IMPOSSIBLE_KEY: [&str; 3] =
+    ["KeyTooLongError", "XMinioInvalidObjectName", "XMinioInvalidResourceName"];
+
 /// A version that has bytes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct ListedOriginal {
@@ -78,8 +82,14 @@ impl ListedOriginal {
 /// missing object.
 pub async fn find(client: &OriginClient, key: &str) -> Result<Option<Fingerprint>, OriginError> {
     let query = [("encoding-type", "url"), ("list-type", "2"), ("max-keys", "1"), ("prefix", key)];
-    let (page, next) =
-        parse(&client.read("", &query).await?, Scope::CurrentObjects(KeyRange::default()))?;
+    let document = match client.read("", &query).await {
+        Err(OriginError::Refused(refusal)) if IMPOSSIBLE_KEY.contains(&refusal.code.as_str()) => {
+            return Ok(None);
+        }
+        document => document?,
+    };
+
+    let (page, next) = parse(&document, Scope::CurrentObjects(KeyRange::default()))?;
     if page.is_empty() && next.is_some() {
         return Err(garbled());
     }

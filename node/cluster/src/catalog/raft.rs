@@ -237,6 +237,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::Deviations { .. }
         | Query::Remnants { .. }
         | Query::Strays { .. }
+        | Query::WritePermits { .. }
         | Query::Roles { name: None }
         | Query::Sessions { .. }
         | Query::Shares { id: None, .. }

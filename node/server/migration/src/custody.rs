@@ -2,12 +2,13 @@
 //! that is to do is in the rows and every command is a compare-and-set, so a steward may die, or have a twin.
 //!
 //! In reading order: `orders` (what operators ask for), `steward` (what follows in each mode), `audit` (makes the
-//! rows, and compares them with the origin), `copies` (verifies what has moved), `remains` (deletes there),
-//! `homeward` (writes back). Originals move to tiers by the `tiers::mover`.
+//! rows, and compares them with the origin), `cutover` (makes the rows the truth), `copies` (verifies what has
+//! moved), `remains` (deletes there), `homeward` (writes back). Originals move to tiers by the `tiers::mover`.
 
 pub mod orders;
 mod steward;
 mod audit;
+mod cutover;
 mod copies;
 mod remains;
 mod homeward;

@@ -3,14 +3,14 @@
 use super::golden::Golden;
 use super::samples::{BUCKET, USER, entry};
 use crate::command::changes::BucketChange;
-use crate::command::custody::{CustodyChange, Occasion, OriginalChange};
+use crate::command::custody::{CustodyChange, Occasion, OriginalChange, PermitChange};
 use crate::command::{ConfigureBucket, Operation};
 use crate::etag::ETag;
-use crate::id::VersionId;
+use crate::id::{RequestId, VersionId};
 use crate::name::{BucketName, ObjectKey};
 use crate::object::Attributes;
 use crate::row::custody::{
-    Audit, Custody, CustodyTerms, Deviation, Fingerprint, OriginTotals, Stray,
+    Audit, Custody, CustodyTerms, Deviation, Fingerprint, OriginTotals, Stray, WritePermit,
 };
 use crate::row::origin::{AdoptionMode, OriginBucket};
 use crate::row::rules::BucketRules;
@@ -28,6 +28,13 @@ pub fn check(golden: &mut Golden, bucket: Bucket) {
     for (name, operation) in commands().into_iter().chain(commands_of_custody()) {
         golden.check(&format!("entry.{name}"), &entry(operation));
     }
+    for (name, operation) in commands_of_level_22() {
+        golden.check(&format!("entry.{name}"), &entry(operation));
+    }
+    let permit =
+        WritePermit { id: RequestId([3; 16]), keys: vec![key()], began: TimeMs(4), due: TimeMs(9) };
+    golden.check("write_permit", &permit);
+
     let rules = BucketRules { adoption: Some(AdoptionMode::Shared), ..BucketRules::default() };
     golden.check("bucket.adopted", &Bucket { rules, ..bucket });
     let extras = BucketExtras { origin: Some(origin()), ..BucketExtras::default() };
@@ -83,6 +90,9 @@ fn no_older_release_is_sent_these_commands() {
     for (name, operation) in commands_of_custody() {
         let level = if name == "original.revert" { 21 } else { 16 };
         assert_eq!(operation.profile().level, level, "{name}");
+    }
+    for (name, operation) in commands_of_level_22() {
+        assert_eq!(operation.profile().level, 22, "{name}");
     }
 }
 
@@ -160,6 +170,17 @@ fn commands_of_custody() -> Vec<(&'static str, Operation)> {
         ),
         ("original.revert", original(OriginalChange::Revert { revision: 3, found: found() })),
         ("purge_origin", Operation::PurgeOrigin { bucket }),
+    ]
+}
+
+fn commands_of_level_22() -> Vec<(&'static str, Operation)> {
+    let custody = |change| Operation::ChangeCustody { bucket: BUCKET, change };
+    let permit =
+        |change| Operation::ChangePermit { bucket: BUCKET, id: RequestId([3; 16]), change };
+    vec![
+        ("custody.fence", custody(CustodyChange::Fence { audit: audit() })),
+        ("permit.grant", permit(PermitChange::Grant { generation: 2, keys: vec![key()] })),
+        ("permit.expire", permit(PermitChange::Expire(TimeMs(9)))),
     ]
 }
 

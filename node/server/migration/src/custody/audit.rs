@@ -1,7 +1,7 @@
 //! Passes over all keys of an origin. The first one makes the rows, and each later one compares them with a listing.
 //! Clients write meanwhile, so a key counts as a difference only if a second look confirms it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use futures::future::try_join_all;
@@ -20,10 +20,11 @@ use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::origin::deed;
 use vaultaire_storage::origin::sorted::SortedListing;
 
+use super::cutover::{self, Permits};
 use super::steward::Progress;
 use super::{Estate, KEYS_AT_ONCE, STEP_MAX, unanswered};
 
-/// A write that was forwarded has got its row by then.
+/// Most forwarded writes have got their rows by then, and need not count as differences.
 const NOTED_AFTER: Duration = Duration::from_secs(2);
 
 /// Listings cost money, so the pause doubles with each audit that finds a difference.
@@ -44,10 +45,12 @@ struct Pages<'a> {
 pub async fn advance(estate: &Estate<'_>) -> Result<Progress, Error> {
     let Some(audit) = &estate.custody.audit else { return Ok(Progress::Idle) };
     if audit.holds_writes {
-        sleep(NOTED_AFTER).await;
-        let end = CustodyChange::Audited { audit: audit.clone(), is_over: true };
-        return estate.change(end).await.map(|()| Progress::Made);
+        return cutover::finish(estate, audit).await;
     }
+    if estate.mode == AdoptionMode::Indexing {
+        Permits::read(estate).await?.expire(estate).await?;
+    }
+
     // The first two attempts do not wait.
     let rest = BACKOFF.nth(audit.attempt).saturating_sub(BACKOFF.nth(1));
     if Duration::from_millis(estate.proposer.clock().now().since_ms(audit.began)) < rest {
@@ -62,7 +65,11 @@ pub async fn advance(estate: &Estate<'_>) -> Result<Progress, Error> {
         0 => index(estate, pages, audit.clone()).await?,
         _ => compare(estate, pages, audit.clone()).await?,
     };
-    estate.change(change).await.map(|()| Progress::Made)
+
+    match change {
+        CustodyChange::Fence { audit } => cutover::begin(estate, audit).await,
+        change => estate.change(change).await.map(|()| Progress::Made),
+    }
 }
 
 async fn index(
@@ -107,7 +114,9 @@ async fn compare(
         all(suspects.into_iter().map(|(key, listed)| examine(estate, key, listed))).await?;
     if !differences.is_empty() {
         sleep(NOTED_AFTER).await;
-        differences = all(differences.into_iter().map(|first| confirm(estate, first))).await?;
+        let written = Permits::read(estate).await?.keys();
+        let looks = differences.into_iter().map(|first| confirm(estate, first, &written));
+        differences = all(looks).await?;
     }
     if let Some(first) = differences.first() {
         let example = first.key.to_string();
@@ -128,8 +137,11 @@ async fn compare(
         return Ok(CustodyChange::Audited { audit: former, is_over: false });
     }
     audit.differences = audit.differences.max(u64::from(!audit.example.is_empty()));
-    audit.holds_writes = is_over && audit.differences == 0 && estate.mode == AdoptionMode::Indexing;
-    Ok(CustodyChange::Audited { is_over: is_over && !audit.holds_writes, audit })
+
+    if is_over && audit.differences == 0 && estate.mode == AdoptionMode::Indexing {
+        return Ok(CustodyChange::Fence { audit });
+    }
+    Ok(CustodyChange::Audited { audit, is_over })
 }
 
 /// Walks the listing and the rows side by side. Returns the keys that are not plainly the same original in both, and
@@ -191,7 +203,17 @@ async fn examine(
 }
 
 /// While writes are forwarded, rows that have changed are about to follow the origin by themselves.
-async fn confirm(estate: &Estate<'_>, first: Sighting) -> Result<Option<Sighting>, Error> {
+/// `written` has the keys with a permit.
+async fn confirm(
+    estate: &Estate<'_>,
+    first: Sighting,
+    written: &BTreeSet<ObjectKey>,
+) -> Result<Option<Sighting>, Error> {
+    let is_forwarded = estate.mode == AdoptionMode::Indexing && written.contains(&first.key);
+    if is_forwarded && estate.bucket.follow_write(&first.key).await.map_err(failed)? {
+        return Ok(None);
+    }
+
     let second = estate.bucket.look(&first.key).await.map_err(failed)?;
     Ok((!second.is_explained() && (estate.mode.is_owned() || second.head == first.head))
         .then_some(second))

@@ -1,0 +1,74 @@
+//! Write permits: the shards' record of the writes that nodes are forwarding to an origin.
+//!
+//! The rows of a bucket may become the truth only when they show every write that a client could
+//! have seen. A permit outlives its node, so a cutover also learns of writes that nobody finished.
+
+use crate::command::Target;
+use crate::command::custody::{PERMIT_MS, PermitChange};
+use crate::id::{BucketId, RequestId};
+use crate::name::ObjectKey;
+use crate::rejection::Rejection;
+use crate::response::Response;
+use crate::row::custody::WritePermit;
+use crate::row::origin::AdoptionMode;
+use crate::state::context::{Context, Outcome};
+use crate::state::guard::{self, Intent};
+use crate::state::{key, rows};
+
+/// Only a migration removes abandoned permits. In other buckets they expire after this time.
+const KEPT_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+
+pub(crate) fn change(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    id: RequestId,
+    change: &PermitChange,
+) -> Outcome {
+    let former: Option<WritePermit> = rows::get(context.tables, &key::write_permit(bucket, id));
+    let began = context.now;
+    let due = began.plus_ms(PERMIT_MS);
+
+    let next = match change {
+        PermitChange::Grant { generation, keys } => {
+            check_open(context, bucket, *generation, keys)?;
+            Some(WritePermit { id, keys: keys.clone(), began, due })
+        }
+        PermitChange::Renew => {
+            Some(WritePermit { due, ..former.clone().ok_or(Rejection::Superseded)? })
+        }
+        PermitChange::Release => None,
+        PermitChange::Expire(ended) => {
+            if former.as_ref().is_some_and(|row| row.due != *ended || context.now < row.due) {
+                return Err(Rejection::NotDue);
+            }
+            None
+        }
+    };
+
+    let row_key = key::write_permit(bucket, id);
+    if let Some(former) = former {
+        context.tables.delete(&key::expiry(former.due.plus_ms(KEPT_MS), &row_key));
+        context.tables.delete(&row_key);
+    }
+    if let Some(next) = next {
+        context.tables.put(key::expiry(next.due.plus_ms(KEPT_MS), &row_key), Vec::new());
+        rows::put(context.tables, row_key, &next);
+    }
+
+    Ok(Response::Done)
+}
+
+fn check_open(
+    context: &Context<'_>,
+    bucket: BucketId,
+    bucket_generation: u64,
+    keys: &[ObjectKey],
+) -> Result<(), Rejection> {
+    let key = keys.first().ok_or(Rejection::Malformed)?.clone();
+    let row = guard::bucket(context, &Target { bucket, bucket_generation, key }, Intent::Add)?;
+
+    if row.adoption.is_some_and(AdoptionMode::is_owned) {
+        return Err(Rejection::StaleConfig);
+    }
+    Ok(())
+}

@@ -1,0 +1,130 @@
+//! The fence of a cutover, and what else a migration decides in `apply`.
+
+use crate::command::custody::{CustodyChange, PERMIT_MS, PermitChange};
+use crate::command::{ConfigureBucket, Operation};
+use crate::id::{BucketId, RequestId};
+use crate::name::{BucketName, ObjectKey};
+use crate::rejection::Rejection;
+use crate::response::Response;
+use crate::row::custody::{Audit, WritePermit};
+use crate::row::origin::{AdoptionMode, OriginBucket};
+use crate::row::{Bucket, BucketPhase, Versioning};
+use crate::state::key::Prefix;
+use crate::state::tests::control::Control;
+use crate::state::tests::shard::{BUCKET, Shard};
+use crate::state::{bucket, deviation, user};
+
+fn key() -> ObjectKey {
+    ObjectKey::parse("photo/thumb").unwrap()
+}
+
+fn configure(shard: &mut Shard, mode: AdoptionMode) {
+    shard.generation += 1;
+    shard.apply(Operation::ConfigureBucket(ConfigureBucket {
+        bucket: BUCKET,
+        generation: shard.generation,
+        phase: BucketPhase::Open,
+        versioning: Versioning::Off,
+        adoption: Some(mode),
+    }));
+}
+
+fn shard_in(mode: AdoptionMode) -> Shard {
+    let mut shard = Shard::new(Versioning::Off);
+    configure(&mut shard, mode);
+    shard
+}
+
+fn permit(number: u8, change: PermitChange) -> Operation {
+    Operation::ChangePermit { bucket: BUCKET, id: RequestId([number; 16]), change }
+}
+
+fn grant(number: u8, generation: u64) -> Operation {
+    permit(number, PermitChange::Grant { generation, keys: vec![key()] })
+}
+
+fn permits(shard: &Shard) -> Vec<WritePermit> {
+    deviation::page(&shard.tables, (Prefix::WritePermit, BUCKET), "", usize::MAX)
+}
+
+fn settled(control: &mut Control, operation: Operation) -> Bucket {
+    let Response::Bucket(row) = control.run(operation) else { panic!("it was rejected") };
+    if row.settled {
+        return row;
+    }
+    let Bucket { id: bucket, generation, .. } = row;
+    settled(control, Operation::SettleBucket { bucket, generation, empty: true })
+}
+
+fn custody(bucket: BucketId, change: CustodyChange) -> Operation {
+    Operation::ChangeCustody { bucket, change }
+}
+
+/// A bucket that is being indexed, and an audit of it that has found no difference.
+fn indexed() -> (Control, Bucket, Audit) {
+    let mut control = Control::new();
+    control.run(Operation::CreateUser { name: "ann".into() });
+    let adopt = Operation::AdoptBucket {
+        name: BucketName::parse("photos").unwrap(),
+        owner: user::by_name(&control.tables, "ann").unwrap().id,
+        origin: OriginBucket::default(),
+        mode: AdoptionMode::Shared,
+    };
+    let row = settled(&mut control, adopt);
+
+    let mode = Some(AdoptionMode::Indexing);
+    let index = CustodyChange::Mode { generation: row.generation, mode };
+    let row = settled(&mut control, custody(row.id, index));
+
+    let audit = bucket::extras(&control.tables, row.id).custody.audit.unwrap();
+    (control, row, Audit { attempt: 1, ..audit })
+}
+
+#[test]
+fn a_fence_holds_writes_under_a_new_generation() {
+    let (mut control, row, audit) = indexed();
+    let fence = custody(row.id, CustodyChange::Fence { audit });
+
+    let fenced = settled(&mut control, fence.clone());
+    assert!(fenced.generation > row.generation);
+    assert!(bucket::extras(&control.tables, row.id).custody.audit.unwrap().holds_writes);
+
+    assert_eq!(control.run(fence), Response::Rejected(Rejection::Superseded), "a twin's fence");
+}
+
+#[test]
+fn a_new_generation_stops_new_permits_and_keeps_the_granted_ones() {
+    let mut shard = shard_in(AdoptionMode::Indexing);
+    let seen = shard.generation;
+    shard.done(grant(1, seen));
+
+    configure(&mut shard, AdoptionMode::Indexing);
+    assert_eq!(shard.apply(grant(2, seen)), Response::Rejected(Rejection::StaleConfig));
+    shard.done(permit(1, PermitChange::Renew));
+    assert_eq!(permits(&shard).len(), 1);
+
+    shard.done(permit(1, PermitChange::Release));
+    let late = shard.apply(permit(1, PermitChange::Renew));
+    assert_eq!(late, Response::Rejected(Rejection::Superseded));
+    assert_eq!(permits(&shard), []);
+
+    configure(&mut shard, AdoptionMode::Owned);
+    let owned = shard.apply(grant(3, shard.generation));
+    assert_eq!(owned, Response::Rejected(Rejection::StaleConfig));
+}
+
+#[test]
+fn a_permit_expires_only_if_it_is_due_and_was_not_renewed() {
+    let mut shard = shard_in(AdoptionMode::Indexing);
+    shard.done(grant(1, shard.generation));
+    let first = permit(1, PermitChange::Expire(permits(&shard)[0].due));
+    assert_eq!(shard.apply(first.clone()), Response::Rejected(Rejection::NotDue));
+
+    shard.now = shard.now.plus_ms(PERMIT_MS);
+    shard.done(permit(1, PermitChange::Renew));
+    shard.now = shard.now.plus_ms(PERMIT_MS);
+    assert_eq!(shard.apply(first), Response::Rejected(Rejection::NotDue));
+
+    shard.done(permit(1, PermitChange::Expire(permits(&shard)[0].due)));
+    assert_eq!(permits(&shard), []);
+}
