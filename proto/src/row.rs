@@ -16,6 +16,7 @@ pub mod link;
 pub mod move_source;
 pub mod named_key;
 pub mod origin;
+pub mod key_rules;
 pub mod pack;
 pub mod quota;
 pub mod replication;

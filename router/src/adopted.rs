@@ -6,6 +6,7 @@
 pub mod table;
 pub mod clients;
 pub(crate) mod rights;
+mod keys;
 mod request;
 mod pinned;
 mod answer;
@@ -42,7 +43,7 @@ use crate::{access, custody, functions, object_lock, s3};
 
 /// False for most requests to other buckets, which so pay nothing for adoption.
 pub fn may_concern(call: &Call) -> bool {
-    let is_own = call.row.as_ref().is_some_and(|row| row.rules.adoption.is_none());
+    let is_own = call.row.as_ref().is_some_and(|row| row.rules.is_ordinary());
     match table::way(call.operation) {
         Way::Copy => true,
         Way::Here => false,
@@ -59,6 +60,10 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     {
         call.row = Some(Box::pin(permit::wait_for_cutover(ctx, row)).await?);
     }
+    if let Some(rules) = call.row.as_ref().map(|row| row.rules.keys) {
+        keys::normalize(&mut call, rules);
+    }
+
     let name = call.bucket_name()?.as_str();
     let row = call
         .row

@@ -17,13 +17,14 @@ use vaultaire_proto::command::level::FENCED_CUTOVER_LEVEL;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::custody::{self, Deviation, Fingerprint};
+use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::{
     BucketId, Catalog, CatalogError, Consistency, ETag, ObjectKey, Operation, Rejection, Response,
 };
 use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::tags::Original;
-use vaultaire_storage::origin::{OriginClient, listing};
+use vaultaire_storage::origin::{OriginClient, key_probe, listing};
 
 use crate::adopted::clients::Origin;
 use crate::adopted::{forwarded, rights};
@@ -102,10 +103,29 @@ impl OwnedBucket {
     /// Reads the rows of a key, and then asks the origin.
     pub async fn look(&self, key: &ObjectKey) -> Result<Sighting, Error> {
         let rows = self.beside(key, None).await?;
+        // MinIO would list the other key's object under this one.
+        if self.key_at_origin(key).await? != *key {
+            return Ok(rows);
+        }
+
         Ok(Sighting {
             found: listing::find(self.client(), key.as_str()).await.map_err(failure)?,
             ..rows
         })
+    }
+
+    /// How the origin normalizes keys. It must have the deed.
+    pub async fn origin_key_rules(&self) -> Result<KeyRules, Error> {
+        let rules = self.origin.key_rules.get_or_try_init(|| key_probe::rules_of(self.client()));
+        Box::pin(rules).await.copied().map_err(failure)
+    }
+
+    /// The key that a request for this one would reach.
+    async fn key_at_origin(&self, key: &ObjectKey) -> Result<ObjectKey, Error> {
+        if KeyRules::ALL.normalize(key) == *key {
+            return Ok(key.clone());
+        }
+        Ok(self.origin_key_rules().await?.normalize(key))
     }
 
     /// Returns whether the shard has taken it.
@@ -126,7 +146,7 @@ impl OwnedBucket {
 
     /// Lets the rows follow a key that a node may have written. False: other writes were faster each time.
     pub async fn follow_write(&self, key: &ObjectKey) -> Result<bool, Error> {
-        forwarded::note_key(self, key, None).await
+        forwarded::note_key(self, &self.row.rules.keys.normalize(key), None).await
     }
 
     /// False: the key or the bucket has changed meanwhile, or it is too early.

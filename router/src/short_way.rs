@@ -140,5 +140,5 @@ fn plain_size(operation: Operation, head: &Parts, body: &Body) -> Option<u64> {
 
 /// Reads of other buckets may first ask their origins, or wait for other regions.
 fn is_self_contained(bucket: &Bucket) -> bool {
-    bucket.rules.adoption.is_none() && !bucket.rules.has_replication
+    bucket.rules.is_ordinary() && !bucket.rules.has_replication
 }

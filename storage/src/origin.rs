@@ -10,6 +10,7 @@ pub mod lifecycle;
 pub mod tags;
 pub mod writes;
 pub mod deed;
+pub mod key_probe;
 pub mod azure;
 pub mod documents;
 mod stored_bytes;

@@ -39,6 +39,10 @@ pub struct Args {
     /// objects.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     keep_originals: Option<bool>,
+    /// With --mode own, take keys exactly as they are sent, even if the source treats `/a` or `a//b`
+    /// as another key.
+    #[arg(long)]
+    exact_keys: bool,
     /// The bucket name in this cluster [default: the name of the source bucket].
     #[arg(long = "as", value_name = "NAME")]
     name: Option<String>,
@@ -200,6 +204,7 @@ fn request(args: Args) -> Result<admin::AdoptBucketRequest, Error> {
         owner: args.owner.map(|owner| format!("{USERS}{owner}")),
         mode: mode.into(),
         keeps_originals: args.keep_originals,
+        has_exact_keys: args.exact_keys,
         url: azure_url.or(endpoint),
         azure_account,
         region: args.region.or(region),

@@ -15,6 +15,7 @@ use vaultaire_cluster::catalog::commands::{Proposer, rejected};
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::buckets;
+use vaultaire_migration::custody::orders::OwnOptions;
 use vaultaire_planning::learning::PlanningContext;
 use vaultaire_planning::learning::adopted::ledger::AdoptionLedger;
 use vaultaire_planning::learning::adopted::{Adopted, ledger, status, store, tiering, with_origin};
@@ -79,7 +80,11 @@ async fn adopt(
             "bucket {name} has another owner, which cannot be changed"
         )));
     }
-    let (wanted, keeps_originals) = (request.mode(), request.keeps_originals);
+    let wanted = request.mode();
+    let options = OwnOptions {
+        keeps_originals: request.keeps_originals,
+        has_exact_keys: request.has_exact_keys,
+    };
     let present = former.as_ref().and_then(|former| former.row.rules.adoption);
     let mode = first_mode(&name, present.unwrap_or(AdoptionMode::ReadOnly), &request)?;
     let owns = wanted == admin::AdoptionMode::Own;
@@ -138,7 +143,7 @@ async fn adopt(
             adoption: Some(shown(ctx, adopted, Some(survey)).await?),
         });
     }
-    owning::steer(ctx, &adopted, wanted, keeps_originals).await.map_err(|error| match present {
+    owning::steer(ctx, &adopted, wanted, options).await.map_err(|error| match present {
         Some(_) => error,
         None => Error::Unmet(format!("{error}. Until then bucket {name} is served read-only")),
     })?;
@@ -156,6 +161,9 @@ fn first_mode(
 ) -> Result<AdoptionMode, Error> {
     match request.mode() {
         admin::AdoptionMode::Own => Ok(present),
+        _ if request.has_exact_keys => {
+            Err(Error::Usage("--exact-keys needs --mode own".to_owned()))
+        }
         admin::AdoptionMode::ReadOnly if present.has_rows() => {
             Err(rejected(&format!("bucket {name}"), Rejection::Owned))
         }

@@ -6,6 +6,7 @@ use crate::id::{BucketId, GroupId, UploadId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::{Attributes, Checksum, Part};
 use crate::row::custody::{Audit, Fingerprint};
+use crate::row::key_rules::KeyRules;
 use crate::row::origin::AdoptionMode;
 use crate::time::TimeMs;
 
@@ -43,6 +44,11 @@ pub enum CustodyChange {
     },
     Obstacle(String),
     ReleaseBrake(TimeMs),
+    /// Like `Mode` with `Indexing`. The rules for keys are set only here, so they hide no row.
+    BeginIndexing {
+        generation: u64,
+        keys: KeyRules,
+    },
     /// Records an audit that has proved the rows, and holds writes. The bucket gets a new generation, so once
     /// that is settled, no shard grants a permit to a node that has not seen the hold.
     Fence {

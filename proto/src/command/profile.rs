@@ -489,7 +489,7 @@ fn level_of_custody(change: &CustodyChange) -> u32 {
         | CustodyChange::Audited { .. }
         | CustodyChange::Obstacle(_)
         | CustodyChange::ReleaseBrake(_) => 16,
-        CustodyChange::Fence { .. } => 22,
+        CustodyChange::Fence { .. } | CustodyChange::BeginIndexing { .. } => 22,
     }
 }
 

@@ -6,6 +6,7 @@ use crate::name::ObjectKey;
 use crate::row::custody::{
     Audit, Custody, CustodyTerms, Deviation, Fingerprint, OriginTotals, Stray, WritePermit,
 };
+use crate::row::key_rules::KeyRules;
 use crate::wire::v1 as wire;
 use crate::wire::v1::custody_change::{self, Change as CustodyOneof};
 use crate::wire::v1::occasion::{self, Kind as OccasionOneof};
@@ -26,6 +27,10 @@ record!(
 record!(Fingerprint, "fingerprint", { etag, size_bytes, storage_class }, renamed { modified: modified_ms });
 record!(
     Deviation, "deviation", { key, revision, remnant, is_moved, returning, claim }, renamed { due: due_ms }
+);
+record!(
+    KeyRules, "rules for keys", { strips_leading_slashes, merges_slashes, resolves_dots, converts_backslashes },
+    absent Some(Self::default())
 );
 record!(Stray, "stray", { key, found });
 record!(WritePermit, "write permit", { id, keys }, renamed { began: began_ms, due: due_ms });
@@ -51,6 +56,7 @@ choice!(
         Claimed { checks_writes, checks_deletions },
         Audited { audit, is_over },
         Fence { audit },
+        BeginIndexing { generation, keys },
     },
 );
 wrapped!(CustodyChange in wire::CustodyChange, change);

@@ -51,7 +51,7 @@ record!(
     BucketRules, "rules of a bucket",
     {
         encrypts, compresses, ownership, lock, lifecycle, has_quota, has_reports, has_replication,
-        adoption, packing, has_site_replicas,
+        adoption, packing, has_site_replicas, keys,
     },
     renamed { handed_over_until: handed_over_until_ms, stale_reads_until: stale_reads_until_ms },
     absent Some(Self::default())

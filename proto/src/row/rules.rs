@@ -1,6 +1,7 @@
 //! Rows and parts of rows that say what is allowed: rules of buckets, and policies of users.
 
 use crate::object::guards::RetentionMode;
+use crate::row::key_rules::KeyRules;
 use crate::row::lifecycle::LifecycleState;
 use crate::row::origin::AdoptionMode;
 use crate::row::pack::Packing;
@@ -35,9 +36,16 @@ pub struct BucketRules {
     pub stale_reads_until: Option<TimeMs>,
     /// None: its objects are the cluster's own.
     pub adoption: Option<AdoptionMode>,
+    /// Those of the source that it is or was migrated from.
+    pub keys: KeyRules,
 }
 
 impl BucketRules {
+    /// Whether requests need nothing of adoption: no origin, and no rules for keys that came from one.
+    pub fn is_ordinary(&self) -> bool {
+        self.adoption.is_none() && self.keys.is_exact()
+    }
+
     /// Whether the bucket's origin says which objects there are, and not its rows.
     pub fn is_forwarded(&self) -> bool {
         self.adoption.is_some_and(|mode| !mode.is_owned())

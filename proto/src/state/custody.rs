@@ -7,6 +7,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::Bucket;
 use crate::row::custody::{Audit, Custody};
+use crate::row::key_rules::KeyRules;
 use crate::row::origin::AdoptionMode::{
     self, Clearing, Closing, Indexing, Owned, Parted, Parting, ReadOnly, Returning, Shared,
 };
@@ -23,6 +24,15 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &CustodyCh
                 return Err(Rejection::StaleConfig);
             }
             return Ok(enter(context, row, custody, *mode));
+        }
+        CustodyChange::BeginIndexing { generation, keys } => {
+            if *generation != row.generation || !leads_to(former, Some(Indexing)) {
+                return Err(Rejection::StaleConfig);
+            }
+
+            let mut row = row;
+            row.rules.keys = *keys;
+            return Ok(enter(context, row, custody, Some(Indexing)));
         }
         CustodyChange::Claimed { checks_writes, checks_deletions } => {
             custody.terms.checks_writes = *checks_writes;
@@ -100,6 +110,9 @@ fn enter(
         extras.custody = custody;
         extras.origin.take_if(|_| mode.is_none());
     });
+    if mode == Some(Shared) {
+        row.rules.keys = KeyRules::default();
+    }
     row.rules.adoption = mode;
     bucket::put_changed(context, row)
 }

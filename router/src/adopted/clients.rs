@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use http::Response;
 use parking_lot::Mutex;
+use tokio::sync::OnceCell;
 use tokio::time::Instant;
 use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_proto::{BucketId, BucketName};
 use vaultaire_storage::origin::refusal::OriginError;
@@ -39,6 +41,8 @@ pub struct Origins {
 pub struct Origin {
     pub bucket: BucketName,
     pub client: OriginClient,
+    /// How its store normalizes keys, once that was probed.
+    pub key_rules: OnceCell<KeyRules>,
     /// Why the last request has failed, unless that was its own fault.
     fault: Mutex<Option<(Instant, String)>>,
 }
@@ -98,7 +102,12 @@ impl Origin {
             tracing::error!(bucket = %bucket.name, %error, "the source of an adopted bucket cannot be used");
             answer::unavailable()
         })?;
-        Ok(Self { bucket: bucket.name.clone(), client, fault: Mutex::default() })
+        Ok(Self {
+            bucket: bucket.name.clone(),
+            client,
+            key_rules: OnceCell::new(),
+            fault: Mutex::default(),
+        })
     }
 
     pub async fn send(&self, request: OriginRequest<'_>) -> Result<Response<AnswerBody>, Error> {

@@ -11,7 +11,7 @@ use vaultaire_storage::origin::VIA;
 
 use super::permit::Permit;
 use super::request;
-use super::{answer, forwarded, rights};
+use super::{answer, forwarded, keys, rights};
 use crate::access::{self, Wanted, actions, facts};
 use crate::accesses::AccessKind;
 use crate::body::xml;
@@ -31,12 +31,16 @@ const OF_SOURCE: &str = "x-amz-copy-source-";
 
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let is_adopted = |row: Option<&Bucket>| row.is_some_and(|row| row.rules.adoption.is_some());
-    let named = copy::source_name(&call);
+    let mut named = copy::source_name(&call);
     let source = match &named {
         Ok(named) if Some(&named.bucket) == call.bucket.as_ref() => call.row.clone(),
         Ok(named) => access::read(ctx, &named.bucket).await?,
         Err(_) => None,
     };
+    if let (Ok(named), Some(source)) = (&mut named, &source) {
+        keys::normalize_source(&mut call, named, source.rules.keys)?;
+    }
+
     let bucket = match call.row.as_ref().is_some_and(|row| row.rules.is_forwarded()) {
         true => rights::to_write(ctx, &mut call).await?,
         false if is_adopted(source.as_ref()) || is_adopted(call.row.as_ref()) => {
@@ -59,8 +63,8 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
             check_source(ctx, &source, wanted).await?;
 
             let is_part = call.operation == Operation::UploadPartCopy;
-            let keys = Vec::from_iter(call.key.clone().filter(|_| !is_part));
-            let Some(permit) = Permit::acquire(ctx, &bucket, &keys).await? else {
+            let written = Vec::from_iter(call.key.clone().filter(|_| !is_part));
+            let Some(permit) = Permit::acquire(ctx, &bucket, &written).await? else {
                 return super::after_cutover(ctx, call).await;
             };
 

@@ -75,7 +75,7 @@ async fn check(
 ) -> Result<ObjectKey, Error> {
     let (key, version) = (gate::object_key(&object.key)?, object.version_id.as_deref());
     rights::check_version(version)?;
-    rights::check_not_deed(&key)?;
+    rights::check_not_deed(&bucket.rules.keys.normalize(&key))?;
     let actions = actions::of(Operation::DeleteObject, version.is_some());
     let wanted = Wanted { version, ..Wanted::of(call).with(actions, &key) };
     access::check(ctx, bucket, wanted).await?;

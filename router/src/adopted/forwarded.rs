@@ -99,6 +99,9 @@ pub async fn note(
     {
         return row.rules.is_forwarded().then_some(()).ok_or_else(owned::changing);
     }
+
+    // The write may have begun before the bucket had these rules.
+    let keys = Vec::from_iter(keys.iter().map(|key| row.rules.keys.normalize(key)));
     let bucket = OwnedBucket::open(ctx, row).await?;
     let notes = Vec::from_iter(keys.iter().map(|key| note_key(&bucket, key, etag)));
     let counted: Result<Vec<bool>, _> =

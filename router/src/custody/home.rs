@@ -70,6 +70,12 @@ impl OwnedBucket {
         Box::pin(async move {
             let seen = self.look(key).await?;
             let Some(head) = &seen.head else { return Ok(false) };
+
+            let other = self.key_at_origin(key).await?;
+            if other != *key {
+                return Err(unfit(format!("the source takes its key for {:?}", other.as_str())));
+            }
+
             let Some(claim) = self.claim(&seen, terms, Some(head.etag)).await? else {
                 return Ok(false);
             };
@@ -84,6 +90,10 @@ impl OwnedBucket {
 
     /// A HEAD costs a twelfth of a list, and will do if it shows what is expected.
     async fn look_cheaply(&self, key: &ObjectKey) -> Result<Sighting, Error> {
+        if self.key_at_origin(key).await? != *key {
+            return self.look(key).await;
+        }
+
         let rows = self.beside(key, None).await?;
         let found = match self.original(key) {
             Ok(object) => object.head().await.ok().flatten().and_then(|head| head.fingerprint()),
@@ -259,6 +269,11 @@ impl Claim<'_> {
             outcome => outcome.map(|_| is_released),
         }
     }
+}
+
+/// The origin cannot hold the object as it is.
+fn unfit(why: String) -> Error {
+    Error::with(Code::InvalidRequest, why)
 }
 
 fn unknown(error: &Error) -> Error {

@@ -77,7 +77,7 @@ async fn delete(
     ordinal: usize,
     object: &dto::ObjectIdentifier,
 ) -> Result<dto::DeletedObject, Error> {
-    let key = gate::object_key(&object.key)?;
+    let key = bucket.rules.keys.normalize(&gate::object_key(&object.key)?);
     let version = query::version(object.version_id.as_deref())?;
     let condition = condition_of(object)?;
     let ordinal = u32::try_from(ordinal).unwrap_or(u32::MAX);

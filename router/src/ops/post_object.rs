@@ -80,6 +80,13 @@ pub async fn handle(
         address: parsed.address,
         inherits_tags: false,
     };
+    if call.row.is_none() {
+        call.row = access::read(ctx, bucket_name).await?;
+    }
+    if let Some(row) = &call.row {
+        call.key = Some(row.rules.keys.normalize(call.object_key()?));
+    }
+
     let bucket = access::bucket(ctx, &mut call).await?;
     if bucket.rules.adoption.is_some() {
         return Err(Reason::Form.error());

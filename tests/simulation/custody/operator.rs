@@ -4,6 +4,7 @@ use tokio::time::{Instant, sleep};
 use vaultaire_cluster::error::Error;
 use vaultaire_data::buckets::object_pages::ObjectPages;
 use vaultaire_migration::custody::Estate;
+use vaultaire_migration::custody::orders::OwnOptions;
 use vaultaire_proto::catalog::{ListItem, ListUploads, queries};
 use vaultaire_proto::command::custody::Occasion;
 use vaultaire_proto::command::{SendToTier, Target, shard_of};
@@ -34,9 +35,13 @@ async fn order(world: &World, dice: &Dice) -> Result<&'static str, Error> {
     resolve(world, &estate).await?;
     match (estate.mode, dice.below(20)) {
         (AdoptionMode::Shared, _) => {
-            estate.own(Some(dice.permille(200))).await.map(|()| "taken over")
+            let keeps_originals = Some(dice.permille(200));
+            estate
+                .own(OwnOptions { keeps_originals, ..OwnOptions::default() })
+                .await
+                .map(|()| "taken over")
         }
-        (_, 0) => estate.own(None).await.map(|()| "claimed again"),
+        (_, 0) => estate.own(OwnOptions::default()).await.map(|()| "claimed again"),
         (_, 1) | (AdoptionMode::Owned, 2..=4) => estate.go_home().await.map(|()| "sent home"),
         (_, 5) => estate.compare().await.map(|()| "compared"),
         (_, 6) if world.is_rough => {
@@ -82,7 +87,7 @@ async fn push_on(
     let is_claimed = !estate.custody.obstacle.contains("--mode own");
     resolve(world, estate).await?;
     match estate.mode {
-        _ if !is_claimed => estate.own(None).await,
+        _ if !is_claimed => estate.own(OwnOptions::default()).await,
         _ if goes_home => estate.go_home().await,
         AdoptionMode::Indexing | AdoptionMode::Parting | AdoptionMode::Parted => Ok(()),
         AdoptionMode::Owned => {
@@ -90,7 +95,7 @@ async fn push_on(
             send_originals(world, estate, dice).await?;
             estate.finish(false).await
         }
-        _ => estate.own(None).await,
+        _ => estate.own(OwnOptions::default()).await,
     }
 }
 

@@ -182,6 +182,13 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
             .filter(|audit| !audit.is_first)
             .map(|audit| ("comparing", findings(audit))),
     );
+    if !custody.normalizes.is_empty() {
+        let spellings = custody.normalizes.join(", ").replace('_', " ");
+        lines.push((
+            "keys",
+            format!("normalized as at the source, also after the migration: {spellings}"),
+        ));
+    }
     if !custody.checks_conditions {
         let text = "the source ignores conditional requests, so an out-of-band write is lost if the cluster deletes or overwrites that key at the same time";
         lines.push(("warning", text.to_owned()));
@@ -251,6 +258,7 @@ pub fn to_json(custody: &Custody) -> Value {
         "refusal": custody.refusal,
         "keeps_originals": custody.keeps_originals,
         "checks_conditions": custody.checks_conditions,
+        "normalizes": custody.normalizes,
         "audit": custody.audit.as_ref().map(audit),
         "last_audit": custody.last_audit.as_ref().map(audit),
     })

@@ -6,12 +6,14 @@ use vaultaire_data::data::brake::RELEASE;
 use vaultaire_data::data::source_buckets;
 use vaultaire_learner::live::savings::rounded;
 use vaultaire_learner::live::terms;
+use vaultaire_migration::custody::orders::OwnOptions;
 use vaultaire_migration::custody::{self, Estate};
 use vaultaire_planning::learning::adopted::{Adopted, store, tiering};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::Occasion;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::custody::{Audit, Custody};
+use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
 use vaultaire_proto::{BucketId, Operation};
 use vaultaire_runtime::admin::{self, CustodyOrder, StrayDecision};
@@ -94,7 +96,7 @@ pub async fn steer(
     ctx: &AdoptionContext,
     adopted: &Adopted,
     mode: admin::AdoptionMode,
-    keeps_originals: Option<bool>,
+    options: OwnOptions,
 ) -> Result<(), Error> {
     let estate = Estate::read(&ctx.proposer, &ctx.custodian, adopted.row.id).await?;
     if mode == admin::AdoptionMode::Own {
@@ -103,9 +105,9 @@ pub async fn steer(
             tiering::stop(&ctx.planning, &adopted.row).await?;
             tiering::remove_tags(&ctx.planning, adopted).await?;
         }
-        return estate.own(keeps_originals).await;
+        return estate.own(options).await;
     }
-    if let Some(keeps_originals) = keeps_originals {
+    if let Some(keeps_originals) = options.keeps_originals {
         estate.keep_originals(keeps_originals).await?;
     }
     if mode == admin::AdoptionMode::Shared { estate.go_home().await } else { Ok(()) }
@@ -225,8 +227,19 @@ pub async fn status(
         checks_conditions: terms.checks_writes && terms.checks_deletions,
         audit: audit.map(shown),
         last_audit: last_audit.map(shown),
+        normalizes: rule_names(row.rules.keys),
     };
     Ok((Some(custody), problems))
+}
+
+fn rule_names(rules: KeyRules) -> Vec<String> {
+    let named = [
+        (rules.strips_leading_slashes, "leading_slashes"),
+        (rules.merges_slashes, "repeated_slashes"),
+        (rules.resolves_dots, "dot_segments"),
+        (rules.converts_backslashes, "backslashes"),
+    ];
+    named.into_iter().filter(|(applies, _)| *applies).map(|(_, name)| name.to_owned()).collect()
 }
 
 fn shown(

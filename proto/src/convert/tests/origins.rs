@@ -12,6 +12,7 @@ use crate::object::Attributes;
 use crate::row::custody::{
     Audit, Custody, CustodyTerms, Deviation, Fingerprint, OriginTotals, Stray, WritePermit,
 };
+use crate::row::key_rules::KeyRules;
 use crate::row::origin::{AdoptionMode, OriginBucket};
 use crate::row::rules::BucketRules;
 use crate::row::{Bucket, BucketExtras, BucketPhase, Versioning};
@@ -179,6 +180,10 @@ fn commands_of_level_22() -> Vec<(&'static str, Operation)> {
         |change| Operation::ChangePermit { bucket: BUCKET, id: RequestId([3; 16]), change };
     vec![
         ("custody.fence", custody(CustodyChange::Fence { audit: audit() })),
+        (
+            "custody.begin_indexing",
+            custody(CustodyChange::BeginIndexing { generation: 2, keys: KeyRules::ALL }),
+        ),
         ("permit.grant", permit(PermitChange::Grant { generation: 2, keys: vec![key()] })),
         ("permit.expire", permit(PermitChange::Expire(TimeMs(9)))),
     ]

@@ -7,6 +7,7 @@ use crate::name::{BucketName, ObjectKey};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::custody::{Audit, WritePermit};
+use crate::row::key_rules::KeyRules;
 use crate::row::origin::{AdoptionMode, OriginBucket};
 use crate::row::{Bucket, BucketPhase, Versioning};
 use crate::state::key::Prefix;
@@ -72,8 +73,7 @@ fn indexed() -> (Control, Bucket, Audit) {
     };
     let row = settled(&mut control, adopt);
 
-    let mode = Some(AdoptionMode::Indexing);
-    let index = CustodyChange::Mode { generation: row.generation, mode };
+    let index = CustodyChange::BeginIndexing { generation: row.generation, keys: KeyRules::ALL };
     let row = settled(&mut control, custody(row.id, index));
 
     let audit = bucket::extras(&control.tables, row.id).custody.audit.unwrap();
@@ -127,4 +127,20 @@ fn a_permit_expires_only_if_it_is_due_and_was_not_renewed() {
 
     shard.done(permit(1, PermitChange::Expire(permits(&shard)[0].due)));
     assert_eq!(permits(&shard), []);
+}
+
+#[test]
+fn key_rules_are_fixed_while_there_are_rows_and_end_with_a_rollback() {
+    let (mut control, mut row, _) = indexed();
+    assert_eq!(row.rules.keys, KeyRules::ALL);
+
+    let keys = KeyRules::default();
+    let change = CustodyChange::BeginIndexing { generation: row.generation, keys };
+    assert_eq!(control.run(custody(row.id, change)), Response::Rejected(Rejection::StaleConfig));
+
+    for mode in [AdoptionMode::Clearing, AdoptionMode::Shared] {
+        let change = CustodyChange::Mode { generation: row.generation, mode: Some(mode) };
+        row = settled(&mut control, custody(row.id, change));
+    }
+    assert!(row.rules.keys.is_exact());
 }

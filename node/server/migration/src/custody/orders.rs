@@ -7,18 +7,36 @@ use vaultaire_proto::TimeMs;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::{CustodyChange, Occasion};
 use vaultaire_proto::row::custody::{CustodyTerms, OriginTotals, Stray};
+use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::origin::AdoptionMode::{
     Clearing, Closing, Indexing, Owned, Parted, Parting, ReadOnly, Returning, Shared,
 };
+use vaultaire_router::custody::is_fenced;
 use vaultaire_storage::origin::deed;
 use vaultaire_storage::origin::refusal::OriginError;
 
 use super::{Estate, FRESH, KEYS_AT_ONCE};
 
+#[derive(Clone, Copy, Debug, Default)]
+pub struct OwnOptions {
+    /// None: as before.
+    pub keeps_originals: Option<bool>,
+    /// The bucket does not take over its origin's rules for keys.
+    pub has_exact_keys: bool,
+}
+
 impl Estate<'_> {
     /// Claims the origin, also anew, and compares it with the rows.
-    pub async fn own(&self, keeps_originals: Option<bool>) -> Result<(), Error> {
+    pub async fn own(&self, options: OwnOptions) -> Result<(), Error> {
         self.check_not_parted()?;
+        let begins = matches!(self.mode, ReadOnly | Shared | Clearing);
+        if options.has_exact_keys && !begins && !self.row().rules.keys.is_exact() {
+            return Err(Error::Unmet(
+                "--exact-keys applies only when a migration begins; roll this one back first"
+                    .to_owned(),
+            ));
+        }
+
         let claimed = self.deed().claim(self.bucket.client()).await.map_err(|error| {
             let next = match error {
                 OriginError::Refused(_) => {
@@ -35,16 +53,39 @@ impl Estate<'_> {
                 deed::KEY
             ))
         })?;
-        if let Some(keeps) = keeps_originals {
+        if let Some(keeps) = options.keeps_originals {
             self.change(CustodyChange::KeepOriginals(keeps)).await?;
         }
         self.change(CustodyChange::Claimed { checks_writes, checks_deletions }).await?;
         match self.mode {
-            ReadOnly | Shared | Clearing => return self.enter(Some(Indexing)).await,
+            ReadOnly | Shared | Clearing => return self.begin_indexing(options).await,
             Returning | Closing | Parting => self.enter(Some(Owned)).await?,
             Indexing | Owned | Parted => {}
         }
         self.change(CustodyChange::BeginAudit).await
+    }
+
+    async fn begin_indexing(&self, options: OwnOptions) -> Result<(), Error> {
+        let keys = if options.has_exact_keys {
+            KeyRules::default()
+        } else {
+            self.bucket.origin_key_rules().await.map_err(failed)?
+        };
+
+        if is_fenced(self.proposer.catalog()).await? {
+            let generation = self.row().generation;
+            self.change(CustodyChange::BeginIndexing { generation, keys }).await?;
+            tracing::info!(bucket = %self.row().name, ?keys, "a migration has begun");
+            return Ok(());
+        }
+        if !keys.is_exact() {
+            return Err(Error::Unmet(
+                "the source normalizes keys, which the cluster can do once all nodes are \
+                 upgraded; finish the upgrade, or pass --exact-keys"
+                    .to_owned(),
+            ));
+        }
+        self.enter(Some(Indexing)).await
     }
 
     pub async fn keep_originals(&self, keeps_originals: bool) -> Result<(), Error> {
