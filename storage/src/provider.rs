@@ -230,6 +230,12 @@ impl Capabilities {
         }
     }
 
+    /// Whether the store keeps keys as files in folders. Its listings may then omit objects, and it
+    /// cannot keep `a` beside `a/b` as S3 does.
+    pub fn has_folders(&self) -> bool {
+        self.complete_listing == Support::No || self.sorted_listing == Support::No
+    }
+
     /// Each property with its value, by the names that the admin API uses.
     pub fn properties(&self) -> [(&'static str, &'static str); 10] {
         [

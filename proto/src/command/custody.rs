@@ -35,6 +35,7 @@ pub enum CustodyChange {
     },
     KeepOriginals(bool),
     StoreGone(bool),
+    AcceptUnlisted,
     /// Begins an audit in place of the present one, unless that makes the rows.
     BeginAudit,
     /// Records how far the audit of this revision is. One that ends without a difference proves the rows.
@@ -121,6 +122,8 @@ pub enum Occasion {
     /// An operator has decided about a stray.
     StoreWins,
     ClusterWins,
+    /// The object is older than the last audit, whose listing left it out.
+    Unlisted,
 }
 
 /// The id follows from the transition, so that a move that was cut finds its parts again.

@@ -5,7 +5,7 @@ use self::CommandScope::{Control, Everywhere, ShardOf, Shards};
 use self::RepeatRule::{ByDigest, Harmless, Remembered};
 use super::archives::RequestRestore;
 use super::changes::{BucketChange, SetGuard, UserRulesChange};
-use super::custody::{CustodyChange, OriginalChange, PermitChange, REVERT_LEVEL};
+use super::custody::{CustodyChange, Occasion, OriginalChange, PermitChange, REVERT_LEVEL};
 use super::identity::IdentityChange;
 use super::members::MemberChange;
 use super::replication::{
@@ -489,7 +489,9 @@ fn level_of_custody(change: &CustodyChange) -> u32 {
         | CustodyChange::Audited { .. }
         | CustodyChange::Obstacle(_)
         | CustodyChange::ReleaseBrake(_) => 16,
-        CustodyChange::Fence { .. } | CustodyChange::BeginIndexing { .. } => 22,
+        CustodyChange::Fence { .. }
+        | CustodyChange::BeginIndexing { .. }
+        | CustodyChange::AcceptUnlisted => 22,
     }
 }
 
@@ -501,6 +503,9 @@ fn profile_of_original<'a>(key: &ObjectKey, change: &'a OriginalChange) -> Comma
             new_blob: whole.as_ref().map(|part| &part.blob),
             ..profile.with_bytes(key.as_str().len() + attributes_bytes(attributes))
         },
+        OriginalChange::Sighting { occasion: Occasion::Unlisted, .. } => {
+            row(22, Shards, Harmless).with_bytes(key.as_str().len())
+        }
         OriginalChange::Revert { .. } => {
             row(REVERT_LEVEL, Shards, Harmless).with_bytes(key.as_str().len())
         }

@@ -19,7 +19,7 @@ record!(
     absent Some(Self::default())
 );
 record!(
-    CustodyTerms, "terms of a custody", { keeps_originals, checks_writes, checks_deletions, is_store_gone }
+    CustodyTerms, "terms of a custody", { keeps_originals, checks_writes, checks_deletions, is_store_gone, accepts_unlisted }
 );
 record!(
     Audit, "audit", { revision, attempt, after, objects, differences, example, holds_writes }, renamed { began: began_ms }
@@ -44,7 +44,7 @@ tuple! {
 
 choice!(
     CustodyChange => CustodyOneof in custody_change, "change of a custody",
-    units [BeginAudit],
+    units [BeginAudit, AcceptUnlisted],
     values {
         KeepOriginals in KeepOriginals { keeps },
         StoreGone in StoreGone { is_gone },
@@ -77,7 +77,7 @@ wrapped!(OriginalChange in wire::OriginalChange, change);
 
 choice!(
     Occasion => OccasionOneof in occasion, "occasion of a sighting",
-    units [Doubt, StoreWins, ClusterWins],
+    units [Doubt, StoreWins, ClusterWins, Unlisted],
     records { Forwarded { etag } },
 );
 wrapped!(Occasion in wire::Occasion, kind);

@@ -30,6 +30,8 @@ pub struct CustodyTerms {
     pub checks_deletions: bool,
     /// The bucket parts from its origin without asking it.
     pub is_store_gone: bool,
+    /// The bucket may part from an origin that still has objects, and whose listings may omit some.
+    pub accepts_unlisted: bool,
 }
 
 /// A pass over all keys that compares the origin with the rows.
@@ -69,6 +71,12 @@ impl Fingerprint {
             modified: version.modified,
             storage_class: version.attributes.storage_class.clone(),
         })
+    }
+
+    /// Whether it was certainly written before a time. Some stores round dates down to seconds.
+    pub fn is_older_than(&self, time: TimeMs) -> bool {
+        let rounding_ms = if self.modified.0.is_multiple_of(1000) { 999 } else { 0 };
+        self.modified.plus_ms(rounding_ms) < time
     }
 
     /// Rules change the class without a write, and headers tell whole seconds.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::StatusCode;
+use http::header::{IF_MATCH, IF_NONE_MATCH};
 use tokio::time::{Instant, sleep, timeout};
 use vaultaire_proto::ObjectKey;
 use vaultaire_proto::command::custody::Occasion;
@@ -38,12 +39,47 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Resul
         call.row = Some(wait_for_closing(ctx, &bucket).await?);
         return s3::dispatch(ctx, call).await;
     }
+
+    discover_unlisted(ctx, &call, &bucket).await?;
     match (is_for_origin(ctx, &call, &bucket).await?, writes) {
         (true, true) => super::write(ctx, call).await,
         (true, false) => super::read(ctx, &mut call, None).await,
         (false, true) => write(ctx, call, &bucket).await,
         (false, false) => read(ctx, call, bucket).await,
     }
+}
+
+/// Asks the origin before a request relies on a key having no object there.
+async fn discover_unlisted(ctx: &Arc<Context>, call: &Call, bucket: &Bucket) -> Result<(), Error> {
+    let Some(key) = &call.key else { return Ok(()) };
+    let is_conditional =
+        [IF_MATCH, IF_NONE_MATCH].iter().any(|name| call.headers.contains_key(name));
+
+    match call.operation {
+        Operation::CreateMultipartUpload
+        | Operation::UploadPart
+        | Operation::ListParts
+        | Operation::AbortMultipartUpload => return Ok(()),
+        Operation::PutObject | Operation::CompleteMultipartUpload if !is_conditional => {
+            return Ok(());
+        }
+        // Deleting a newer object must not uncover an unlisted one.
+        Operation::DeleteObject => {}
+        _ if custody::head(ctx, bucket.id, key).await?.is_some() => return Ok(()),
+        _ => {}
+    }
+
+    match access::check(ctx, bucket, Wanted::of(call)).await {
+        // The operation refuses the request itself.
+        Err(error) if error.status() == StatusCode::FORBIDDEN => Ok(()),
+        Err(error) => Err(error),
+        Ok(()) => discover(ctx, bucket, key).await,
+    }
+}
+
+/// Afterwards the rows of an owned bucket know the key's unlisted object, if it has one.
+pub async fn discover(ctx: &Arc<Context>, bucket: &Bucket, key: &ObjectKey) -> Result<(), Error> {
+    OwnedBucket::open(ctx, bucket.clone()).await?.discover(key).await
 }
 
 /// Refuses to change the rows of an adopted bucket unless they are the truth, and stay so. The shard refuses a command

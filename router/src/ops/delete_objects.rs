@@ -1,6 +1,7 @@
 //! DeleteObjects: up to 1,000 keys, each with its own outcome.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use futures::StreamExt;
 use parking_lot::Mutex;
@@ -20,9 +21,9 @@ use crate::object_lock::bypasses_governance;
 use crate::operation::Operation;
 use crate::ops::delete_object::{self, Deletion};
 use crate::reply::{self, Reply};
-use crate::{condition, gate, http_date, limits, query};
+use crate::{adopted, condition, gate, http_date, limits, query};
 
-pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
+pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let request = read_request(ctx, &mut call).await?;
     let quiet = request.quiet.unwrap_or(false);
@@ -71,7 +72,7 @@ pub async fn read_request(ctx: &Context, call: &mut Call) -> Result<dto::Delete,
 }
 
 async fn delete(
-    ctx: &Context,
+    ctx: &Arc<Context>,
     call: &Call,
     (bucket, given_up): (&Bucket, &Mutex<BTreeSet<GroupId>>),
     ordinal: usize,
@@ -86,6 +87,10 @@ async fn delete(
     let wanted =
         Wanted { version: object.version_id.as_deref(), ..Wanted::of(call).with(actions, &key) };
     access::check(ctx, bucket, wanted).await?;
+    if bucket.rules.adoption.is_some() {
+        Box::pin(adopted::owned::discover(ctx, bucket, &key)).await?;
+    }
+
     let bypasses_governance = bypasses_governance(ctx, bucket, wanted).await?;
     let deletion = Deletion { version, condition, bypasses_governance };
     let command = ObjectCommand { bucket, key: &key, wanted, request, adds_bytes: 0 };

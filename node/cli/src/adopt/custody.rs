@@ -38,6 +38,10 @@ pub enum Command {
         /// The source bucket no longer exists: skip its cleanup and the final comparison.
         #[arg(long, alias = "store-is-gone")]
         source_lost: bool,
+        /// With --keep-originals, finish even if the source may have objects that it does not list.
+        /// Those are not migrated.
+        #[arg(long, conflicts_with = "source_lost")]
+        accept_unlisted: bool,
     },
 }
 
@@ -63,10 +67,16 @@ pub async fn run(command: &Command, target: &Target, output: Output) -> Result<(
             CustodyOrder::ReleaseBrake,
             "may delete from its source bucket without the mass-deletion guard for one hour",
         ),
-        Command::Finish { name, source_lost: true } => {
+        Command::Finish { name, source_lost: true, .. } => {
             (name, CustodyOrder::FinishWithoutStore, "is becoming a regular bucket")
         }
-        Command::Finish { name, source_lost: false } => (
+        Command::Finish { name, accept_unlisted: true, .. } => (
+            name,
+            CustodyOrder::FinishAcceptingUnlisted,
+            "becomes a regular bucket after a final comparison with the source's listing. Objects \
+             that the source does not list stay behind, so keep the source bucket",
+        ),
+        Command::Finish { name, .. } => (
             name,
             CustodyOrder::Finish,
             "becomes a regular bucket after a final comparison. Keep the source bucket while it \
@@ -158,7 +168,7 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
         (
             "originals",
             format!(
-                "{originals} objects, {}, are only in the source bucket",
+                "{originals} indexed objects, {}, are only in the source bucket",
                 bytes(custody.original_bytes)
             ),
         ),

@@ -14,7 +14,7 @@ pub fn of_source(known: &Capabilities) -> StoreDescription {
         ),
         (
             known.complete_listing == Support::No,
-            "does not list `a/b` while an object `a` exists; a migration leaves such objects behind",
+            "does not list `a/b` while an object `a` exists; a migration finds such objects when they are requested, or once `a` is deleted there",
         ),
         (known.exact_keys == Support::No, "does not keep every key exactly as it is sent"),
         (known.tags == Support::No, "has no object tags, so tiering in place is unavailable"),

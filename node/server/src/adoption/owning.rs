@@ -126,12 +126,16 @@ pub async fn order(
     ctx: &AdoptionContext,
     request: admin::OrderCustodyRequest,
 ) -> Result<admin::OrderCustodyResponse, Error> {
-    let estate = named(ctx, &request.name).await?;
+    let mut estate = named(ctx, &request.name).await?;
     match request.order() {
         CustodyOrder::Unspecified => return Err(Error::Usage("specify the operation".to_owned())),
         CustodyOrder::Compare => estate.compare().await?,
         CustodyOrder::ReleaseBrake => {
             estate.release_brake(backends::time_after(&ctx.proposer, RELEASE)).await?
+        }
+        CustodyOrder::FinishAcceptingUnlisted => {
+            estate.accept_unlisted().await?;
+            estate.finish(false).await?;
         }
         order @ (CustodyOrder::Finish | CustodyOrder::FinishWithoutStore) => {
             estate.finish(order == CustodyOrder::FinishWithoutStore).await?;

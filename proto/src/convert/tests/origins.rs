@@ -23,6 +23,7 @@ const TERMS: CustodyTerms = CustodyTerms {
     checks_writes: true,
     checks_deletions: true,
     is_store_gone: true,
+    accepts_unlisted: false,
 };
 
 pub fn check(golden: &mut Golden, bucket: Bucket) {
@@ -183,6 +184,21 @@ fn commands_of_level_22() -> Vec<(&'static str, Operation)> {
         (
             "custody.begin_indexing",
             custody(CustodyChange::BeginIndexing { generation: 2, keys: KeyRules::ALL }),
+        ),
+        ("custody.accept_unlisted", custody(CustodyChange::AcceptUnlisted)),
+        (
+            "original.unlisted",
+            Operation::ChangeOriginal {
+                bucket: BUCKET,
+                owner: USER,
+                key: key(),
+                change: OriginalChange::Sighting {
+                    head: None,
+                    revision: None,
+                    found: Some(found()),
+                    occasion: Occasion::Unlisted,
+                },
+            },
         ),
         ("permit.grant", permit(PermitChange::Grant { generation: 2, keys: vec![key()] })),
         ("permit.expire", permit(PermitChange::Expire(TimeMs(9)))),

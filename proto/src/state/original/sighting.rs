@@ -5,7 +5,7 @@ use crate::command::custody::Occasion;
 use crate::etag::ETag;
 use crate::id::VersionId;
 use crate::rejection::Rejection;
-use crate::row::custody::{self, Fingerprint, Stray};
+use crate::row::custody::{self, Deviation, Fingerprint, Stray};
 use crate::row::origin::AdoptionMode;
 use crate::state::context::Context;
 use crate::state::{deviation, version};
@@ -36,6 +36,7 @@ impl KeyRows<'_> {
         match occasion {
             Occasion::Doubt => self.doubt(context, found),
             Occasion::Forwarded { etag } => self.take_forwarded(context, found, etag),
+            Occasion::Unlisted => return self.take_unlisted(context, found),
             Occasion::StoreWins | Occasion::ClusterWins => {
                 return self.resolve(context, found, occasion);
             }
@@ -94,6 +95,30 @@ impl KeyRows<'_> {
             Some(found) => deviation::leave(context, self.bucket, self.key, found.clone()),
             None => self.doubt(context, found),
         }
+    }
+
+    /// Makes the rows what they would be if the object had been indexed: it is current, unless a client has
+    /// replaced it. Whatever the rows already know of the origin stays, so nothing deleted comes back.
+    fn take_unlisted(
+        &self,
+        context: &mut Context<'_>,
+        found: Option<&Fingerprint>,
+    ) -> Result<(), Rejection> {
+        if self.mode == AdoptionMode::Parting {
+            return Err(Rejection::NotDue);
+        }
+
+        let is_known = self.is_original()
+            || self.deviation.as_ref().is_some_and(Deviation::has_remains)
+            || deviation::stray(context.tables, self.bucket, self.key).is_some();
+        match found.filter(|_| !is_known) {
+            None => {}
+            Some(found) if self.head.is_some() => {
+                deviation::leave(context, self.bucket, self.key, found.clone());
+            }
+            Some(_) => self.follow(context, found, false),
+        }
+        Ok(())
     }
 
     /// The decision counts only for the object that was reported.

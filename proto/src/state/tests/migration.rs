@@ -1,19 +1,22 @@
 //! The fence of a cutover, and what else a migration decides in `apply`.
 
-use crate::command::custody::{CustodyChange, PERMIT_MS, PermitChange};
+use crate::command::custody::{CustodyChange, Occasion, OriginalChange, PERMIT_MS, PermitChange};
 use crate::command::{ConfigureBucket, Operation};
+use crate::etag::ETag;
 use crate::id::{BucketId, RequestId};
 use crate::name::{BucketName, ObjectKey};
+use crate::object::Version;
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::custody::{Audit, WritePermit};
+use crate::row::custody::{Audit, Fingerprint, WritePermit};
 use crate::row::key_rules::KeyRules;
 use crate::row::origin::{AdoptionMode, OriginBucket};
 use crate::row::{Bucket, BucketPhase, Versioning};
 use crate::state::key::Prefix;
 use crate::state::tests::control::Control;
-use crate::state::tests::shard::{BUCKET, Shard};
-use crate::state::{bucket, deviation, user};
+use crate::state::tests::shard::{BUCKET, Shard, USER};
+use crate::state::{bucket, deviation, invariants, user, version};
+use crate::time::TimeMs;
 
 fn key() -> ObjectKey {
     ObjectKey::parse("photo/thumb").unwrap()
@@ -143,4 +146,66 @@ fn key_rules_are_fixed_while_there_are_rows_and_end_with_a_rollback() {
         row = settled(&mut control, custody(row.id, change));
     }
     assert!(row.rules.keys.is_exact());
+}
+
+fn hidden() -> Fingerprint {
+    let etag = ETag::whole([7; 16]);
+    Fingerprint { etag, size_bytes: 5, modified: TimeMs(6), storage_class: String::new() }
+}
+
+fn head(shard: &Shard) -> Option<Version> {
+    version::head(&shard.tables, BUCKET, &key())
+}
+
+fn report_unlisted(shard: &mut Shard) -> Response {
+    let change = OriginalChange::Sighting {
+        head: head(shard).map(|head| head.id),
+        revision: deviation::find(&shard.tables, BUCKET, &key()).map(|row| row.revision),
+        found: Some(hidden()),
+        occasion: Occasion::Unlisted,
+    };
+    let response =
+        shard.apply(Operation::ChangeOriginal { bucket: BUCKET, owner: USER, key: key(), change });
+
+    invariants::i11_deviations_are_exact(&shard.tables).unwrap();
+    response
+}
+
+#[test]
+fn an_unlisted_object_is_indexed_and_stays_deleted() {
+    let mut shard = shard_in(AdoptionMode::Owned);
+    assert_eq!(report_unlisted(&mut shard), Response::Done);
+    assert_eq!(Fingerprint::of(&head(&shard).unwrap()), Some(hidden()));
+    assert_eq!(deviation::totals(&shard.tables, BUCKET).strays, 0);
+
+    shard.apply(shard.delete(key().as_str(), None));
+    assert_eq!(report_unlisted(&mut shard), Response::Done);
+    assert_eq!(head(&shard), None);
+}
+
+#[test]
+fn an_unlisted_object_does_not_replace_what_a_client_wrote() {
+    let mut shard = shard_in(AdoptionMode::Owned);
+    let put = shard.put_of(key().as_str());
+    shard.apply(Operation::PutVersion(put));
+    let written = head(&shard).unwrap();
+
+    assert_eq!(report_unlisted(&mut shard), Response::Done);
+    assert_eq!(head(&shard), Some(written));
+    assert_eq!(deviation::find(&shard.tables, BUCKET, &key()).unwrap().remnant, Some(hidden()));
+}
+
+#[test]
+fn a_finishing_bucket_takes_no_unlisted_object() {
+    let mut shard = shard_in(AdoptionMode::Parting);
+    assert_eq!(report_unlisted(&mut shard), Response::Rejected(Rejection::NotDue));
+    assert_eq!(head(&shard), None);
+}
+
+#[test]
+fn a_date_in_whole_seconds_may_be_up_to_a_second_later() {
+    let written = |ms| Fingerprint { modified: TimeMs(ms), ..hidden() };
+    assert!(written(5001).is_older_than(TimeMs(5500)));
+    assert!(!written(5000).is_older_than(TimeMs(5500)));
+    assert!(written(5000).is_older_than(TimeMs(6000)));
 }

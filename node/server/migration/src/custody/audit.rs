@@ -14,7 +14,7 @@ use vaultaire_proto::command::custody::{CustodyChange, Occasion};
 use vaultaire_proto::command::shard_of;
 use vaultaire_proto::row::custody::{Audit, Fingerprint};
 use vaultaire_proto::row::origin::AdoptionMode;
-use vaultaire_proto::{ObjectKey, Operation};
+use vaultaire_proto::{ObjectKey, Operation, Rejection};
 use vaultaire_router::custody::Sighting;
 use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::origin::deed;
@@ -187,8 +187,11 @@ async fn examine(
 ) -> Result<Option<Sighting>, Error> {
     let seen = estate.bucket.beside(&key, listed).await.map_err(failed)?;
     if !seen.is_explained() {
-        return Ok(Some(estate.bucket.look(&key).await.map_err(failed)?)
-            .filter(|seen| !seen.is_explained()));
+        let seen = estate.bucket.look(&key).await.map_err(failed)?;
+        if seen.is_explained() || index_unlisted(estate, &seen).await? {
+            return Ok(None);
+        }
+        return Ok(Some(seen));
     }
     // A rule of the store has changed its class.
     if seen
@@ -200,6 +203,21 @@ async fn examine(
         tell(estate, &seen).await?;
     }
     Ok(None)
+}
+
+/// MinIO lists `a/b` once `a` is deleted. Returns whether the object was such a one. If a client has
+/// written the key too, an operator decides.
+async fn index_unlisted(estate: &Estate<'_>, seen: &Sighting) -> Result<bool, Error> {
+    let is_absent_here = estate.mode.is_owned() && seen.head.is_none();
+    if !is_absent_here || !estate.bucket.is_unlisted(seen).await.map_err(failed)? {
+        return Ok(false);
+    }
+
+    if !estate.bucket.index_unlisted(seen).await.map_err(failed)? {
+        let subject = format!("{:?}", seen.key.as_str());
+        return Err(Error::Rejected { subject, rejection: Rejection::Superseded });
+    }
+    Ok(true)
 }
 
 /// While writes are forwarded, rows that have changed are about to follow the origin by themselves.

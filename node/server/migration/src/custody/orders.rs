@@ -12,10 +12,10 @@ use vaultaire_proto::row::origin::AdoptionMode::{
     Clearing, Closing, Indexing, Owned, Parted, Parting, ReadOnly, Returning, Shared,
 };
 use vaultaire_router::custody::is_fenced;
-use vaultaire_storage::origin::deed;
+use vaultaire_storage::origin::deed::{self, Deed};
 use vaultaire_storage::origin::refusal::OriginError;
 
-use super::{Estate, FRESH, KEYS_AT_ONCE};
+use super::{Estate, FRESH, KEYS_AT_ONCE, unanswered};
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OwnOptions {
@@ -110,9 +110,47 @@ impl Estate<'_> {
                  and wait until `vaultaire adopt status {name}` confirms it"
             )));
         }
-        self.check_parting(&self.totals().await?, is_store_gone)?;
+
+        let totals = self.totals().await?;
+        self.check_parting(&totals, is_store_gone)?;
+        // If the source does not answer now, the steward asks again.
+        if !is_store_gone && let Ok(Some(doubt)) = self.doubt_completeness(&totals).await {
+            return Err(Error::Unmet(doubt));
+        }
+
         self.change(CustodyChange::StoreGone(is_store_gone)).await?;
         if self.mode == Owned { self.enter(Some(Parting)).await } else { Ok(()) }
+    }
+
+    /// Lets the bucket finish although its origin may still have unlisted objects.
+    pub async fn accept_unlisted(&mut self) -> Result<(), Error> {
+        self.check_has_rows()?;
+        self.change(CustodyChange::AcceptUnlisted).await?;
+        self.custody.terms.accepts_unlisted = true;
+        Ok(())
+    }
+
+    /// Why a comparison cannot prove that all objects were moved. An emptied origin hides nothing.
+    pub(super) async fn doubt_completeness(
+        &self,
+        totals: &OriginTotals,
+    ) -> Result<Option<String>, Error> {
+        let terms = self.custody.terms;
+        if !terms.keeps_originals || totals.remnants == 0 || terms.accepts_unlisted {
+            return Ok(None);
+        }
+
+        // The response identifies the provider.
+        Deed::read(self.bucket.client()).await.map_err(unanswered)?;
+        let name = &self.row().name;
+        Ok(self.bucket.client().capabilities().has_folders().then(|| {
+            format!(
+                "the source can serve objects that it does not list, such as `a/b` beside `a` at \
+                 MinIO, so only an emptied source proves that all were moved. Run `vaultaire \
+                 adopt {name} --keep-originals=false`, or give up any unlisted objects with \
+                 `vaultaire adopt finish {name} --accept-unlisted`"
+            )
+        }))
     }
 
     pub(super) fn check_parting(

@@ -149,13 +149,21 @@ impl Steward {
             Err(_) => Owned,
             Ok(()) if terms.is_store_gone => Parted,
             Ok(()) if totals.remnants > 0 && !terms.keeps_originals => {
+                // Only a comparison after the last deletion shows what the deleted objects hid.
+                if audit.as_ref().is_none_or(|audit| !audit.after.is_empty()) {
+                    estate.change(CustodyChange::BeginAudit).await?;
+                }
                 return self.deleter.collect(context, estate).await;
             }
             Ok(()) if totals.remnants > 0 && !self.final_check.is_complete(estate) => {
                 return self.final_check.advance(estate).await;
             }
             Ok(()) if audit.is_some() => return audit::advance(estate).await,
-            Ok(()) => Parted,
+            // The operator may have chosen to keep the originals after `finish`.
+            Ok(()) => match estate.doubt_completeness(&totals).await? {
+                Some(doubt) => return Ok(Progress::Held(doubt)),
+                None => Parted,
+            },
         };
         estate.enter(Some(next)).await.map(|()| Progress::Made)
     }

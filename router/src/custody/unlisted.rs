@@ -1,0 +1,126 @@
+//! Indexes objects that an origin serves but does not list, such as `a/b` beside `a` at MinIO.
+//!
+//! Such an object is *unlisted* if it is older than the last audit and has no row. A newer one is an
+//! out-of-band write. Requests ask for it before they rely on its absence. So do deletions: they then
+//! leave a remnant, which keeps a later request from finding the deleted object again.
+
+use futures::future::BoxFuture;
+use http::StatusCode;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::custody::{CustodyChange, Occasion};
+use vaultaire_proto::row::custody::Deviation;
+use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::settle::settle_bucket;
+use vaultaire_proto::{GroupId, ObjectKey, Operation, Response};
+use vaultaire_storage::origin::deed;
+use vaultaire_storage::provider::Support;
+
+use super::{FRESH, OwnedBucket, Sighting, bucket, failure, is_fenced};
+use crate::adopted::owned::changing;
+use crate::error::Error;
+use crate::{commit, limits, request_id};
+
+impl OwnedBucket {
+    /// Afterwards the rows know the key's unlisted object, if it has one.
+    pub(crate) fn discover<'a>(&'a self, key: &'a ObjectKey) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            if !self.may_hide(key).await? {
+                return Ok(());
+            }
+
+            for _ in 0..limits::RESOLVE_ATTEMPTS_MAX {
+                let seen = self.look(key).await?;
+                if !self.is_unlisted(&seen).await? || self.index_unlisted(&seen).await? {
+                    return Ok(());
+                }
+            }
+            Err(changing())
+        })
+    }
+
+    /// Rules out most keys without a listing, which costs more than a HEAD.
+    async fn may_hide(&self, key: &ObjectKey) -> Result<bool, Error> {
+        let tracks_origin = self.row.rules.adoption.is_some_and(AdoptionMode::tracks_origin);
+        let Ok(object) = self.original(key) else { return Ok(false) };
+        if !tracks_origin || key.as_str() == deed::KEY || self.lists_completely() {
+            return Ok(false);
+        }
+
+        let extras = queries::bucket_extras(&*self.ctx.catalog, FRESH, self.row.id).await?;
+        if extras.custody.terms.is_store_gone || is_known(&self.beside(key, None).await?) {
+            return Ok(false);
+        }
+
+        match object.head().await {
+            // The key is invalid there, or its object needs a customer's key. A listing tells which.
+            Err(error) if error.has_status(StatusCode::BAD_REQUEST) => Ok(true),
+            head => Ok(head.map_err(failure)?.is_some()),
+        }
+    }
+
+    fn lists_completely(&self) -> bool {
+        self.client().capabilities().complete_listing == Support::Yes
+    }
+
+    pub async fn is_unlisted(&self, seen: &Sighting) -> Result<bool, Error> {
+        let catalog = &*self.ctx.catalog;
+        let Some(found) = &seen.found else { return Ok(false) };
+        if is_known(seen) || self.lists_completely() || !is_fenced(catalog).await? {
+            return Ok(false);
+        }
+
+        let last_audit =
+            queries::bucket_extras(catalog, FRESH, self.row.id).await?.custody.last_audit;
+        if !last_audit.is_some_and(|audit| found.is_older_than(audit.began)) {
+            return Ok(false);
+        }
+
+        let shard = self.ctx.shard(&self.row, &seen.key);
+        let from = seen.key.to_string();
+        let strays = queries::strays(catalog, FRESH, shard, self.row.id, from, 1).await?;
+        Ok(strays.iter().all(|stray| stray.key != seen.key))
+    }
+
+    /// False: the key or the bucket has changed meanwhile.
+    pub async fn index_unlisted(&self, seen: &Sighting) -> Result<bool, Error> {
+        self.cancel_finish().await?;
+
+        let is_indexed = self.tell(seen, Occasion::Unlisted).await?;
+        if is_indexed {
+            tracing::info!(bucket = %self.row.name, key = %seen.key, "an object that the source did not list was indexed");
+        }
+        Ok(is_indexed)
+    }
+
+    /// A bucket that is finishing takes no new originals, and must not finish without this one.
+    async fn cancel_finish(&self) -> Result<(), Error> {
+        let catalog = &*self.ctx.catalog;
+        let row = settle_bucket(catalog, bucket(&self.ctx, self.row.id).await?).await?;
+        if row.rules.adoption != Some(AdoptionMode::Parting) {
+            return Ok(());
+        }
+
+        let mode = Some(AdoptionMode::Owned);
+        let response =
+            self.change_custody(CustodyChange::Mode { generation: row.generation, mode }).await?;
+        settle_bucket(catalog, bucket(&self.ctx, self.row.id).await?).await?;
+
+        if matches!(response, Response::Bucket(_)) {
+            tracing::warn!(bucket = %row.name, "`adopt finish` was cancelled: the source has objects that it did not list");
+            // The source may list more of them by now.
+            self.change_custody(CustodyChange::BeginAudit).await?;
+        }
+        Ok(())
+    }
+
+    async fn change_custody(&self, change: CustodyChange) -> Result<Response, Error> {
+        let operation = Operation::ChangeCustody { bucket: self.row.id, change };
+        commit::commit(&self.ctx, GroupId::CONTROL, request_id::fresh(), operation).await
+    }
+}
+
+/// Whether the rows already describe an object at the origin.
+fn is_known(rows: &Sighting) -> bool {
+    rows.head.as_ref().is_some_and(|head| head.is_original())
+        || rows.deviation.as_ref().is_some_and(Deviation::has_remains)
+}
