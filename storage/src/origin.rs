@@ -41,7 +41,7 @@ use crate::outbound::retry::{Idempotency, RetryPolicy};
 use crate::outbound::signer::{ESCAPED_IN_PATH, Signer, SigningError, query_string};
 use crate::outbound::traffic::Role;
 use crate::outbound::transport::Transport;
-use crate::provider::{Capabilities, Profile, Provider};
+use crate::provider::{Capabilities, Profile, Provider, Support};
 
 /// The clusters that a request has passed. One that finds itself there ends the loop.
 pub const VIA: &str = "x-vaultaire-via";
@@ -163,6 +163,11 @@ impl OriginClient {
     /// What is known about the store so far.
     pub fn capabilities(&self) -> Capabilities {
         self.profile.capabilities()
+    }
+
+    /// Records that a listing was not in S3's order.
+    pub fn note_unsorted_listing(&self) {
+        self.profile.record(|known| known.sorted_listing = Support::No);
     }
 
     /// An object as `x-amz-copy-source` names it, and after a slash as a path does.

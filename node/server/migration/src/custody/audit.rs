@@ -17,8 +17,8 @@ use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::{ObjectKey, Operation, Rejection};
 use vaultaire_router::custody::Sighting;
 use vaultaire_storage::backoff::Backoff;
-use vaultaire_storage::origin::deed;
 use vaultaire_storage::origin::sorted::SortedListing;
+use vaultaire_storage::origin::{OriginClient, deed};
 
 use super::cutover::{self, Permits};
 use super::steward::Progress;
@@ -37,6 +37,7 @@ type Listed = (ObjectKey, Fingerprint);
 
 /// The objects of the origin after a key.
 struct Pages<'a> {
+    client: &'a OriginClient,
     listing: SortedListing<'a>,
     last: String,
 }
@@ -57,16 +58,25 @@ pub async fn advance(estate: &Estate<'_>) -> Result<Progress, Error> {
         return Ok(Progress::Idle);
     }
     estate.check_deed().await?;
+
+    let client = estate.bucket.client();
+    let order = client.capabilities().sorted_listing;
     let pages = Pages {
-        listing: SortedListing::new(estate.bucket.client(), &audit.after),
+        client,
+        listing: SortedListing::new(client, &audit.after),
         last: audit.after.clone(),
     };
     let change = match audit.attempt {
-        0 => index(estate, pages, audit.clone()).await?,
-        _ => compare(estate, pages, audit.clone()).await?,
+        0 => index(estate, pages, audit.clone()).await,
+        _ => compare(estate, pages, audit.clone()).await,
     };
 
-    match change {
+    // Earlier steps relied on the order, and may have passed over keys.
+    if client.capabilities().sorted_listing != order {
+        return estate.change(CustodyChange::BeginAudit).await.map(|()| Progress::Made);
+    }
+
+    match change? {
         CustodyChange::Fence { audit } => cutover::begin(estate, audit).await,
         change => estate.change(change).await.map(|()| Progress::Made),
     }
@@ -263,6 +273,8 @@ impl Pages<'_> {
                 ))
             };
             if listed.key <= self.last {
+                // A proxy may hide which store this is. The next listing goes folder by folder.
+                self.client.note_unsorted_listing();
                 return Err(unfit(format!(" after {:?}, which is not S3's order", self.last)));
             }
             if listed.key != deed::KEY {
