@@ -1,17 +1,18 @@
 //! Moves an original to a tier: reads it at its origin, proves it by its ETag and its checksum, and commits it with
 //! its headers and tags. An object in parts comes in the same parts, so that it can go home with the same ETag.
 
+mod parts;
+
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
-use http::header::{CONTENT_LENGTH, IF_MATCH};
+use http::header::IF_MATCH;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
-use vaultaire_proto::command::custody::{Occasion, OriginalChange, upload_of_move};
-use vaultaire_proto::command::{PutPart, Target};
+use vaultaire_proto::command::custody::{Occasion, OriginalChange};
 use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::{Checksum, ChecksumAlgorithm, ChecksumScope, Part, Version};
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::state::upload::etag_of;
-use vaultaire_proto::{ETag, ObjectKey, Operation};
+use vaultaire_proto::{ETag, ObjectKey};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::origin::{AnswerBody, OriginRequest};
 
@@ -21,7 +22,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::new_version::{NewVersion, Source};
 use crate::ops::put_object::forget_closed;
-use crate::{attributes, checksum, headers, limits, lookup};
+use crate::{attributes, checksum, headers};
 
 /// Waits until so many bytes may be carried. False: moves are paused.
 pub type Pace<'a> = &'a (dyn Fn(u64) -> BoxFuture<'a, bool> + Sync + 'a);
@@ -135,53 +136,6 @@ impl<'a> Fetch<'a> {
             Some(Checksum { algorithm, scope, value })
         });
         Ok(Description { version: version.in_tier(Some(self.tier)), checksum })
-    }
-
-    /// Goes on after the parts of an earlier attempt.
-    async fn fetch_parts(&self, description: &Description<'_>) -> Result<Vec<Part>, Error> {
-        let (OwnedBucket { ctx, row, .. }, Version { etag, size_bytes, .. }) =
-            (self.bucket, self.original);
-        let (transition, attributes) = (self.transition, description.version.attributes().clone());
-        self.bucket.change(self.key, OriginalChange::BeginMove { transition, attributes }).await?;
-        let upload = upload_of_move(ctx.shard(row, self.key), row.id, self.key, transition);
-        let stored = lookup::parts(ctx, row, self.key, upload, (0, etag.parts.into())).await?;
-        let (begun, stored) = stored.ok_or_else(overtaken)?;
-        if begun.attributes.guards != description.version.attributes().guards {
-            return Err(stays("encryption was enabled during its move; move it again"));
-        }
-        let mut parts: Vec<Part> = stored.into_iter().map(|row| row.part).collect();
-        for number in parts.last().map_or(1, |part| part.number + 1)..=limits::PART_NUMBER_MAX {
-            if parts.len() == usize::from(etag.parts) {
-                break;
-            }
-            self.wait(size_bytes / u64::from(etag.parts)).await?;
-            let Some((body, length)) = self.read_part(number).await? else { continue };
-            let (part, written) = self.store(description, number, body, length).await?;
-            let target =
-                Target { bucket: row.id, bucket_generation: row.generation, key: self.key.clone() };
-            let Part { md5, checksum, blob, .. } = part.clone();
-            let put = PutPart { target, upload, number, md5, checksum, blob, digest: md5 };
-            let committed = self.bucket.commit(self.key, Operation::PutPart(put)).await;
-            committed.inspect_err(|error| forget_closed(ctx, error, &written))?;
-            parts.push(part);
-        }
-        Ok(parts)
-    }
-
-    /// None: the upload has left this number out.
-    async fn read_part(&self, number: u16) -> Result<Option<(AnswerBody, u64)>, Error> {
-        let (head, body) = match self.read(Method::GET, Some(number)).await {
-            Err(error) if error.status() == StatusCode::RANGE_NOT_SATISFIABLE => return Ok(None),
-            answer => answer?.into_parts(),
-        };
-        let length =
-            head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-        match length
-            .filter(|_| head.status == StatusCode::PARTIAL_CONTENT || self.original.etag.parts == 1)
-        {
-            Some(length) => Ok(Some((body, length))),
-            None => Err(unproven("the source does not return its parts")),
-        }
     }
 
     async fn store(

@@ -1,0 +1,116 @@
+//! Fetches a multipart original into an upload, so that a move that was cut continues after its last part.
+
+use futures::{StreamExt, stream};
+use http::header::CONTENT_LENGTH;
+use http::{Method, StatusCode};
+use vaultaire_proto::command::custody::{OriginalChange, upload_of_move};
+use vaultaire_proto::command::{PutPart, Target};
+use vaultaire_proto::object::Part;
+use vaultaire_proto::{Operation, UploadId};
+use vaultaire_storage::origin::AnswerBody;
+
+use super::{Description, Fetch, overtaken, stays, unproven};
+use crate::custody::OwnedBucket;
+use crate::error::Error;
+use crate::ops::put_object::forget_closed;
+use crate::{limits, lookup};
+
+/// Each number that an upload left out costs a request, while other moves wait.
+const SKIPPED_NUMBERS_MAX: u16 = 256;
+
+const NO_PARTS: &str = "the source does not return its parts";
+
+impl Fetch<'_> {
+    /// Fetches the parts as they were uploaded.
+    pub(super) async fn fetch_parts(
+        &self,
+        description: &Description<'_>,
+    ) -> Result<Vec<Part>, Error> {
+        let count = self.original.etag.parts;
+        let mut parts = self.begin_upload(description).await?;
+
+        while parts.len() < usize::from(count) {
+            let next = parts.last().map_or(1, |part| part.number + 1);
+            let fetched_bytes: u64 = parts.iter().map(|part| part.blob.content_bytes()).sum();
+            let is_last = parts.len() + 1 == usize::from(count);
+
+            let (number, body, size_bytes) = if fetched_bytes < self.original.size_bytes {
+                self.wait(self.original.size_bytes / u64::from(count)).await?;
+                self.read_next_part(next).await?
+            } else if is_last {
+                // MinIO and SeaweedFS do not serve an empty part. The ETag shows whether there was one.
+                (next, stream::empty().boxed(), 0)
+            } else {
+                return Err(unproven(NO_PARTS));
+            };
+            parts.push(self.add_part(description, number, body, size_bytes).await?);
+        }
+        Ok(parts)
+    }
+
+    /// Returns the parts of an earlier attempt.
+    async fn begin_upload(&self, description: &Description<'_>) -> Result<Vec<Part>, Error> {
+        let OwnedBucket { ctx, row, .. } = self.bucket;
+        let attributes = description.version.attributes();
+
+        let begin = OriginalChange::BeginMove {
+            transition: self.transition,
+            attributes: attributes.clone(),
+        };
+        self.bucket.change(self.key, begin).await?;
+
+        let page = (0, self.original.etag.parts.into());
+        let stored = lookup::parts(ctx, row, self.key, self.upload(), page).await?;
+        let (begun, stored) = stored.ok_or_else(overtaken)?;
+        if begun.attributes.guards != attributes.guards {
+            return Err(stays("encryption was enabled during its move; move it again"));
+        }
+        Ok(stored.into_iter().map(|row| row.part).collect())
+    }
+
+    /// The first part from a number on, with its number and its size.
+    async fn read_next_part(&self, first: u16) -> Result<(u16, AnswerBody, u64), Error> {
+        for number in first..=limits::PART_NUMBER_MAX.min(first + SKIPPED_NUMBERS_MAX) {
+            let (head, body) = match self.read(Method::GET, Some(number)).await {
+                Err(error) if error.status() == StatusCode::RANGE_NOT_SATISFIABLE => continue,
+                Err(error) if error.status() == StatusCode::BAD_REQUEST => break,
+                answer => answer?.into_parts(),
+            };
+
+            let is_part =
+                head.status == StatusCode::PARTIAL_CONTENT || self.original.etag.parts == 1;
+            let length = head.headers.get(CONTENT_LENGTH).and_then(|text| text.to_str().ok());
+            match length.and_then(|text| text.parse().ok()) {
+                Some(size_bytes) if is_part => return Ok((number, body, size_bytes)),
+                Some(_) | None => break,
+            }
+        }
+        Err(unproven(NO_PARTS))
+    }
+
+    async fn add_part(
+        &self,
+        description: &Description<'_>,
+        number: u16,
+        body: AnswerBody,
+        size_bytes: u64,
+    ) -> Result<Part, Error> {
+        let OwnedBucket { ctx, row, .. } = self.bucket;
+        let (part, written) = self.store(description, number, body, size_bytes).await?;
+
+        let target =
+            Target { bucket: row.id, bucket_generation: row.generation, key: self.key.clone() };
+        let Part { md5, checksum, blob, .. } = part.clone();
+        let put =
+            PutPart { target, upload: self.upload(), number, md5, checksum, blob, digest: md5 };
+
+        let committed = self.bucket.commit(self.key, Operation::PutPart(put)).await;
+        committed.inspect_err(|error| forget_closed(ctx, error, &written))?;
+        Ok(part)
+    }
+
+    fn upload(&self) -> UploadId {
+        let OwnedBucket { ctx, row, .. } = self.bucket;
+        upload_of_move(ctx.shard(row, self.key), row.id, self.key, self.transition)
+    }
+}
