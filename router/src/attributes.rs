@@ -50,6 +50,21 @@ pub fn of_any_class(headers: &HeaderMap) -> Result<Attributes, Error> {
     })
 }
 
+/// The headers of another store, which may keep any bytes. A value that is not UTF-8 is read as Latin-1.
+pub fn as_utf8(headers: &HeaderMap) -> HeaderMap {
+    let mut converted = headers.clone();
+
+    for value in converted.values_mut() {
+        if std::str::from_utf8(value.as_bytes()).is_err() {
+            let text: String = value.as_bytes().iter().copied().map(char::from).collect();
+            if let Ok(text) = HeaderValue::from_bytes(text.as_bytes()) {
+                *value = text;
+            }
+        }
+    }
+    converted
+}
+
 fn text(headers: &HeaderMap, name: &str) -> Result<Option<String>, Error> {
     let value = headers.get(name).map(|value| utf8(name, value)).transpose()?;
     Ok(value.filter(|value| !value.is_empty()).map(str::to_owned))
@@ -173,6 +188,16 @@ mod tests {
             of(&headers(&[("content-encoding", "aws-chunked")])).unwrap().headers.content_encoding,
             None
         );
+    }
+
+    #[test]
+    fn latin_1_from_another_store_is_converted() {
+        let mut given = headers(&[("x-amz-meta-city", "Köln")]);
+        given.insert("content-disposition", HeaderValue::from_bytes(b"K\xf6ln").unwrap());
+
+        let attributes = of(&as_utf8(&given)).unwrap();
+        assert_eq!(attributes.headers.content_disposition.as_deref(), Some("Köln"));
+        assert_eq!(attributes.user_metadata, [("city".to_owned(), "Köln".to_owned())]);
     }
 
     #[test]

@@ -4,6 +4,7 @@ mod source;
 mod planning;
 pub mod saving;
 mod custody;
+mod remaining;
 
 use std::path::PathBuf;
 
@@ -43,6 +44,10 @@ pub struct Args {
     /// as another key.
     #[arg(long)]
     exact_keys: bool,
+    /// In own mode, also move objects whose data cannot be verified against their ETag or checksum.
+    /// They keep their ETag and date.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    accept_unverified: Option<bool>,
     /// The bucket name in this cluster [default: the name of the source bucket].
     #[arg(long = "as", value_name = "NAME")]
     name: Option<String>,
@@ -205,6 +210,7 @@ fn request(args: Args) -> Result<admin::AdoptBucketRequest, Error> {
         mode: mode.into(),
         keeps_originals: args.keep_originals,
         has_exact_keys: args.exact_keys,
+        accepts_unverified: args.accept_unverified,
         url: azure_url.or(endpoint),
         azure_account,
         region: args.region.or(region),

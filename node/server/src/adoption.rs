@@ -54,6 +54,7 @@ handlers! {
     ListAdoptionsRequest => list, reads;
     UnadoptBucketRequest => unadopt, |request| Effect::on(&request.name);
     OrderCustodyRequest => owning::order, |request| Effect::on(&request.name);
+    ListRemainingRequest => owning::remaining, reads;
     ResolveStraysRequest => owning::resolve,
         |request| Effect::on(&request.name).unless(request.decision() == admin::StrayDecision::Unspecified);
 }
@@ -84,6 +85,7 @@ async fn adopt(
     let options = OwnOptions {
         keeps_originals: request.keeps_originals,
         has_exact_keys: request.has_exact_keys,
+        accepts_unverified: request.accepts_unverified,
     };
     let present = former.as_ref().and_then(|former| former.row.rules.adoption);
     let mode = first_mode(&name, present.unwrap_or(AdoptionMode::ReadOnly), &request)?;
@@ -168,6 +170,9 @@ fn first_mode(
             Err(rejected(&format!("bucket {name}"), Rejection::Owned))
         }
         _ if present.has_rows() => Ok(present),
+        _ if request.accepts_unverified.is_some() => {
+            Err(Error::Usage("--accept-unverified needs --mode own".to_owned()))
+        }
         _ if request.keeps_originals.is_some() => {
             Err(Error::Usage("--keep-originals needs --mode own".to_owned()))
         }

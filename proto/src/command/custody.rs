@@ -36,6 +36,7 @@ pub enum CustodyChange {
     KeepOriginals(bool),
     StoreGone(bool),
     AcceptUnlisted,
+    AcceptUnverified(bool),
     /// Begins an audit in place of the present one, unless that makes the rows.
     BeginAudit,
     /// Records how far the audit of this revision is. One that ends without a difference proves the rows.

@@ -491,7 +491,8 @@ fn level_of_custody(change: &CustodyChange) -> u32 {
         | CustodyChange::ReleaseBrake(_) => 16,
         CustodyChange::Fence { .. }
         | CustodyChange::BeginIndexing { .. }
-        | CustodyChange::AcceptUnlisted => 22,
+        | CustodyChange::AcceptUnlisted
+        | CustodyChange::AcceptUnverified(_) => 22,
     }
 }
 

@@ -19,7 +19,8 @@ record!(
     absent Some(Self::default())
 );
 record!(
-    CustodyTerms, "terms of a custody", { keeps_originals, checks_writes, checks_deletions, is_store_gone, accepts_unlisted }
+    CustodyTerms, "terms of a custody",
+    { keeps_originals, checks_writes, checks_deletions, is_store_gone, accepts_unlisted, accepts_unverified }
 );
 record!(
     Audit, "audit", { revision, attempt, after, objects, differences, example, holds_writes }, renamed { began: began_ms }
@@ -47,6 +48,7 @@ choice!(
     units [BeginAudit, AcceptUnlisted],
     values {
         KeepOriginals in KeepOriginals { keeps },
+        AcceptUnverified in AcceptUnverified { accepts },
         StoreGone in StoreGone { is_gone },
         Obstacle in Obstacle { text },
         ReleaseBrake in ReleaseBrake { until_ms },

@@ -32,6 +32,8 @@ pub struct CustodyTerms {
     pub is_store_gone: bool,
     /// The bucket may part from an origin that still has objects, and whose listings may omit some.
     pub accepts_unlisted: bool,
+    /// An original moves even if only its size can be verified.
+    pub accepts_unverified: bool,
 }
 
 /// A pass over all keys that compares the origin with the rows.

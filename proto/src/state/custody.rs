@@ -42,6 +42,7 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &CustodyCh
         CustodyChange::KeepOriginals(keeps) => custody.terms.keeps_originals = *keeps,
         CustodyChange::StoreGone(is_gone) => custody.terms.is_store_gone = *is_gone,
         CustodyChange::AcceptUnlisted => custody.terms.accepts_unlisted = true,
+        CustodyChange::AcceptUnverified(accepts) => custody.terms.accepts_unverified = *accepts,
         CustodyChange::Obstacle(obstacle) => custody.obstacle.clone_from(obstacle),
         CustodyChange::ReleaseBrake(until) => custody.released_until = Some(*until),
         CustodyChange::Fence { audit } => {

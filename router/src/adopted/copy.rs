@@ -107,7 +107,7 @@ async fn through_node(ctx: &Arc<Context>, call: Call, named: &SourceName) -> Res
             attributes::CONTENT_HEADERS.contains(&name) || name.starts_with("x-amz-meta-")
         };
         headers = request::kept(&headers, |name| !describes(name));
-        headers.extend(request::kept(&source.headers, describes));
+        headers.extend(request::kept(&attributes::as_utf8(&source.headers), describes));
     }
     let inherits_tags = !is_part && !replaces(&call, "x-amz-tagging-directive")?;
     if inherits_tags {

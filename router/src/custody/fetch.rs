@@ -3,10 +3,13 @@
 
 mod parts;
 
+use std::ops::Range;
+
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
-use http::header::IF_MATCH;
+use http::header::{IF_MATCH, RANGE};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::{Occasion, OriginalChange};
 use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::{Checksum, ChecksumAlgorithm, ChecksumScope, Part, Version};
@@ -16,7 +19,7 @@ use vaultaire_proto::{ETag, ObjectKey};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::origin::{AnswerBody, OriginRequest};
 
-use super::{OwnedBucket, etag_in, failure};
+use super::{FRESH, OwnedBucket, etag_in, failure};
 use crate::body::store::{BlobSource, UncommittedBlob};
 use crate::error::Error;
 use crate::error::code::Code;
@@ -37,6 +40,14 @@ pub struct Fetch<'a> {
     /// The class of the tier if that is an archive.
     pub archive: Option<&'a str>,
     pub pace: Pace<'a>,
+}
+
+/// What a request reads of an object.
+enum Piece {
+    Whole,
+    Part(u16),
+    /// Not empty.
+    Bytes(Range<u64>),
 }
 
 /// What the origin tells of an object beside its bytes.
@@ -75,18 +86,59 @@ impl<'a> Fetch<'a> {
             return Err(stays("the migration of its bucket is being rolled back"));
         }
         if self.original.etag.parts > 0 {
-            let headers = self.read(Method::HEAD, None).await?.into_parts().0.headers;
-            let description = self.describe(&headers).await?;
-            let parts = self.fetch_parts(&description).await?;
-            return self.commit(description, &parts, None).await;
+            return self.move_parts().await;
         }
+
         self.wait(self.original.size_bytes).await?;
-        let (head, body) = self.read(Method::GET, None).await?.into_parts();
+        let (head, body) = self.read(Method::GET, Piece::Whole).await?.into_parts();
         let description = self.describe(&head.headers).await?;
         let (part, written) = self.store(&description, 1, body, self.original.size_bytes).await?;
-        let committed =
-            self.commit(description, std::slice::from_ref(&part), Some(part.clone())).await;
+
+        let parts = std::slice::from_ref(&part);
+        if let Err(error) = self.verify(&description, parts) {
+            self.excuse(error).await?;
+        }
+
+        let committed = self.commit(description, parts, Some(part.clone())).await;
         committed.inspect_err(|error| forget_closed(&self.bucket.ctx, error, &written))
+    }
+
+    async fn move_parts(&self) -> Result<(), Error> {
+        let headers = self.read(Method::HEAD, Piece::Whole).await?.into_parts().0.headers;
+        let description = self.describe(&headers).await?;
+
+        let fetched = self.fetch_parts(&description).await;
+        let parts =
+            match fetched.and_then(|parts| self.verify(&description, &parts).map(|()| parts)) {
+                Ok(parts) => parts,
+                Err(error) => {
+                    self.excuse(error).await?;
+                    // The source may have returned the wrong bytes for a part number.
+                    Box::pin(self.fetch_ranges(&description)).await?
+                }
+            };
+        self.commit(description, &parts, None).await
+    }
+
+    /// Succeeds if the error says that the bytes cannot be verified, and an operator has accepted that.
+    async fn excuse(&self, error: Error) -> Result<(), Error> {
+        let OwnedBucket { ctx, row, .. } = self.bucket;
+        if !error.is(Code::BadDigest) {
+            return Err(error);
+        }
+
+        let terms = queries::bucket_extras(&*ctx.catalog, FRESH, row.id).await?.custody.terms;
+        if !terms.accepts_unverified {
+            return Err(stays(&format!(
+                "{}; to accept it as it is, run `vaultaire adopt {} --accept-unverified` and move \
+                 it again, or copy it onto itself through the cluster",
+                error.message(),
+                row.name
+            )));
+        }
+
+        tracing::warn!(bucket = %row.name, key = %self.key, reason = error.message(), "an object is moved without verification");
+        Ok(())
     }
 
     async fn wait(&self, size_bytes: u64) -> Result<(), Error> {
@@ -96,12 +148,23 @@ impl<'a> Fetch<'a> {
             .ok_or_else(|| Error::slow_down("moves are paused"))
     }
 
-    async fn read(&self, method: Method, part: Option<u16>) -> Result<Response<AnswerBody>, Error> {
-        let (object, number) =
-            (self.bucket.original(self.key)?, part.map(|number| number.to_string()));
-        let query = number.iter().map(|number| ("partNumber", number.as_str())).collect();
-        let mut request =
-            OriginRequest { method, key: object.key, query, ..OriginRequest::default() };
+    async fn read(&self, method: Method, piece: Piece) -> Result<Response<AnswerBody>, Error> {
+        let object = self.bucket.original(self.key)?;
+        let number;
+        let mut request = OriginRequest { method, key: object.key, ..OriginRequest::default() };
+
+        match piece {
+            Piece::Whole => {}
+            Piece::Part(part) => {
+                number = part.to_string();
+                request.query.push(("partNumber", &number));
+            }
+            Piece::Bytes(range) => {
+                let text = format!("bytes={}-{}", range.start, range.end - 1);
+                request.headers.extend(HeaderValue::try_from(text).map(|value| (RANGE, value)));
+            }
+        }
+
         request.headers.insert(IF_MATCH, headers::etag(self.original.etag));
         request.headers.insert("x-amz-checksum-mode", HeaderValue::from_static("ENABLED"));
         let answer = object.client.send(request).await.map_err(failure)?;
@@ -113,7 +176,7 @@ impl<'a> Fetch<'a> {
 
     async fn describe(&self, headers: &HeaderMap) -> Result<Description<'a>, Error> {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-        let mut attributes = attributes::of_any_class(headers)?;
+        let mut attributes = attributes::of_any_class(&attributes::as_utf8(headers))?;
         // The header that counts tags is left out for a key that may not read them.
         attributes.tags = match self.bucket.original(self.key)?.tags().await {
             Err(error) if error.has_status(StatusCode::NOT_IMPLEMENTED) => Vec::new(),
@@ -127,10 +190,13 @@ impl<'a> Fetch<'a> {
 
         let checksum = checksum::ALL.into_iter().find_map(|algorithm| {
             let value = text(checksum::header(algorithm))?;
-            let scope = if value.contains('-') {
-                ChecksumScope::Composite
-            } else {
-                ChecksumScope::FullObject
+            let scope = match value.split_once('-') {
+                None => ChecksumScope::FullObject,
+                Some((_, count)) if count.parse() == Ok(self.original.etag.parts) => {
+                    ChecksumScope::Composite
+                }
+                // MinIO gives the copy of a multipart object the checksum of parts that the copy does not have.
+                Some(_) => return None,
             };
             let value = checksum::decode(algorithm, value.split('-').next()?).ok()?;
             Some(Checksum { algorithm, scope, value })
@@ -160,26 +226,36 @@ impl<'a> Fetch<'a> {
         Ok((Part { number, md5: written.md5, checksum, blob: written.blob.clone() }, written))
     }
 
+    fn verify(&self, description: &Description<'_>, parts: &[Part]) -> Result<(), Error> {
+        let etag = match parts {
+            [whole] if self.original.etag.parts == 0 => ETag::whole(whole.md5),
+            _ => etag_of(parts),
+        };
+        // What KMS encrypts has no MD5 for an ETag.
+        let has_md5 = !matches!(
+            description.version.attributes().guards.encryption,
+            Some(Encryption::Named { .. })
+        );
+
+        let size_bytes: u64 = parts.iter().map(|part| part.blob.content_bytes()).sum();
+        if has_md5 && etag != self.original.etag || size_bytes != self.original.size_bytes {
+            return Err(unproven("its bytes do not match its ETag"));
+        }
+        if description.checksum.is_some() && description.checksum_of(parts) != description.checksum
+        {
+            return Err(unproven("its bytes do not match its checksum"));
+        }
+        Ok(())
+    }
+
+    /// The shard checks the size.
     async fn commit(
         &self,
         description: Description<'_>,
         parts: &[Part],
         whole: Option<Part>,
     ) -> Result<(), Error> {
-        let etag = whole.as_ref().map_or_else(|| etag_of(parts), |part| ETag::whole(part.md5));
-        // What KMS encrypts has no MD5 for an ETag.
-        let has_md5 = !matches!(
-            description.version.attributes().guards.encryption,
-            Some(Encryption::Named { .. })
-        );
-        let size_bytes: u64 = parts.iter().map(|part| part.blob.content_bytes()).sum();
-        if has_md5 && etag != self.original.etag || size_bytes != self.original.size_bytes {
-            return Err(unproven("its bytes do not match its ETag"));
-        }
         let checksum = description.checksum_of(parts);
-        if description.checksum.is_some() && checksum != description.checksum {
-            return Err(unproven("its bytes do not match its checksum"));
-        }
         let (transition, archive) = (self.transition, self.archive.map(str::to_owned));
         let change = OriginalChange::Move {
             transition,
@@ -215,7 +291,7 @@ fn stays(why: &str) -> Error {
 }
 
 fn unproven(why: &str) -> Error {
-    stays(&format!("{why}; to accept it as it is, copy it onto itself through the cluster"))
+    Error::with(Code::BadDigest, why.to_owned())
 }
 
 fn overtaken() -> Error {

@@ -8,7 +8,7 @@ use vaultaire_runtime::admin::{
 };
 use vaultaire_runtime::grpc::names::BUCKETS;
 
-use super::Line;
+use super::{Line, remaining};
 use crate::client::Target;
 use crate::output::{Output, bare, bytes, dollars, table, time};
 
@@ -28,6 +28,14 @@ pub enum Command {
         /// Which object to keep. The other one is deleted.
         #[arg(long, value_name = "SIDE")]
         keep: Option<Side>,
+    },
+    /// List the objects that are only in the source bucket, or during a rollback those that are not
+    /// written back yet.
+    Remaining {
+        name: String,
+        /// Only keys with this prefix.
+        #[arg(long, default_value = "", hide_default_value = true)]
+        prefix: String,
     },
     /// Suspend the mass-deletion guard on the source of a migrating bucket for one hour.
     #[command(alias = "release-brake")]
@@ -58,6 +66,9 @@ pub async fn run(command: &Command, target: &Target, output: Output) -> Result<(
     let (name, order, text) = match command {
         Command::Resolve { name, prefix, keep } => {
             return resolve(target, (name, prefix), *keep, output).await;
+        }
+        Command::Remaining { name, prefix } => {
+            return remaining::run(target, name, prefix, output).await;
         }
         Command::Compare { name } => {
             (name, CustodyOrder::Compare, "is being compared with its source bucket")
@@ -177,7 +188,14 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
     lines.extend((*remnants > 0).then(|| {
         ("", format!("{remnants} stale source objects (moved, overwritten or deleted) {fate}"))
     }));
-    lines.extend((!custody.refusal.is_empty()).then(|| ("not moved", custody.refusal.clone())));
+    if !custody.refusal.is_empty() {
+        lines.push(("not moved", custody.refusal.clone()));
+        lines.push(("", format!("`vaultaire adopt remaining {name}` lists all such objects")));
+    }
+    if custody.accepts_unverified {
+        let text = "objects that do not match their ETag or checksum are moved all the same";
+        lines.push(("warning", text.to_owned()));
+    }
     lines.extend(
         custody
             .last_audit
@@ -269,6 +287,7 @@ pub fn to_json(custody: &Custody) -> Value {
         "keeps_originals": custody.keeps_originals,
         "checks_conditions": custody.checks_conditions,
         "normalizes": custody.normalizes,
+        "accepts_unverified": custody.accepts_unverified,
         "audit": custody.audit.as_ref().map(audit),
         "last_audit": custody.last_audit.as_ref().map(audit),
     })

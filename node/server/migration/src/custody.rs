@@ -1,11 +1,13 @@
 //! The work on adopted buckets that the cluster owns. The leader of the control group runs a steward for each. All
 //! that is to do is in the rows and every command is a compare-and-set, so a steward may die, or have a twin.
 //!
-//! In reading order: `orders` (what operators ask for), `steward` (what follows in each mode), `audit` (makes the
-//! rows, and compares them with the origin), `cutover` (makes the rows the truth), `copies` (verifies what has
-//! moved), `remains` (deletes there), `homeward` (writes back). Originals move to tiers by the `tiers::mover`.
+//! In reading order: `orders` (what operators ask for), `remaining` (lists what is left to do), `steward` (what
+//! follows in each mode), `audit` (makes the rows, and compares them with the origin), `cutover` (makes the rows the
+//! truth), `copies` (verifies what has moved), `remains` (deletes there), `homeward` (writes back). Originals move to
+//! tiers by the `tiers::mover`.
 
 pub mod orders;
+pub mod remaining;
 mod steward;
 mod audit;
 mod cutover;

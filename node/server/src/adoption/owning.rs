@@ -107,6 +107,9 @@ pub async fn steer(
         }
         return estate.own(options).await;
     }
+    if let Some(accepts) = options.accepts_unverified {
+        estate.accept_unverified(accepts).await?;
+    }
     if let Some(keeps_originals) = options.keeps_originals {
         estate.keep_originals(keeps_originals).await?;
     }
@@ -163,6 +166,23 @@ pub async fn resolve(
         modified_ms: stray.found.map(|found| found.modified.0),
     });
     Ok(admin::ResolveStraysResponse { strays: strays.collect() })
+}
+
+pub async fn remaining(
+    ctx: &AdoptionContext,
+    request: admin::ListRemainingRequest,
+) -> Result<admin::ListRemainingResponse, Error> {
+    let estate = named(ctx, &request.name).await?;
+    let page = estate.remaining(request.prefix, request.after).await?;
+
+    let objects = page.objects.into_iter().map(|object| admin::RemainingObject {
+        key: object.key.to_string(),
+        size_bytes: object.version.size_bytes,
+    });
+    Ok(admin::ListRemainingResponse {
+        objects: objects.collect(),
+        continues_after: page.continues_after,
+    })
 }
 
 /// Also returns what is wrong.
@@ -231,6 +251,7 @@ pub async fn status(
         checks_conditions: terms.checks_writes && terms.checks_deletions,
         audit: audit.map(shown),
         last_audit: last_audit.map(shown),
+        accepts_unverified: terms.accepts_unverified,
         normalizes: rule_names(row.rules.keys),
     };
     Ok((Some(custody), problems))

@@ -24,6 +24,7 @@ const TERMS: CustodyTerms = CustodyTerms {
     checks_deletions: true,
     is_store_gone: true,
     accepts_unlisted: false,
+    accepts_unverified: false,
 };
 
 pub fn check(golden: &mut Golden, bucket: Bucket) {
@@ -200,6 +201,7 @@ fn commands_of_level_22() -> Vec<(&'static str, Operation)> {
                 },
             },
         ),
+        ("custody.accept_unverified", custody(CustodyChange::AcceptUnverified(true))),
         ("permit.grant", permit(PermitChange::Grant { generation: 2, keys: vec![key()] })),
         ("permit.expire", permit(PermitChange::Expire(TimeMs(9)))),
     ]

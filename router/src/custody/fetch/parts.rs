@@ -1,7 +1,9 @@
 //! Fetches a multipart original into an upload, so that a move that was cut continues after its last part.
 
+use std::ops::Range;
+
 use futures::{StreamExt, stream};
-use http::header::CONTENT_LENGTH;
+use http::header::{CONTENT_LENGTH, CONTENT_RANGE};
 use http::{Method, StatusCode};
 use vaultaire_proto::command::custody::{OriginalChange, upload_of_move};
 use vaultaire_proto::command::{PutPart, Target};
@@ -9,7 +11,7 @@ use vaultaire_proto::object::Part;
 use vaultaire_proto::{Operation, UploadId};
 use vaultaire_storage::origin::AnswerBody;
 
-use super::{Description, Fetch, overtaken, stays, unproven};
+use super::{Description, Fetch, Piece, overtaken, stays, unproven};
 use crate::custody::OwnedBucket;
 use crate::error::Error;
 use crate::ops::put_object::forget_closed;
@@ -17,6 +19,9 @@ use crate::{limits, lookup};
 
 /// Each number that an upload left out costs a request, while other moves wait.
 const SKIPPED_NUMBERS_MAX: u16 = 256;
+
+/// The smallest part that S3 accepts before the last one.
+const PART_BYTES_MIN: u64 = 5 << 20;
 
 const NO_PARTS: &str = "the source does not return its parts";
 
@@ -48,6 +53,40 @@ impl Fetch<'_> {
         Ok(parts)
     }
 
+    /// Fetches the object in as many ranges as its ETag has parts. They replace what was fetched before.
+    pub(super) async fn fetch_ranges(
+        &self,
+        description: &Description<'_>,
+    ) -> Result<Vec<Part>, Error> {
+        let former = self.begin_upload(description).await?;
+        let mut parts: Vec<Part> = Vec::new();
+
+        for range in ranges(self.original.size_bytes, self.original.etag.parts) {
+            let next = parts.last().map_or(1, |part| part.number + 1);
+            let number = former.get(parts.len()).map_or(next, |part| part.number);
+            let size_bytes = range.end - range.start;
+
+            self.wait(size_bytes).await?;
+            let body = self.read_range(range).await?;
+            parts.push(self.add_part(description, number, body, size_bytes).await?);
+        }
+        Ok(parts)
+    }
+
+    async fn read_range(&self, range: Range<u64>) -> Result<AnswerBody, Error> {
+        if range.is_empty() {
+            return Ok(stream::empty().boxed());
+        }
+
+        let expected =
+            format!("bytes {}-{}/{}", range.start, range.end - 1, self.original.size_bytes);
+        let answer = self.read(Method::GET, Piece::Bytes(range)).await?;
+        if answer.headers().get(CONTENT_RANGE).is_none_or(|found| *found != expected) {
+            return Err(stays("the source returns neither its parts nor ranges of it"));
+        }
+        Ok(answer.into_body())
+    }
+
     /// Returns the parts of an earlier attempt.
     async fn begin_upload(&self, description: &Description<'_>) -> Result<Vec<Part>, Error> {
         let OwnedBucket { ctx, row, .. } = self.bucket;
@@ -71,7 +110,7 @@ impl Fetch<'_> {
     /// The first part from a number on, with its number and its size.
     async fn read_next_part(&self, first: u16) -> Result<(u16, AnswerBody, u64), Error> {
         for number in first..=limits::PART_NUMBER_MAX.min(first + SKIPPED_NUMBERS_MAX) {
-            let (head, body) = match self.read(Method::GET, Some(number)).await {
+            let (head, body) = match self.read(Method::GET, Piece::Part(number)).await {
                 Err(error) if error.status() == StatusCode::RANGE_NOT_SATISFIABLE => continue,
                 Err(error) if error.status() == StatusCode::BAD_REQUEST => break,
                 answer => answer?.into_parts(),
@@ -112,5 +151,30 @@ impl Fetch<'_> {
     fn upload(&self) -> UploadId {
         let OwnedBucket { ctx, row, .. } = self.bucket;
         upload_of_move(ctx.shard(row, self.key), row.id, self.key, self.transition)
+    }
+}
+
+/// Splits an object so that a rollback can upload the same parts, if its size allows that.
+fn ranges(size_bytes: u64, count: u16) -> Vec<Range<u64>> {
+    let count = u64::from(count);
+    let even_bytes = size_bytes.div_ceil(count);
+    let is_large = size_bytes >= PART_BYTES_MIN * (count - 1);
+    let part_bytes = if is_large { even_bytes.max(PART_BYTES_MIN) } else { even_bytes };
+
+    let start = |place: u64| size_bytes.min(place * part_bytes);
+    (0..count).map(|place| start(place)..start(place + 1)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_cover_the_object_in_parts_that_s3_accepts() {
+        const MIN: u64 = PART_BYTES_MIN;
+        assert_eq!(ranges(MIN + 2, 2), [0..MIN, MIN..MIN + 2]);
+        assert_eq!(ranges(MIN, 2), [0..MIN, MIN..MIN]);
+        assert_eq!(ranges(4 * MIN + 1, 2), [0..2 * MIN + 1, 2 * MIN + 1..4 * MIN + 1]);
+        assert_eq!(ranges(10, 3), [0..4, 4..8, 8..10]);
     }
 }

@@ -23,6 +23,8 @@ pub struct OwnOptions {
     pub keeps_originals: Option<bool>,
     /// The bucket does not take over its origin's rules for keys.
     pub has_exact_keys: bool,
+    /// None: as before.
+    pub accepts_unverified: Option<bool>,
 }
 
 impl Estate<'_> {
@@ -53,6 +55,9 @@ impl Estate<'_> {
                 deed::KEY
             ))
         })?;
+        if let Some(accepts) = options.accepts_unverified {
+            self.accept_unverified(accepts).await?;
+        }
         if let Some(keeps) = options.keeps_originals {
             self.change(CustodyChange::KeepOriginals(keeps)).await?;
         }
@@ -91,6 +96,10 @@ impl Estate<'_> {
     pub async fn keep_originals(&self, keeps_originals: bool) -> Result<(), Error> {
         self.check_has_rows()?;
         self.change(CustodyChange::KeepOriginals(keeps_originals)).await
+    }
+
+    pub async fn accept_unverified(&self, accepts: bool) -> Result<(), Error> {
+        self.change(CustodyChange::AcceptUnverified(accepts)).await
     }
 
     pub async fn go_home(&self) -> Result<(), Error> {
@@ -227,7 +236,7 @@ impl Estate<'_> {
             .map_err(failed)
     }
 
-    fn check_has_rows(&self) -> Result<(), Error> {
+    pub(super) fn check_has_rows(&self) -> Result<(), Error> {
         let name = &self.row().name;
         self.mode.has_rows().then_some(()).ok_or_else(|| {
             Error::Unmet(format!(

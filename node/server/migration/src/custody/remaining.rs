@@ -1,0 +1,32 @@
+//! Lists the objects that a migration still has to move, or that its rollback still has to write back.
+
+use vaultaire_cluster::error::Error;
+use vaultaire_data::buckets::object_pages::ObjectPages;
+use vaultaire_proto::catalog::ListedObject;
+use vaultaire_proto::state::deviation::deviates;
+
+use super::Estate;
+
+#[derive(Debug)]
+pub struct RemainingPage {
+    /// It may be empty although more pages follow.
+    pub objects: Vec<ListedObject>,
+    /// None: this is the last page.
+    pub continues_after: Option<String>,
+}
+
+impl Estate<'_> {
+    pub async fn remaining(&self, prefix: String, after: String) -> Result<RemainingPage, Error> {
+        self.check_has_rows()?;
+
+        let mut pages = ObjectPages::new(self.row().id, prefix).after(after);
+        let mut objects = pages.next(self.proposer.catalog()).await?.unwrap_or_default();
+        if self.mode.is_going_home() {
+            objects.retain(|object| deviates(&object.version));
+        } else {
+            objects.retain(|object| object.version.is_original());
+        }
+
+        Ok(RemainingPage { objects, continues_after: pages.continues_after().map(str::to_owned) })
+    }
+}
