@@ -2,11 +2,12 @@
 //! are for operators.
 //!
 //! `fetch` moves an original to a tier, `evidence` checks the copy, and `home` changes a key at the origin.
-//! `unlisted` indexes what the origin's listings leave out.
+//! `obstacles` says what cannot be written back, and `unlisted` indexes what the origin's listings leave out.
 
 pub mod fetch;
 pub mod evidence;
 pub mod home;
+mod obstacles;
 mod unlisted;
 
 use std::sync::Arc;

@@ -18,6 +18,7 @@ use vaultaire_proto::{ETag, ObjectKey};
 use vaultaire_storage::origin::listing;
 use vaultaire_storage::origin::tags::Original;
 use vaultaire_storage::origin::writes::{Content, Expected};
+use vaultaire_storage::provider::Provider;
 use vaultaire_storage::region::foreign::description;
 
 use super::evidence::DeletionEvidence;
@@ -31,6 +32,8 @@ use crate::reader::ObjectReader;
 
 /// No DELETE is sent later after its claim was asked for, so that it arrives while that lasts.
 const DELETE_WITHIN: Duration = Duration::from_millis(CLAIM_MS_MIN / 2);
+
+const CLASS: &str = "x-amz-storage-class";
 
 /// A key that this worker alone may change at the origin.
 struct Claim<'a> {
@@ -71,9 +74,8 @@ impl OwnedBucket {
             let seen = self.look(key).await?;
             let Some(head) = &seen.head else { return Ok(false) };
 
-            let other = self.key_at_origin(key).await?;
-            if other != *key {
-                return Err(unfit(format!("the source takes its key for {:?}", other.as_str())));
+            if let Some(why) = self.obstacle(&seen).await? {
+                return Err(unfit(why));
             }
 
             let Some(claim) = self.claim(&seen, terms, Some(head.etag)).await? else {
@@ -186,22 +188,43 @@ impl Claim<'_> {
             .await?;
         let version = version.ok_or_else(|| Error::new(Code::PreconditionFailed))?;
         ObjectReader::new(self.bucket.ctx.clone()).check_readable(&version)?;
-        let etag = match version.etag.parts {
-            0 => {
-                let (content, expected) =
-                    (self.content(&version, 0)?, self.condition(self.terms.checks_writes).await?);
-                self.object.put(describe(&version)?, content, expected).await.map_err(failure)?
+
+        let mut headers = describe(&version)?;
+        // MinIO refuses a class before it has read the body, which a large PUT sees as a broken connection.
+        let is_minio = self.object.client.capabilities().provider == Provider::Minio;
+        if is_minio && version.attributes.storage_class != "REDUCED_REDUNDANCY" {
+            headers.remove(CLASS);
+        }
+
+        let etag = match self.upload(&version, headers.clone()).await {
+            Err(error) if error.is(Code::InvalidStorageClass) && headers.contains_key(CLASS) => {
+                headers.remove(CLASS);
+                self.upload(&version, headers).await?
             }
-            _ => self.write_parts(&version).await?,
+            etag => etag?,
         };
+
         let found = self.find().await?.filter(|found| ETag::parse(&etag) == Ok(found.etag));
         found.map(Some).ok_or_else(|| {
             Error::slow_down("the source bucket does not list it after it was written")
         })
     }
 
-    async fn write_parts(&self, version: &Version) -> Result<String, Error> {
-        let mut upload = self.object.begin_upload(describe(version)?).await.map_err(failure)?;
+    /// Returns the ETag.
+    async fn upload(&self, version: &Version, headers: HeaderMap) -> Result<String, Error> {
+        if version.etag.parts > 0 {
+            return self.write_parts(version, headers).await;
+        }
+
+        // SeaweedFS takes the folder of `d/x` for an object `d/`, and refuses `If-None-Match`.
+        let is_folder =
+            self.object.key.ends_with('/') && self.object.client.capabilities().has_folders();
+        let expected = self.condition(self.terms.checks_writes && !is_folder).await?;
+        self.object.put(headers, self.content(version, 0)?, expected).await.map_err(failure)
+    }
+
+    async fn write_parts(&self, version: &Version, headers: HeaderMap) -> Result<String, Error> {
+        let mut upload = self.object.begin_upload(headers).await.map_err(failure)?;
         let outcome = async {
             for place in 0..usize::from(version.etag.parts) {
                 upload.add(self.content(version, place)?).await.map_err(failure)?;
@@ -248,6 +271,7 @@ impl Claim<'_> {
         outcome: Result<Option<Fingerprint>, Error>,
         sent: Option<&Version>,
     ) -> Result<bool, Error> {
+        let is_write = sent.is_some();
         let (found, sent) = match &outcome {
             Ok(found) => (found.clone(), sent),
             Err(error) if error.status().is_client_error() => (self.seen.found.clone(), None),
@@ -264,7 +288,20 @@ impl Claim<'_> {
         let is_released = self.bucket.change(&self.seen.key, change).await?;
         match outcome {
             Err(error) if error.status() == StatusCode::PRECONDITION_FAILED => {
-                self.bucket.sight(&self.seen.key, Occasion::Doubt).await.map(|_| false)
+                let now = self.bucket.look(&self.seen.key).await?;
+                self.bucket.tell(&now, Occasion::Doubt).await?;
+
+                // Nothing has changed, so the next attempt would fail in the same way.
+                let is_unchanged = now.found == self.seen.found && now.head == self.seen.head;
+                if is_unchanged && is_write {
+                    return Err(unfit("the source refuses a condition that holds".to_owned()));
+                }
+                Ok(false)
+            }
+            Ok(Some(found))
+                if sent.is_some_and(|version| version.size_bytes != found.size_bytes) =>
+            {
+                Err(unfit(format!("the source lists it with {} bytes", found.size_bytes)))
             }
             outcome => outcome.map(|_| is_released),
         }
@@ -299,7 +336,7 @@ fn describe(version: &Version) -> Result<HeaderMap, Error> {
     let more = [
         (ALGORITHM, key_id.as_ref().map(|_| "aws:kms".to_owned())),
         (KMS_KEY, key_id),
-        ("x-amz-storage-class", Some(version.attributes.storage_class.clone())),
+        (CLASS, Some(version.attributes.storage_class.clone())),
         ("x-amz-checksum-algorithm", of_parts.map(|sum| checksum::name(sum.algorithm).to_owned())),
         ("x-amz-checksum-type", of_parts.map(|sum| checksum::scope_name(sum.scope).to_owned())),
     ];

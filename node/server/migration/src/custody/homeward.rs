@@ -11,7 +11,7 @@ use vaultaire_proto::catalog::{ListItem, ListUploads, queries};
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::row::custody::Deviation;
 use vaultaire_proto::row::origin::AdoptionMode;
-use vaultaire_proto::{GroupId, ObjectKey};
+use vaultaire_proto::{BucketName, GroupId, ObjectKey};
 use vaultaire_runtime::workers::WorkerContext;
 
 use super::remains::Deleter;
@@ -28,6 +28,8 @@ const LARGE_AT_ONCE: usize = 8;
 /// Longer than writes wait, since a round is faster without them.
 const SHORT_ROUND_MAX: Duration = Duration::from_secs(15);
 
+const REFUSALS_NAMED_MAX: usize = 10;
+
 const OUTRUN: &str = "clients change objects faster than they can be written back; reduce the write rate for a while";
 
 struct Round<'a> {
@@ -37,6 +39,15 @@ struct Round<'a> {
     /// The first of each. One key does not keep the others from going home.
     held: Option<String>,
     failure: Option<Error>,
+    refused: Refusals,
+}
+
+/// The objects that a round could not write back.
+#[derive(Default)]
+struct Refusals {
+    count: usize,
+    /// The first keys, each with its reason.
+    named: Vec<String>,
 }
 
 /// What a round does about a key.
@@ -58,7 +69,9 @@ pub async fn step(
 ) -> Result<Progress, Error> {
     let (began, mut round) = (
         Instant::now(),
-        Round { context, estate, limits, held: None, failure: None }.run(deleter).boxed(),
+        Round { context, estate, limits, held: None, failure: None, refused: Refusals::default() }
+            .run(deleter)
+            .boxed(),
     );
     if estate.mode == AdoptionMode::Returning {
         let backlog = estate.totals().await?.deviations;
@@ -110,6 +123,7 @@ impl Round<'_> {
             self.carry(page, deleter).await?;
         }
         self.failure.take().map_or(Ok(()), Err)?;
+        self.refused.check(&row.name)?;
         Ok(self.held.take().or(self.open_upload().await?).map_or(Progress::Made, Progress::Held))
     }
 
@@ -162,7 +176,9 @@ impl Round<'_> {
                 objects.into_iter().map(|(key, size_bytes)| send(estate, limits, key, size_bytes)),
             );
             let outcomes: Vec<_> = stream::iter(sends).buffer_unordered(at_once).collect().await;
-            self.failure = self.failure.take().or(outcomes.into_iter().find_map(Result::err));
+            for refusal in outcomes.into_iter().filter_map(Result::err) {
+                self.refused.add(refusal);
+            }
         }
         Ok(())
     }
@@ -214,15 +230,38 @@ impl Round<'_> {
     }
 }
 
+impl Refusals {
+    fn add(&mut self, refusal: String) {
+        self.count += 1;
+        if self.named.len() < REFUSALS_NAMED_MAX {
+            self.named.push(refusal);
+        }
+    }
+
+    fn check(&mut self, bucket: &BucketName) -> Result<(), Error> {
+        if self.count == 0 {
+            return Ok(());
+        }
+
+        self.named.sort();
+        Err(Error::Unmet(format!(
+            "{} object(s) cannot be written back; `vaultaire adopt remaining {bucket}` lists them. \
+             If the source will not take one, rename, retag or delete it through the cluster, and \
+             run `vaultaire adopt {bucket} --mode shared` again. {}",
+            self.count,
+            self.named.join("; ")
+        )))
+    }
+}
+
+/// The error names the key and the reason.
 async fn send(
     estate: &Estate<'_>,
     limits: &MoveLimits,
     key: ObjectKey,
     size_bytes: u64,
-) -> Result<bool, Error> {
+) -> Result<bool, String> {
     limits.bytes.take(size_bytes).await;
     let outcome = estate.bucket.send_home(&key, estate.custody.terms).await;
-    outcome.map_err(|error| {
-        Error::Unmet(format!("{:?} cannot be written back: {}", key.as_str(), error.message()))
-    })
+    outcome.map_err(|error| format!("{:?}: {}", key.as_str(), error.message()))
 }

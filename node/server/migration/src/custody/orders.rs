@@ -106,7 +106,9 @@ impl Estate<'_> {
         match self.mode {
             Indexing => self.enter(Some(Clearing)).await,
             Owned | Parting => self.enter(Some(Returning)).await,
-            ReadOnly | Shared | Returning | Closing | Clearing | Parted => self.check_not_parted(),
+            // The steward then tries again at once, however long it meant to pause.
+            Returning => self.change(CustodyChange::Obstacle(String::new())).await,
+            ReadOnly | Shared | Closing | Clearing | Parted => self.check_not_parted(),
         }
     }
 

@@ -71,10 +71,7 @@ impl Steward {
                 continue;
             };
             // Every command of an operator changes one of the two, and so ends a rest.
-            let orders = (
-                estate.row().generation,
-                Custody { obstacle: String::new(), ..estate.custody.clone() },
-            );
+            let mut orders = (estate.row().generation, estate.custody.clone());
             if rest
                 .as_ref()
                 .is_none_or(|(former, until)| *former != orders || *until <= Instant::now())
@@ -82,8 +79,8 @@ impl Steward {
                 let outcome = self.step(&context, &estate).boxed().await;
                 self.failures = if outcome.is_ok() { 0 } else { self.failures + 1 };
                 let pause = self.failures.checked_sub(1).map_or(Duration::ZERO, |n| BACKOFF.nth(n));
+                orders.1.obstacle = report(&estate, &outcome).await;
                 rest = Some((orders, Instant::now() + pause));
-                report(&estate, &outcome).await;
                 if matches!(outcome, Ok(Progress::Made)) {
                     continue;
                 }
@@ -191,19 +188,22 @@ impl Steward {
     }
 }
 
-async fn report(estate: &Estate<'_>, outcome: &Result<Progress, Error>) {
+/// Returns the obstacle that the bucket's row has afterwards.
+async fn report(estate: &Estate<'_>, outcome: &Result<Progress, Error>) -> String {
     let obstacle = match outcome {
         Ok(Progress::Made | Progress::Idle) => String::new(),
         Ok(Progress::Held(why)) => why.clone(),
         Err(error) => error.to_string().chars().take(OBSTACLE_CHARS_MAX).collect(),
     };
     if obstacle == estate.custody.obstacle {
-        return;
+        return obstacle;
     }
     if !obstacle.is_empty() {
         tracing::warn!(bucket = %estate.row().name, obstacle, "a migration is blocked");
     }
-    if let Err(error) = estate.change(CustodyChange::Obstacle(obstacle)).await {
+    if let Err(error) = estate.change(CustodyChange::Obstacle(obstacle.clone())).await {
         tracing::debug!(%error, "the reason for a blocked migration could not be recorded; will retry");
+        return estate.custody.obstacle.clone();
     }
+    obstacle
 }
