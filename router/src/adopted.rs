@@ -84,6 +84,12 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         }
         Way::Read => read(ctx, &mut call, None).await,
         Way::Write => Box::pin(write(ctx, call)).await,
+        Way::Refused(_)
+            if call.operation == Operation::PutBucketNotificationConfiguration
+                && !row.rules.is_forwarded() =>
+        {
+            s3::serve_own(ctx, call).await
+        }
         Way::Refused(why) => {
             access::bucket(ctx, &mut call).await?;
             Err(why.error())

@@ -94,7 +94,7 @@ pub(super) fn add(context: &mut Context<'_>, new: &NewBucket) -> Result<Bucket, 
 /// checked again.
 pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketChange) -> Outcome {
     let row = open_bucket(context, id)?;
-    origin::check_change(&row, change)?;
+    origin::check_change(context, &row, change)?;
     let mut rules = row.rules;
     let subject = SubjectKind::Bucket.named(row.name.as_str());
     match change {

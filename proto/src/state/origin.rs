@@ -3,6 +3,7 @@
 
 use crate::command::NewBucket;
 use crate::command::changes::BucketChange;
+use crate::command::level::FENCED_CUTOVER_LEVEL;
 use crate::id::{BucketId, UserId};
 use crate::name::BucketName;
 use crate::rejection::Rejection;
@@ -10,8 +11,8 @@ use crate::response::Response;
 use crate::row::Bucket;
 use crate::row::origin::{AdoptionMode, OriginBucket};
 use crate::row::rules::{BucketRules, ObjectOwnership};
-use crate::state::bucket;
 use crate::state::context::{Context, Outcome};
+use crate::state::{bucket, cluster_status};
 
 /// Access control lists never count, since those of objects name accounts of the origin.
 pub(crate) fn adopt(
@@ -45,8 +46,19 @@ pub(crate) fn refuse_adopted(row: &Bucket) -> Result<(), Rejection> {
     row.rules.adoption.map_or(Ok(()), |_| Err(Rejection::Adopted))
 }
 
-pub(crate) fn check_change(row: &Bucket, change: &BucketChange) -> Result<(), Rejection> {
+pub(crate) fn check_change(
+    context: &Context<'_>,
+    row: &Bucket,
+    change: &BucketChange,
+) -> Result<(), Rejection> {
+    // Older releases refuse these settings, and all replicas must decide alike.
+    let takes_own_settings = || {
+        !row.rules.is_forwarded()
+            && cluster_status::get(context.tables).kinds >= FENCED_CUTOVER_LEVEL
+    };
+
     match change {
+        BucketChange::Events(_) if takes_own_settings() => Ok(()),
         BucketChange::Origin { mode, .. } => match row.rules.adoption {
             None => Err(Rejection::NotAdopted),
             Some(former) if former == *mode => Ok(()),

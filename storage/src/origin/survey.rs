@@ -98,6 +98,32 @@ async fn lifecycle_rules(client: &OriginClient) -> Option<Value> {
     }
 }
 
+/// Whether a notification rule reports deletions. False also if the key may not read the rules.
+pub async fn reports_deletions(client: &OriginClient) -> Result<bool, OriginError> {
+    let unreadable = [
+        StatusCode::FORBIDDEN,
+        StatusCode::NOT_FOUND,
+        StatusCode::NOT_IMPLEMENTED,
+        StatusCode::BAD_REQUEST,
+        StatusCode::METHOD_NOT_ALLOWED,
+    ];
+    match client.read("", &[("notification", "")]).await {
+        Ok(document) => Ok(has_deletion_rule(&document)),
+        Err(error) if unreadable.iter().any(|status| error.has_status(*status)) => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// SeaweedFS answers with a listing, so the text of the document cannot be searched.
+fn has_deletion_rule(document: &[u8]) -> bool {
+    let found = |path: &[&str]| texts(document, path).unwrap_or_default();
+    let kinds = ["QueueConfiguration", "TopicConfiguration", "CloudFunctionConfiguration"];
+    let mut events = kinds.into_iter().flat_map(|kind| found(&[kind, "Event"]));
+
+    events.any(|event| event.starts_with("s3:ObjectRemoved:"))
+        || !found(&["EventBridgeConfiguration"]).is_empty()
+}
+
 async fn tag_listeners(client: &OriginClient) -> Vec<&'static str> {
     let (events, replication) =
         futures::join!(document(client, "notification"), setting(client, "replication", &["Rule"]));
@@ -118,4 +144,24 @@ async fn backend(client: &OriginClient) -> Result<Option<String>, OriginError> {
         identity::is_identity(&client.read(&key, &[]).await.ok()?).then_some(key)
     });
     Ok(join_all(looks).await.into_iter().flatten().next())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_rules_for_deletions_count() {
+        let rule =
+            |event| format!("<QueueConfiguration><Event>s3:{event}</Event></QueueConfiguration>");
+
+        for (inner, reports) in [
+            (rule("ObjectRemoved:*"), true),
+            (rule("ObjectCreated:*"), false),
+            ("<EventBridgeConfiguration/>".to_owned(), true),
+            ("<Contents><Key>s3:ObjectRemoved:*</Key></Contents>".to_owned(), false),
+        ] {
+            assert_eq!(has_deletion_rule(format!("<R>{inner}</R>").as_bytes()), reports, "{inner}");
+        }
+    }
 }

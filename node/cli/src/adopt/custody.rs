@@ -268,6 +268,7 @@ pub fn advice(adoption: &Adoption) -> Vec<Line> {
     vec![
         ("clients", "all clients, including readers, must now use the cluster. Add this statement to the source bucket's policy to block other writers:".to_owned()),
         ("", statement.to_string()),
+        ("events", "the source no longer sends notifications for new objects; configure them in this cluster after the cutover. It reports moved objects as deleted, so deletions there wait while the key can see a rule for that".to_owned()),
         ("backups", "only the cluster's metadata locates moved objects. Without a [backup] section, use --keep-originals until you have taken a backup after the moves".to_owned()),
     ]
 }

@@ -1,5 +1,6 @@
 //! The fence of a cutover, and what else a migration decides in `apply`.
 
+use crate::command::changes::BucketChange;
 use crate::command::custody::{CustodyChange, Occasion, OriginalChange, PERMIT_MS, PermitChange};
 use crate::command::{ConfigureBucket, Operation};
 use crate::etag::ETag;
@@ -208,4 +209,22 @@ fn a_date_in_whole_seconds_may_be_up_to_a_second_later() {
     assert!(written(5001).is_older_than(TimeMs(5500)));
     assert!(!written(5000).is_older_than(TimeMs(5500)));
     assert!(written(5000).is_older_than(TimeMs(6000)));
+}
+
+#[test]
+fn an_owned_bucket_takes_settings_once_every_node_does() {
+    let (mut control, row, audit) = indexed();
+    let change = |change| Operation::ChangeBucket { bucket: row.id, change };
+    let refused = Response::Rejected(Rejection::Adopted);
+    let events = change(BucketChange::Events(Vec::new()));
+
+    let mut indexing = control.clone();
+    indexing.run(Operation::RaiseKinds { kinds: 22 });
+    assert_eq!(indexing.run(events.clone()), refused);
+
+    settled(&mut control, custody(row.id, CustodyChange::Audited { audit, is_over: true }));
+    assert_eq!(control.run(events.clone()), refused);
+
+    control.run(Operation::RaiseKinds { kinds: 22 });
+    settled(&mut control, events);
 }

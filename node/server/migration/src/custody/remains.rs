@@ -2,6 +2,7 @@
 //! drain, the time for backups, a pause, the rate and a brake. An original goes only after its copy was verified.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::Instant;
@@ -14,12 +15,16 @@ use vaultaire_proto::{GroupId, ObjectKey, TimeMs};
 use vaultaire_router::custody::evidence::CopyCheck;
 use vaultaire_runtime::config::settings::GcSettings;
 use vaultaire_runtime::workers::WorkerContext;
+use vaultaire_storage::origin::survey;
 
 use super::copies::{self, KeptOriginals};
 use super::steward::Progress;
-use super::{Estate, FRESH, KEYS_AT_ONCE, STEP_MAX};
+use super::{Estate, FRESH, KEYS_AT_ONCE, STEP_MAX, unanswered};
 
 const PAGE: usize = 256;
+
+/// Deletions may be held for days, and each look at the rules costs a request.
+const LISTENERS_ASSUMED_FOR: Duration = Duration::from_secs(10);
 
 const ARCHIVED: &str = "its copy is in an archive; restore it, or run `vaultaire adopt NAME --keep-originals` before `adopt finish`";
 
@@ -29,6 +34,7 @@ pub struct Deleter {
     kept: KeptOriginals,
     /// Where the search by key continues in each shard whose oldest originals are kept.
     cursors: BTreeMap<GroupId, String>,
+    listeners_seen: Option<Instant>,
 }
 
 /// What became of one key.
@@ -47,6 +53,7 @@ impl Deleter {
             brake: OriginBrake::new(garbage),
             kept: KeptOriginals::default(),
             cursors: BTreeMap::new(),
+            listeners_seen: None,
         }
     }
 
@@ -66,6 +73,15 @@ impl Deleter {
         due.sort_by_key(|row| row.due);
 
         let ready = Vec::from_iter(due.iter().filter(|row| !self.kept.is_waiting(row)).cloned());
+        if !ready.is_empty() && self.has_listeners(estate).await? {
+            return Ok(Progress::Held(format!(
+                "the source bucket has a notification rule for deletions, and would report each \
+                 moved object as deleted; remove that rule there, or run `vaultaire adopt {} \
+                 --keep-originals`",
+                estate.row().name
+            )));
+        }
+
         let (began, mut progress) = (Instant::now(), Progress::Idle);
         for batch in ready.chunks(KEYS_AT_ONCE) {
             match self.delete(context, estate, batch).await? {
@@ -79,6 +95,18 @@ impl Deleter {
         }
 
         Ok(self.kept.obstacle(&due).map_or(progress, Progress::Held))
+    }
+
+    /// Whether applications would hear of deletions at the origin.
+    async fn has_listeners(&mut self, estate: &Estate<'_>) -> Result<bool, Error> {
+        if self.listeners_seen.is_some_and(|at| at.elapsed() < LISTENERS_ASSUMED_FOR) {
+            return Ok(true);
+        }
+
+        let reports =
+            survey::reports_deletions(estate.bucket.client()).await.map_err(unanswered)?;
+        self.listeners_seen = reports.then(Instant::now);
+        Ok(reports)
     }
 
     /// The oldest keys of a shard that are due. Kept originals stay the oldest and may fill that page, so
