@@ -58,7 +58,7 @@ pub(crate) fn check_change(
     };
 
     match change {
-        BucketChange::Events(_) if takes_own_settings() => Ok(()),
+        BucketChange::Events(_) | BucketChange::Compression(_) if takes_own_settings() => Ok(()),
         BucketChange::Origin { mode, .. } => match row.rules.adoption {
             None => Err(Rejection::NotAdopted),
             Some(former) if former == *mode => Ok(()),

@@ -139,13 +139,17 @@ async fn is_for_origin(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<bo
     }
 }
 
-/// The object may go home one day, so its key needs the rights that it would need there.
 async fn write(ctx: &Arc<Context>, call: Call, bucket: &Bucket) -> Result<Reply, Error> {
     if call.operation != Operation::DeleteObject {
-        call.key.as_ref().map_or(Ok(()), rights::check_not_deed)?;
-        rights::check_other_readings(ctx, bucket, Wanted::of(&call)).await?;
+        check_key(ctx, &call, bucket).await?;
     }
     s3::serve_own(ctx, call).await
+}
+
+/// The object may go home one day, so its key needs the rights that it would need there.
+pub async fn check_key(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<(), Error> {
+    call.key.as_ref().map_or(Ok(()), rights::check_not_deed)?;
+    rights::check_other_readings(ctx, bucket, Wanted::of(call)).await
 }
 
 async fn read(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Result<Reply, Error> {

@@ -119,7 +119,7 @@ impl Reason {
             Self::Setting => (
                 Code::NotImplemented,
                 "The bucket is adopted, so this setting belongs to the source bucket; change it \
-                 there. Nothing was changed.",
+                 there, or here after its migration. Nothing was changed.",
             ),
             Self::Deletion => (
                 Code::InvalidBucketState,

@@ -12,6 +12,7 @@ use s3s::{Body, StdError, dto};
 use vaultaire_proto::response::PutOutcome;
 
 use crate::access::facts;
+use crate::adopted::owned;
 use crate::adopted::table::Reason;
 use crate::auth::{self, Auth};
 use crate::body::xml;
@@ -88,9 +89,13 @@ pub async fn handle(
     }
 
     let bucket = access::bucket(ctx, &mut call).await?;
-    if bucket.rules.adoption.is_some() {
+    if bucket.rules.is_forwarded() {
         return Err(Reason::Form.error());
     }
+    if bucket.rules.adoption.is_some() {
+        owned::check_key(ctx, &call, &bucket).await?;
+    }
+
     let stored = put_object::put(ctx, &mut call, &bucket).await?;
     let place = parsed.address.url_of(headers, &bucket.name, &key);
     let mut answer = describe(&fields, &bucket.name.to_string(), &key, &stored.put, place)?;

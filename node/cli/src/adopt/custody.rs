@@ -188,6 +188,9 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
     lines.extend((*remnants > 0).then(|| {
         ("", format!("{remnants} stale source objects (moved, overwritten or deleted) {fate}"))
     }));
+    lines.extend(
+        custody.deletions_wait_until_ms.map(|until| ("waiting", waiting(name, custody, until))),
+    );
     if !custody.refusal.is_empty() {
         lines.push(("not moved", custody.refusal.clone()));
         lines.push(("", format!("`vaultaire adopt remaining {name}` lists all such objects")));
@@ -207,7 +210,8 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
         custody
             .audit
             .iter()
-            .filter(|audit| !audit.is_first)
+            // The final comparison begins only after the deletions.
+            .filter(|audit| !audit.is_first && (audit.objects > 0 || custody.stage != "finishing"))
             .map(|audit| ("comparing", findings(audit))),
     );
     if !custody.normalizes.is_empty() {
@@ -243,6 +247,16 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
         _ => {}
     }
     lines
+}
+
+fn waiting(name: &str, custody: &Custody, until_ms: u64) -> String {
+    let reason =
+        if custody.waits_for_backups { "a backup may still need them" } else { "of gc.drain" };
+    format!(
+        "no source object is deleted before {}, because {reason}, and `adopt finish` waits for the \
+         last one. To finish sooner, run `vaultaire adopt {name} --keep-originals`",
+        time(until_ms)
+    )
 }
 
 fn findings(CustodyAudit { began_ms, objects, differences, example, .. }: &CustodyAudit) -> String {
@@ -288,6 +302,8 @@ pub fn to_json(custody: &Custody) -> Value {
         "keeps_originals": custody.keeps_originals,
         "checks_conditions": custody.checks_conditions,
         "normalizes": custody.normalizes,
+        "deletions_wait_until_ms": custody.deletions_wait_until_ms,
+        "waits_for_backups": custody.waits_for_backups,
         "accepts_unverified": custody.accepts_unverified,
         "audit": custody.audit.as_ref().map(audit),
         "last_audit": custody.last_audit.as_ref().map(audit),

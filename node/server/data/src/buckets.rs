@@ -209,7 +209,7 @@ async fn set_compression(
     ctx: &BucketsContext,
     request: admin::SetBucketCompressionRequest,
 ) -> Result<admin::SetBucketCompressionResponse, Error> {
-    let bucket = names::find_bucket(&ctx.proposer, &request.name).await?;
+    let bucket = names::find_bucket_with_rows(&ctx.proposer, &request.name).await?;
     change(&ctx.control, &bucket, BucketChange::Compression(request.compresses)).await?;
     Ok(admin::SetBucketCompressionResponse {})
 }

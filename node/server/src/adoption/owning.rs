@@ -15,7 +15,7 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::custody::{Audit, Custody};
 use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
-use vaultaire_proto::{BucketId, Operation};
+use vaultaire_proto::{BucketId, Operation, TimeMs};
 use vaultaire_runtime::admin::{self, CustodyOrder, StrayDecision};
 use vaultaire_runtime::grpc::names;
 use vaultaire_storage::origin::deed::{self, Deed};
@@ -238,7 +238,17 @@ pub async fn status(
         rounded(&book, book.for_bytes(terms::egress(&book, "internet")?, totals.original_bytes))
             .ok()
     });
+
+    let kept_ms = queries::cluster_status(catalog, FRESH).await?.kept_for_backups_ms;
+    let collects = !terms.keeps_originals && matches!(stage, "owned" | "finishing");
+    let next_deletion = if collects { first_due(ctx, row.id).await? } else { None };
+    let wait_until = next_deletion
+        .map(|due| due.plus_ms(kept_ms))
+        .filter(|time| *time > ctx.proposer.clock().now());
+
     let custody = admin::Custody {
+        deletions_wait_until_ms: wait_until.map(|time| time.0),
+        waits_for_backups: wait_until.is_some() && kept_ms > 0,
         stage: stage.to_owned(),
         originals: totals.originals,
         original_bytes: totals.original_bytes,
@@ -255,6 +265,17 @@ pub async fn status(
         normalizes: rule_names(row.rules.keys),
     };
     Ok((Some(custody), problems))
+}
+
+/// When the oldest remnant has drained.
+async fn first_due(ctx: &AdoptionContext, bucket: BucketId) -> Result<Option<TimeMs>, Error> {
+    let mut oldest = Vec::new();
+    for shard in ctx.proposer.shards() {
+        let page =
+            queries::remnants(ctx.proposer.catalog(), FRESH, shard, bucket, TimeMs(u64::MAX), 1);
+        oldest.extend(page.await?);
+    }
+    Ok(oldest.iter().map(|row| row.due).min())
 }
 
 fn rule_names(rules: KeyRules) -> Vec<String> {

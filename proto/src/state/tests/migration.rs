@@ -227,4 +227,6 @@ fn an_owned_bucket_takes_settings_once_every_node_does() {
 
     control.run(Operation::RaiseKinds { kinds: 22 });
     settled(&mut control, events);
+    assert!(settled(&mut control, change(BucketChange::Compression(true))).rules.compresses);
+    assert_eq!(control.run(change(BucketChange::Lifecycle(Vec::new()))), refused);
 }
