@@ -3,6 +3,7 @@
 mod source;
 mod planning;
 pub mod saving;
+mod advice;
 mod custody;
 mod remaining;
 
@@ -154,7 +155,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         let name = bare(&adoption.name);
         let first = match adoption.mode() {
             admin::AdoptionMode::Own => {
-                let advice = if owns { custody::advice(&adoption) } else { Vec::new() };
+                let advice = if owns { advice::for_migration(&adoption) } else { Vec::new() };
                 let lines = [facts(&adoption), custody::lines(&adoption), advice].concat();
                 return block(&format!("{name} remains available during the migration; check progress with `vaultaire adopt status {name}`."), lines);
             }
@@ -315,26 +316,14 @@ fn settings(survey: &admin::OriginSurvey) -> String {
 
 fn next_steps(adoption: &admin::Adoption) -> Vec<Line> {
     let (name, owner) = (bare(&adoption.name), bare(&adoption.owner));
-    let mut lines = vec![
-        (
-            "access",
-            format!(
-                "only user {owner} has access until you set a bucket policy; the source bucket's \
+    let mut lines = vec![(
+        "access",
+        format!(
+            "only user {owner} has access until you set a policy; the source bucket's \
                  policy does not apply here"
-            ),
         ),
-        (
-            "next",
-            "point an application at this cluster with AWS_ENDPOINT_URL_S3. To keep its credentials:"
-                .to_owned(),
-        ),
-        (
-            "",
-            format!(
-                "vaultaire access-key create --name {owner} --access-key KEY --secret-key-file FILE"
-            ),
-        ),
-    ];
+    )];
+    lines.extend(advice::for_applications(adoption));
     if !adoption.azure_account.is_empty() {
         lines.push((
             "savings",

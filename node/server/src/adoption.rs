@@ -150,9 +150,11 @@ async fn adopt(
         None => Error::Unmet(format!("{error}. Until then bucket {name} is served read-only")),
     })?;
     let row = names::find_any_bucket(&ctx.proposer, &format!("{}{name}", names::BUCKETS)).await?;
-    Ok(admin::AdoptBucketResponse {
-        adoption: Some(shown(ctx, Adopted { row, ..adopted }, None).await?),
-    })
+
+    // The rest of the survey is from before the change.
+    let store = survey.ok().map(|survey| providers::of_source(&survey.capabilities));
+    let adoption = shown(ctx, Adopted { row, ..adopted }, None).await?;
+    Ok(admin::AdoptBucketResponse { adoption: Some(admin::Adoption { store, ..adoption }) })
 }
 
 /// The mode that a request gives a bucket at once. Rows come and go by the steps of `owning`.

@@ -270,23 +270,6 @@ fn findings(CustodyAudit { began_ms, objects, differences, example, .. }: &Custo
     format!("{objects} objects, started {}: {found}", time(*began_ms))
 }
 
-/// How to keep others from writing at the store.
-pub fn advice(adoption: &Adoption) -> Vec<Line> {
-    let statement = json!({
-        "Effect": "Deny",
-        "Principal": "*",
-        "Action": ["s3:PutObject", "s3:DeleteObject", "s3:PutObjectTagging", "s3:DeleteObjectTagging"],
-        "Resource": format!("arn:aws:s3:::{}/*", adoption.origin),
-        "Condition": { "ArnNotEquals": { "aws:PrincipalArn": "ARN_OF_THE_CLUSTERS_USER_OR_ROLE" } },
-    });
-    vec![
-        ("clients", "all clients, including readers, must now use the cluster. Add this statement to the source bucket's policy to block other writers:".to_owned()),
-        ("", statement.to_string()),
-        ("events", "the source no longer sends notifications for new objects; configure them in this cluster after the cutover. It reports moved objects as deleted, so deletions there wait while the key can see a rule for that".to_owned()),
-        ("backups", "only the cluster's metadata locates moved objects. Without a [backup] section, use --keep-originals until you have taken a backup after the moves".to_owned()),
-    ]
-}
-
 pub fn to_json(custody: &Custody) -> Value {
     let audit =
         |CustodyAudit { is_first, began_ms, objects, differences, example }: &CustodyAudit| json!({ "is_first": is_first, "began_ms": began_ms, "objects": objects, "differences": differences, "example": example });
