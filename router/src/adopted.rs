@@ -6,7 +6,7 @@
 pub mod table;
 pub mod clients;
 pub(crate) mod rights;
-mod keys;
+pub(crate) mod keys;
 mod request;
 mod pinned;
 mod answer;
@@ -61,7 +61,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         call.row = Some(Box::pin(permit::wait_for_cutover(ctx, row)).await?);
     }
     if let Some(rules) = call.row.as_ref().map(|row| row.rules.keys) {
-        keys::normalize(&mut call, rules);
+        keys::normalize(&mut call, rules)?;
     }
 
     let name = call.bucket_name()?.as_str();
@@ -152,8 +152,8 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
 
     let mut permit = Permit::default();
     if needs_permit_now(&call)? {
-        let keys = [call.object_key()?.clone()];
-        let Some(granted) = Permit::acquire(ctx, &bucket, &keys).await? else {
+        let written = [call.object_key()?.clone()];
+        let Some(granted) = Permit::acquire(ctx, &bucket, &written).await? else {
             return after_cutover(ctx, call).await;
         };
         permit = granted;

@@ -1,6 +1,7 @@
 //! Applies a bucket's rules for keys to a request. Permissions are checked afterwards, so they are
 //! about the key that is really read or written.
 
+use vaultaire_proto::ObjectKey;
 use vaultaire_proto::row::key_rules::KeyRules;
 
 use crate::attributes::url_encode;
@@ -12,19 +13,38 @@ use crate::error::code::Code;
 /// The parameters of listings that are compared with keys.
 const PREFIXES: [&str; 4] = ["key-marker", "marker", "prefix", "start-after"];
 
-pub fn normalize(call: &mut Call, rules: KeyRules) {
+pub fn normalize(call: &mut Call, rules: KeyRules) -> Result<(), Error> {
     if rules.is_exact() {
-        return;
+        return Ok(());
     }
-    call.key = call.key.as_ref().map(|key| rules.normalize(key));
+    call.key = call.key.as_ref().map(|key| normalized(key, rules)).transpose()?;
 
     let mut parameters = Vec::new();
     for (name, value) in call.query.iter() {
-        let value =
-            if PREFIXES.contains(&name) { rules.normalize_prefix(value) } else { value.to_owned() };
+        let mut value = value.to_owned();
+        if PREFIXES.contains(&name) {
+            refuse_parent(&value, rules)?;
+            value = rules.normalize_prefix(&value);
+        }
         parameters.push((name.to_owned(), value));
     }
+
     call.query = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+    Ok(())
+}
+
+pub fn normalized(key: &ObjectKey, rules: KeyRules) -> Result<ObjectKey, Error> {
+    refuse_parent(key.as_str(), rules)?;
+    Ok(rules.normalize(key))
+}
+
+/// A form's policy or a share link confines a key to a prefix, which `..` would leave afterwards.
+fn refuse_parent(path: &str, rules: KeyRules) -> Result<(), Error> {
+    if rules.resolves_dots && path.split(['/', '\\']).any(|segment| segment == "..") {
+        let message = "This bucket normalizes keys, and accepts no segment \"..\" in them.";
+        return Err(Error::with(Code::InvalidArgument, message));
+    }
+    Ok(())
 }
 
 /// `rules` are those of the bucket that is copied from.
@@ -33,7 +53,7 @@ pub fn normalize_source(
     source: &mut SourceName,
     rules: KeyRules,
 ) -> Result<(), Error> {
-    let key = rules.normalize(&source.key);
+    let key = normalized(&source.key, rules)?;
     if key == source.key {
         return Ok(());
     }

@@ -78,7 +78,7 @@ async fn delete(
     ordinal: usize,
     object: &dto::ObjectIdentifier,
 ) -> Result<dto::DeletedObject, Error> {
-    let key = bucket.rules.keys.normalize(&gate::object_key(&object.key)?);
+    let key = adopted::keys::normalized(&gate::object_key(&object.key)?, bucket.rules.keys)?;
     let version = query::version(object.version_id.as_deref())?;
     let condition = condition_of(object)?;
     let ordinal = u32::try_from(ordinal).unwrap_or(u32::MAX);

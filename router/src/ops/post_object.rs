@@ -12,8 +12,8 @@ use s3s::{Body, StdError, dto};
 use vaultaire_proto::response::PutOutcome;
 
 use crate::access::facts;
-use crate::adopted::owned;
 use crate::adopted::table::Reason;
+use crate::adopted::{keys, owned};
 use crate::auth::{self, Auth};
 use crate::body::xml;
 use crate::call::{Call, Context};
@@ -85,7 +85,7 @@ pub async fn handle(
         call.row = access::read(ctx, bucket_name).await?;
     }
     if let Some(row) = &call.row {
-        call.key = Some(row.rules.keys.normalize(call.object_key()?));
+        call.key = Some(keys::normalized(call.object_key()?, row.rules.keys)?);
     }
 
     let bucket = access::bucket(ctx, &mut call).await?;
