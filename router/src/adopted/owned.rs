@@ -79,6 +79,9 @@ async fn discover_unlisted(ctx: &Arc<Context>, call: &Call, bucket: &Bucket) -> 
 
 /// Afterwards the rows of an owned bucket know the key's unlisted object, if it has one.
 pub async fn discover(ctx: &Arc<Context>, bucket: &Bucket, key: &ObjectKey) -> Result<(), Error> {
+    if !bucket.rules.adoption.is_some_and(AdoptionMode::tracks_origin) {
+        return Ok(());
+    }
     OwnedBucket::open(ctx, bucket.clone()).await?.discover(key).await
 }
 

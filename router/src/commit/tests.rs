@@ -219,7 +219,7 @@ async fn whatever_is_repeated_spends_from_one_deadline() {
 #[tokio::test(start_paused = true)]
 async fn many_keys_without_a_leader_wait_together() {
     let (catalog, ctx) = world(Duration::ZERO, vec![no_leader()]);
-    delete_a_thousand(&ctx).await;
+    delete_a_thousand(&Arc::new(ctx)).await;
     assert_eq!(catalog.seen.lock().len(), 1000);
 }
 
@@ -227,14 +227,14 @@ async fn many_keys_without_a_leader_wait_together() {
 async fn keys_of_other_shards_have_their_time_while_one_has_no_leader() {
     let (catalog, ctx) = world(Duration::ZERO, vec![rejected(Rejection::NoSuchKey)]);
     *catalog.leaderless.lock() = Some(GroupId(2));
-    delete_a_thousand(&ctx).await;
+    delete_a_thousand(&Arc::new(ctx)).await;
     let others = catalog.seen.lock().iter().filter(|command| command.group != GroupId(2)).count();
     assert!((1..1000).contains(&others), "both shards have keys");
     assert_eq!(*catalog.in_time.lock(), others);
 }
 
 /// Deletes as many keys as one request can name, and asserts that it takes no longer than allowed.
-async fn delete_a_thousand(ctx: &Context) {
+async fn delete_a_thousand(ctx: &Arc<Context>) {
     let keys: String = (0..1000).map(|n| format!("<Object><Key>{n}</Key></Object>")).collect();
     let body = s3s::Body::from(format!("<Delete>{keys}</Delete>"));
     let call = Call { body, ..call() };

@@ -40,9 +40,8 @@ impl OwnedBucket {
 
     /// Rules out most keys without a listing, which costs more than a HEAD.
     async fn may_hide(&self, key: &ObjectKey) -> Result<bool, Error> {
-        let tracks_origin = self.row.rules.adoption.is_some_and(AdoptionMode::tracks_origin);
         let Ok(object) = self.original(key) else { return Ok(false) };
-        if !tracks_origin || key.as_str() == deed::KEY || self.lists_completely() {
+        if key.as_str() == deed::KEY || self.lists_completely() {
             return Ok(false);
         }
 
