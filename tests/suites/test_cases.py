@@ -43,7 +43,7 @@ def test_integrity(job, case):
 
 @cases("stores")
 def test_stores(job, case):
-    for tool in ("minio", "seaweedfs", "node-modules"):
+    for tool in ("minio", "seaweedfs", "vault", "node-modules"):
         job.tool(tool)
     run_case(job, "stores-python", "stores", case)
 
