@@ -109,8 +109,8 @@ def normalized_keys(case, store, spell):
 
 
 def blocked_rollback(case, store, obstacles, **harmless):
-    """`obstacles` has the keys that the store cannot hold beside `d/x`, each with the options of its PUT."""
-    migration = Migration(case, store, "rollback", ["d/x"])
+    """`obstacles` has the keys that the store cannot hold beside `d/x` and `p/x`, each with the options of its PUT."""
+    migration = Migration(case, store, "rollback", ["d/x", "p/x"])
     here, bucket = migration.here, migration.bucket
     own(here, "--exact-keys")
 
@@ -127,7 +127,7 @@ def blocked_rollback(case, store, obstacles, **harmless):
     for key in obstacles:
         bucket.delete(key)
     go_home(here)
-    same_contents(migration.source, {"d/": b"", "d/x": b"d/x", "new": b"new"})
+    same_contents(migration.source, {"d/": b"", "d/x": b"d/x", "p/x": b"p/x", "new": b"new"})
 
 
 def write_latin_1(store, bucket, key):
@@ -220,7 +220,7 @@ def minio_migration(case):
     normalized_keys(case, store, lambda key: f"/{key}")
     sound_objects_at_minio(case, store)
 
-    obstacles = {"/d/x": {}, "a//b": {}, "d": {}, "tagged": {"Tagging": "city=K%C3%B6ln"}}
+    obstacles = {"/d/x": {}, "a//b": {}, "p": {}, "tagged": {"Tagging": "city=K%C3%B6ln"}}
     blocked_rollback(case, store, obstacles, StorageClass="STANDARD_IA")
 
 
