@@ -82,7 +82,7 @@ pub async fn handle(
         inherits_tags: false,
     };
     if call.row.is_none() {
-        call.row = access::read(ctx, bucket_name).await?;
+        call.row = access::read(ctx, call.bucket_name()?).await?;
     }
     if let Some(row) = &call.row {
         call.key = Some(keys::normalized(call.object_key()?, row.rules.keys)?);

@@ -27,6 +27,7 @@ use crate::object::{
 };
 use crate::row::archive::ArchiveRules;
 use crate::row::events::{EventRule, Origin, ShardEvents, Webhook};
+use crate::row::key_rules::KeyRules;
 use crate::row::lifecycle::{LifecycleFilter, LifecycleRule, LifecycleState, LifecycleTransition};
 use crate::row::quota::Quota;
 use crate::row::rules::{BucketRules, DefaultRetention, ObjectLock, ObjectOwnership};
@@ -117,6 +118,7 @@ pub(super) fn bucket_rules() -> BucketRules {
         has_reports: false,
         has_replication: false,
         has_site_replicas: false,
+        keys: KeyRules::default(),
         compresses: false,
         packing: Default::default(),
         handed_over_until: None,
