@@ -237,23 +237,6 @@ name! {
     ObjectKey: parse, "(?s).{1,40}";
 }
 
-impl Field for Vec<ObjectKey> {
-    type Wire = Vec<String>;
-
-    fn to_field(&self) -> Vec<String> {
-        self.iter().map(Field::to_field).collect()
-    }
-
-    fn from_field(field: Vec<String>, name: &'static str) -> Result<Self, ConversionError> {
-        field.into_iter().map(|key| ObjectKey::from_field(key, name)).collect()
-    }
-
-    #[cfg(test)]
-    fn values() -> BoxedStrategy<Self> {
-        proptest::collection::vec(<ObjectKey as Field>::values(), 0..5).boxed()
-    }
-}
-
 /// Enums without data, with the same variant names on both sides. In those marked `or Unspecified`,
 /// a field that was never written is refused; in the others it means the first variant.
 macro_rules! plain_enum {
