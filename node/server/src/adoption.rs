@@ -128,17 +128,25 @@ async fn adopt(
                 .to_owned(),
         ));
     }
-    let operation = match former {
+    let is_rolling_back =
+        matches!(mode, AdoptionMode::Returning | AdoptionMode::Closing | AdoptionMode::Clearing);
+    let row = match former {
+        // A rollback changes the mode by itself, so a command that repeats the mode could be refused.
+        Some(former) if is_rolling_back && present == Some(mode) && former.origin == origin => {
+            former.row
+        }
         Some(Adopted { row, .. }) => {
             let bucket = settle_bucket(ctx.proposer.catalog(), row).await?.id;
-            Operation::ChangeBucket {
-                bucket,
-                change: BucketChange::Origin { origin: origin.clone(), mode },
-            }
+            let change = BucketChange::Origin { origin: origin.clone(), mode };
+            commit(ctx, &name, Operation::ChangeBucket { bucket, change }).await?
         }
-        None => Operation::AdoptBucket { name: name.clone(), owner, origin: origin.clone(), mode },
+        None => {
+            let origin = origin.clone();
+            commit(ctx, &name, Operation::AdoptBucket { name: name.clone(), owner, origin, mode })
+                .await?
+        }
     };
-    let adopted = Adopted { row: commit(ctx, &name, operation).await?, origin };
+    let adopted = Adopted { row, origin };
     if !owns && !mode.has_rows() {
         tiering::watch(&ctx.planning, &adopted).await?;
         return Ok(admin::AdoptBucketResponse {
