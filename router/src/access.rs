@@ -247,6 +247,18 @@ pub async fn confirm(
     check(ctx, bucket, Wanted { identity: &identity, ..Wanted::of(call) }).await
 }
 
+/// Fails only if a policy denies what is wanted, or if the key or session is limited to something else.
+pub async fn check_not_denied(
+    ctx: &Context,
+    bucket: &Bucket,
+    wanted: Wanted<'_>,
+) -> Result<(), Error> {
+    match refusal(ctx, bucket, wanted).await? {
+        Some(Refusal::Denied { .. } | Refusal::BySession) => Err(denied(wanted)),
+        Some(Refusal::NotAllowed | Refusal::PublicAccessBlocked) | None => Ok(()),
+    }
+}
+
 /// Checks an action that is on no existing bucket. Only the signer's policies can forbid it.
 pub async fn check_account(
     ctx: &Context,

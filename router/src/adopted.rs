@@ -60,7 +60,9 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     {
         call.row = Some(Box::pin(permit::wait_for_cutover(ctx, row)).await?);
     }
-    if let Some(rules) = call.row.as_ref().map(|row| row.rules.keys) {
+    if let Some(row) = &call.row {
+        keys::check_spelling(ctx, row, access::Wanted::of(&call)).await?;
+        let rules = row.rules.keys;
         keys::normalize(&mut call, rules)?;
     }
 

@@ -46,12 +46,22 @@ pub struct Disk {
     pub directory: Option<BackendId>,
     /// The last measurement.
     pub space: Option<Space>,
+    /// The fill up to which it takes the copies of other tiers, if its tier has a watermark.
+    pub overflow_percent: Option<u32>,
 }
 
 impl Disk {
     pub fn of(row: &BackendRow) -> Self {
         let Some(listed) = &row.disk else { return Self::default() };
-        Self { device: listed.device, directory: Some(row.id), space: None }
+        Self { device: listed.device, directory: Some(row.id), ..Self::default() }
+    }
+
+    /// Whether its remaining space is reserved for new objects.
+    fn is_reserved(&self) -> bool {
+        self.space.zip(self.overflow_percent).is_some_and(|(space, percent)| {
+            u128::from(space.used_bytes()) * 100
+                >= u128::from(space.total_bytes) * u128::from(percent)
+        })
     }
 }
 

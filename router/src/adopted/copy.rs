@@ -38,6 +38,10 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         Err(_) => None,
     };
     if let (Ok(named), Some(source)) = (&mut named, &source) {
+        let actions = actions::of(Operation::GetObject, named.version.is_some());
+        let sent = Wanted::of(&call).with(actions, &named.key);
+        keys::check_spelling(ctx, source, Wanted { version: named.version.as_deref(), ..sent })
+            .await?;
         keys::normalize_source(&mut call, named, source.rules.keys)?;
     }
 

@@ -1,17 +1,35 @@
 //! Applies a bucket's rules for keys to a request. Permissions are checked afterwards, so they are
-//! about the key that is really read or written.
+//! about the key that is really read or written. A `Deny` also applies to the spelling that was sent.
 
 use vaultaire_proto::ObjectKey;
+use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::key_rules::KeyRules;
 
+use crate::access::{self, Wanted};
 use crate::attributes::url_encode;
-use crate::call::Call;
+use crate::call::{Call, Context};
 use crate::copy::{SOURCE, SourceName};
 use crate::error::Error;
 use crate::error::code::Code;
 
 /// The parameters of listings that are compared with keys.
 const PREFIXES: [&str; 4] = ["key-marker", "marker", "prefix", "start-after"];
+
+/// Call it before normalizing. A `Deny` that names `/private/*` would otherwise end at the cutover.
+pub async fn check_spelling(ctx: &Context, bucket: &Bucket, sent: Wanted<'_>) -> Result<(), Error> {
+    let rules = bucket.rules.keys;
+    if rules.is_exact() {
+        return Ok(());
+    }
+
+    let changes_key = sent.key.is_some_and(|key| rules.normalize(key) != *key);
+    let prefix = sent.call.query.get("prefix");
+    let changes_prefix = prefix.is_some_and(|prefix| rules.normalize_prefix(prefix) != prefix);
+    if changes_key || changes_prefix {
+        Box::pin(access::check_not_denied(ctx, bucket, sent)).await?;
+    }
+    Ok(())
+}
 
 pub fn normalize(call: &mut Call, rules: KeyRules) -> Result<(), Error> {
     if rules.is_exact() {

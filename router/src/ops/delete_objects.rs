@@ -78,7 +78,8 @@ async fn delete(
     ordinal: usize,
     object: &dto::ObjectIdentifier,
 ) -> Result<dto::DeletedObject, Error> {
-    let key = adopted::keys::normalized(&gate::object_key(&object.key)?, bucket.rules.keys)?;
+    let sent = gate::object_key(&object.key)?;
+    let key = adopted::keys::normalized(&sent, bucket.rules.keys)?;
     let version = query::version(object.version_id.as_deref())?;
     let condition = condition_of(object)?;
     let ordinal = u32::try_from(ordinal).unwrap_or(u32::MAX);
@@ -86,6 +87,7 @@ async fn delete(
     let actions = actions::of(Operation::DeleteObject, version.is_some());
     let wanted =
         Wanted { version: object.version_id.as_deref(), ..Wanted::of(call).with(actions, &key) };
+    adopted::keys::check_spelling(ctx, bucket, wanted.with(actions, &sent)).await?;
     access::check(ctx, bucket, wanted).await?;
     if bucket.rules.adoption.is_some() {
         Box::pin(adopted::owned::discover(ctx, bucket, &key)).await?;

@@ -85,6 +85,7 @@ pub async fn handle(
         call.row = access::read(ctx, call.bucket_name()?).await?;
     }
     if let Some(row) = &call.row {
+        keys::check_spelling(ctx, row, access::Wanted::of(&call)).await?;
         call.key = Some(keys::normalized(call.object_key()?, row.rules.keys)?);
     }
 

@@ -174,7 +174,11 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
             || has.devices < had.devices.min(room.devices);
 
         let level = has.next_level(room);
-        lacks.then(|| self.add_copy(self.place(written(self.candidates), &kept, level)))
+
+        // A colder tier is usually larger, and its copies must not take the space for new objects.
+        let is_cold = self.own.iter().any(|one| one.takes == Accepts::Copies);
+        let open = written(self.candidates).filter(|one| !is_cold || !one.disk.is_reserved());
+        lacks.then(|| self.add_copy(self.place(open, &kept, level)))
     }
 
     /// Drops a copy that is not needed: first one on a drained backend. If `is_settled`, nothing

@@ -1,6 +1,7 @@
 """Migrations from MinIO and SeaweedFS, where those stores differ from Amazon S3."""
 
 import http.server
+import json
 import os
 import subprocess
 import tempfile
@@ -106,6 +107,17 @@ def normalized_keys(case, store, spell):
 
     listed = here.s3.list_objects_v2(Bucket=HERE, Prefix=spell("img/c"))["Contents"]
     equal([entry["Key"] for entry in listed], ["img/c", "img/copy"], "the listing of another spelling")
+
+    actions = ["s3:GetObject", "s3:DeleteObject"]
+    resource = f"arn:aws:s3:::{HERE}/{spell('img/a')}"
+    deny = {"Effect": "Deny", "Principal": "*", "Action": actions, "Resource": resource}
+    here.s3.put_bucket_policy(Bucket=HERE, Policy=json.dumps({"Version": "2012-10-17", "Statement": [deny]}))
+    with refused("AccessDenied"):
+        here.s3.get_object(Bucket=HERE, Key=spell("img/a"))
+    with refused("AccessDenied"):
+        here.s3.copy_object(Bucket=HERE, Key="stolen", CopySource={"Bucket": HERE, "Key": spell("img/a")})
+    errors = here.s3.delete_objects(Bucket=HERE, Delete={"Objects": [{"Key": spell("img/a")}]})["Errors"]
+    equal([error["Code"] for error in errors], ["AccessDenied"], "the deletion of a denied spelling")
 
 
 def blocked_rollback(case, store, obstacles, **harmless):

@@ -46,6 +46,16 @@ pub async fn change(
     output.print(&to_json(&backend), || summary(&backend, to, options))
 }
 
+/// The section of a list has other disks too.
+fn removal_from_configuration(backend: &admin::Backend) -> String {
+    if backend.path.is_empty() {
+        return "delete its section from the configuration".to_owned();
+    }
+
+    let tier = bare(&backend.tier);
+    format!("take {} out of [backends.{tier}] and restart its node", backend.path)
+}
+
 fn summary(backend: &admin::Backend, to: admin::BackendChange, options: ChangeOptions) -> String {
     let name = bare(&backend.name);
     let holds = format!("{} blob(s), {}", backend.live_blobs, bytes(backend.live_bytes));
@@ -57,9 +67,9 @@ fn summary(backend: &admin::Backend, to: admin::BackendChange, options: ChangeOp
     }
     match to {
         admin::BackendChange::Drain if backend.live_blobs == 0 => format!(
-            "backend {name} is empty: delete its section from the configuration, then run \
-             `vaultaire backend remove {name}`. After a recovery, complete `vaultaire catalog \
-             reconcile` first"
+            "backend {name} is empty: {}, then run `vaultaire backend remove {name}`. After a \
+             recovery, complete `vaultaire catalog reconcile` first",
+            removal_from_configuration(backend)
         ),
         admin::BackendChange::Drain => format!(
             "backend {name} is draining: {holds} are being moved to other backends; \

@@ -11,7 +11,7 @@ use super::{TWO, drained, ids, kept, settled, well_but};
 use crate::place::balance::Balance;
 use crate::place::safety::{Safety, offered};
 use crate::place::tier::{self, TierError};
-use crate::place::upkeep::{UpkeepStep, next};
+use crate::place::upkeep::{HeldCopies, UpkeepStep, next};
 use crate::place::{
     Accepts, Candidate, Disk, Health, NodeLocation, Redundancy, choose, redundancy,
 };
@@ -34,7 +34,7 @@ fn directory(id: u32, node: u32, device: u32) -> Candidate {
         takes: Accepts::NewObjects,
         home: Some(NodeLocation { node: NodeId(node.into()), zone: node % 2, region: 0 }),
         local: node == 1,
-        disk: Disk { device, directory: Some(BackendId(id)), space: None },
+        disk: Disk { device, directory: Some(BackendId(id)), ..Disk::default() },
     }
 }
 
@@ -51,6 +51,24 @@ fn copies_go_to_nodes_then_to_devices_then_to_directories() {
     assert_eq!(chosen(&[(1, 1), (1, 2), (2, 1)]), ids(&[1, 3]));
     assert_eq!(chosen(&[(1, 1), (1, 1), (1, 2)]), ids(&[1, 3]));
     assert_eq!(chosen(&[(1, 1), (1, 1)]), ids(&[1, 2]));
+}
+
+#[test]
+fn the_copies_of_a_lost_cold_disk_leave_room_below_a_watermark() {
+    let step = |free_bytes| {
+        let mut all = listed(&[(1, 1), (1, 2), (1, 3)]);
+        all[2] = Candidate { pool: 1, takes: Accepts::Copies, ..all[2] };
+        for hot in &mut all[..2] {
+            hot.disk.space = Some(Space { free_bytes, total_bytes: 100 });
+            hot.disk.overflow_percent = Some(50);
+        }
+
+        let held = HeldCopies { kept: &ids(&[3]), leaving: &[], lost: 1 };
+        next(&all, held, TWO, |_| Health::Well, 0)
+    };
+
+    assert!(matches!(step(60), UpkeepStep::Add(_)));
+    assert_eq!(step(40), UpkeepStep::Wait);
 }
 
 #[test]

@@ -138,7 +138,7 @@ impl CopySource<'_> {
             let backend = self.context.registry.get(from.backend).map_err(CopyError::Source)?;
             let described = backend.describe(&from.key.backend_key(self.cluster())).await;
             let stored = described.map_err(CopyError::Source)?.attributes;
-            names.sealed_name = Some(stored.sealed_name.unwrap_or_default());
+            names.sealed_name = blob_label::sealed_name(stored);
         }
 
         let completed = blob_label::complete(self.context, (self.blob, from), names).await;

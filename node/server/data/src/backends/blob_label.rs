@@ -86,3 +86,9 @@ pub fn md5_in(version: &Version, copy: Location) -> Option<[u8; 16]> {
         Body::Manifest { .. } | Body::Original { .. } => None,
     }
 }
+
+/// The sealed name for a new copy of an encrypted blob, from the label of an existing one. The cluster's
+/// own objects have plain names, and a recovery could not identify them without.
+pub fn sealed_name(stored: BlobAttributes) -> Option<Vec<u8>> {
+    stored.sealed_name.or_else(|| stored.key.is_empty().then(Vec::new))
+}

@@ -73,12 +73,19 @@ impl BackendSync {
         let rows = queries::backends(catalog, Consistency::Stale).await?;
         let (mut candidates, mut zones) = (Vec::new(), ZoneNumbers::default());
         let (_, tiers) = queries::tiers(catalog, Consistency::Stale).await?;
+        let watermarks = queries::cluster_status(catalog, Consistency::Stale).await?.watermarks;
         let pools = Pools::new(&self.write_to, &rows, &tiers);
         // Numbered first, so that its numbers fit the candidates of the last step too.
         self.targets.locate(zones.home(self.pool.node(), &nodes));
         for row in &rows {
             self.register(row);
-            candidates.extend(self.candidate(row, &pools, &nodes, &mut zones));
+            let Some(mut candidate) = self.candidate(row, &pools, &nodes, &mut zones) else {
+                continue;
+            };
+
+            let watermark = watermarks.iter().find(|one| one.tier == row.tier());
+            candidate.disk.overflow_percent = watermark.map(|one| one.relieved_percent());
+            candidates.push(candidate);
         }
         let is_written = |candidate: &Candidate| candidate.takes == Accepts::NewObjects;
         let has_no_target = !candidates.iter().any(is_written);

@@ -171,7 +171,7 @@ impl PackWriter<'_> {
                     continue;
                 };
                 let sealed_name =
-                    blob.sealing.as_ref().map(|_| label.sealed_name.unwrap_or_default());
+                    blob.sealing.as_ref().and_then(|_| blob_label::sealed_name(label));
                 let names = BlobAttributes { sealed_name, ..attributes.clone() };
                 let copy = pack.with_form(BlobForm::Member(extent));
                 if let Ok(label) = blob_label::complete(self.context, (blob, copy), names).await {

@@ -268,7 +268,7 @@ impl BlobRepair<'_> {
             let backend = sources.get(source.backend).map_err(CopyError::Source)?;
             let described = backend.describe(&source.key.backend_key(cluster)).await;
             let stored = described.map_err(CopyError::Source)?.attributes;
-            names.sealed_name = Some(stored.sealed_name.unwrap_or_default());
+            names.sealed_name = blob_label::sealed_name(stored);
         }
 
         let label =

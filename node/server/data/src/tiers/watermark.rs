@@ -10,6 +10,7 @@ use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names;
 
 use super::{FRESH, TiersContext};
+use crate::buckets;
 
 pub async fn set_watermark(
     ctx: &TiersContext,
@@ -69,8 +70,13 @@ async fn ensure_possible(ctx: &TiersContext, watermark: &Watermark) -> Result<()
         )));
     }
 
+    // The worker checks each object, and reports those whose copies the destination cannot keep apart.
+    let buckets = buckets::all(&ctx.proposer).await?;
+    let policies = buckets.iter().filter_map(|bucket| bucket.copies);
+    let least = policies.chain([CopyPolicy::default()]).min_by_key(|copies| copies.count);
+
     // A destination that is away or full now may be well when it is needed.
-    match ctx.targets.choose_in_tier(&ctx.registry, to, &[], CopyPolicy::default()) {
+    match ctx.targets.choose_in_tier(&ctx.registry, to, &[], least.unwrap_or_default()) {
         Ok(_) | Err(TierError::Away { .. }) => Ok(()),
         Err(unfit) => Err(Error::Unmet(unfit.to_string())),
     }
