@@ -87,6 +87,8 @@ pub struct LocalState {
     pub is_kept: bool,
     /// The epoch of the exclusion during which an inclusion has last compared this site's bucket.
     pub compared_epoch: u64,
+    /// The kept bucket comes from a backup, so it may have been included since.
+    pub is_restored: bool,
     /// Why the entry is not fully in effect here. The worker retries while there is one.
     pub problem: Option<Problem>,
     /// Since when it has had a problem without interruption.

@@ -13,6 +13,9 @@ use crate::time::TimeMs;
 /// The keys of this user are site tokens. No remote can have the name, since it contains `+`.
 pub const INVITATION_USER: &str = "remote@+site-token";
 
+/// The local user without keys who owns a restored bucket while its real owner is in doubt.
+pub const REVIEW_USER: &str = "remote@+review";
+
 /// The start of the access key of a site. No generated key contains the letter I.
 pub const KEY_PREFIX: &str = "VTSITE";
 

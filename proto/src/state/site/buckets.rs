@@ -11,6 +11,7 @@ use crate::row::rules::{BucketRules, ObjectLock};
 use crate::row::{Bucket, BucketExtras, BucketPhase, Versioning};
 use crate::site::entry::{SiteEntry, SubjectKind};
 use crate::site::field::{self, Fields, SiteReference};
+use crate::site::membership::REVIEW_USER;
 use crate::site::problem::Problem;
 use crate::state::context::Context;
 use crate::state::revision::{self, Event};
@@ -320,6 +321,31 @@ pub(super) fn keep_uncompared(context: &mut Context<'_>, mut own: SiteEntry) {
     own.local.epoch = own.epoch;
     own.local.is_kept = true;
     store::put(context, own);
+}
+
+pub(super) fn mark_kept_as_restored(context: &mut Context<'_>) {
+    for mut entry in store::of_kind(context.tables, SubjectKind::Bucket) {
+        if entry.local.is_kept {
+            entry.local.is_restored = true;
+            store::put(context, entry);
+        }
+    }
+}
+
+/// Takes the local bucket from its owner if a later entry names another one. That user does not get the
+/// bucket either, since the later entry may be that of an unrelated bucket with the same name.
+pub(super) fn suspend_other_owner(context: &mut Context<'_>, later: &SiteEntry) {
+    let Some(row) = export::find_bucket(context.tables, &later.subject.name) else { return };
+    if has_owner_of(context.tables, later, &row) {
+        return;
+    }
+
+    let reviewer = user::by_name(context.tables, REVIEW_USER);
+    let reviewer = reviewer.unwrap_or_else(|| user::add(context, REVIEW_USER));
+    if row.owner != reviewer.id {
+        // It fails only for a user that does not exist.
+        let _ = bucket::transfer(context, row, reviewer.id);
+    }
 }
 
 fn is_uncompared(entry: &SiteEntry) -> bool {

@@ -7,6 +7,7 @@ use crate::site::entry::{LocalState, SiteEntry, Stamp};
 use crate::site::field;
 use crate::state::context::Context;
 use crate::state::site::{buckets, export, merge, store};
+use crate::tables::Reader;
 
 /// Begins the next epoch in which the bucket does not exist.
 pub(super) fn end_epoch(entry: &mut SiteEntry, stamp: Stamp) {
@@ -64,11 +65,6 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
         for last in &ended {
             merge::merge_entry(context, last);
         }
-
-        // Its permissions may have been revoked between an exclusion and an inclusion that it has missed.
-        if incoming.exists() && buckets::has_missed_exclusion(&own, incoming) {
-            restrict(context, incoming, false);
-        }
     } else if has_outlasted(&own) && own.epoch <= incoming.epoch && !is_separated(&own, incoming) {
         let known = predecessors(&own);
         for last in ended.iter().filter(|last| has_news(last, &known)) {
@@ -77,18 +73,12 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
         }
     }
 
-    // A restored copy has missed an inclusion, during which its permissions may have been revoked.
-    if own.is_excluded() && export::fields(context.tables, &own).is_some() {
-        for last in predecessors(incoming).iter().filter(|last| last.epoch > own.epoch) {
-            needs_review = true;
-            restrict(context, last, false);
-        }
+    for later in missed_states(context.tables, &own, incoming) {
+        needs_review = true;
+        restrict(context, &later, false);
+        buckets::suspend_other_owner(context, &later);
     }
     if buckets::has_missed_comparison(context.tables, &own, incoming) {
-        // Its permissions may have been revoked since the backup.
-        if incoming.exists() {
-            restrict(context, incoming, false);
-        }
         buckets::keep_uncompared(context, own);
     }
     merge::merge_entry(context, incoming);
@@ -105,6 +95,30 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
         }
         merge::put_into_effect(context, entry);
     }
+}
+
+/// The states that a bucket has had after an inclusion which this site's copy has missed, as it does in a
+/// restore. The copy stays apart from them, but must not keep permissions that they have revoked.
+fn missed_states(reader: &dyn Reader, own: &SiteEntry, incoming: &SiteEntry) -> Vec<SiteEntry> {
+    if export::fields(reader, own).is_none() {
+        return Vec::new();
+    }
+
+    let is_missed = |later: &SiteEntry| {
+        if own.is_excluded() {
+            // The copy takes part in the current state if the inclusion has compared it.
+            later.epoch < incoming.epoch || own.local.compared_epoch != own.epoch
+        } else if own.is_shared_here() {
+            buckets::has_missed_exclusion(own, later)
+        } else {
+            own.local.is_restored
+        }
+    };
+
+    let mut states = predecessors(incoming);
+    states.extend(Some(incoming).filter(|incoming| incoming.exists()).cloned());
+    states.retain(|later| later.epoch > own.epoch && is_missed(later));
+    states
 }
 
 fn has_outlasted(own: &SiteEntry) -> bool {

@@ -7,10 +7,11 @@ use super::world::{Site, allow, exchange, include, joined};
 use crate::command::Operation;
 use crate::command::changes::{BucketChange, UserRulesChange};
 use crate::command::identity::IdentityChange;
+use crate::id::NodeId;
 use crate::row::identity::SsoAccount;
 use crate::site::change::SiteChange;
 use crate::site::entry::SubjectKind;
-use crate::site::membership::QUARANTINE_GROUP;
+use crate::site::membership::{QUARANTINE_GROUP, REVIEW_USER};
 use crate::site::problem::Problem;
 use crate::state::{bucket, user_rules};
 
@@ -366,5 +367,38 @@ fn a_revocation_holds_at_an_excluded_copy_that_has_missed_an_inclusion() {
         us.receive(&eu.changes());
         assert!(policy_of(us, "photos").is_empty());
         assert_eq!(us.attention().len(), 1);
+    }
+}
+
+#[test]
+fn a_copy_that_has_missed_an_inclusion_does_not_stay_with_its_former_owner() {
+    let mut sites = with_grant();
+    sites[0].change(SiteChange::Exclude { bucket: "photos".into() });
+    exchange(&mut sites);
+
+    let [eu, us] = &mut sites;
+    eu.change(SiteChange::Include { bucket: "photos".into() });
+    transfer(eu, "photos", "bob");
+
+    us.receive(&eu.changes());
+    assert_eq!(Some(us.bucket("photos").unwrap().owner), us.user(REVIEW_USER));
+}
+
+#[test]
+fn a_kept_copy_loses_revoked_permissions_only_if_it_was_restored() {
+    for is_restored in [false, true] {
+        let mut sites = with_grant();
+        let bucket = sites[0].bucket("photos").unwrap().id;
+        sites[0].accepts(Operation::DeleteBucket { bucket });
+        exchange(&mut sites);
+
+        let [eu, us] = &mut sites;
+        if is_restored {
+            us.accepts(Operation::BeginGeneration { generation: 2, survivor: NodeId(1) });
+        }
+        eu.add_bucket("ann", "photos");
+
+        us.receive(&eu.changes());
+        assert_eq!(policy_of(us, "photos").is_empty(), is_restored);
     }
 }
