@@ -90,8 +90,28 @@ fn reconcile(cluster: &Cluster) -> Value {
         let few = refusal(&cluster.try_run_cli(1, &["catalog", "reconcile", "--let-go", "0"]));
         assert!(few.contains(&unknown), "{few}");
     }
-    cluster.run_cli(1, &["catalog", "reconcile", "--let-go", &unknown]);
+
+    let discarded = cluster.try_run_cli(1, &["catalog", "reconcile", "--let-go", &unknown]);
+    if !discarded.status.success() {
+        discard_newer_blobs(cluster, &found, &refusal(&discarded));
+    }
     found
+}
+
+/// A write of the running cluster that has failed counts as unknown once its epoch has closed, which can
+/// happen between two calls. Blobs from before the recovery must all have been in the first list.
+fn discard_newer_blobs(cluster: &Cluster, first: &Value, refused: &str) {
+    assert!(refused.contains("--discard accepts"), "{refused}");
+    let second = cluster.run_cli(1, &["catalog", "reconcile"]);
+
+    let listed = first["findings"].as_array().expect("a list");
+    let newest_ms = listed.iter().filter_map(|blob| blob["written_ms"].as_u64()).max();
+    for blob in second["findings"].as_array().expect("a list") {
+        let is_newer = blob["written_ms"].as_u64() > newest_ms;
+        assert!(listed.contains(blob) || is_newer, "{blob} is not in {first}");
+    }
+
+    cluster.run_cli(1, &["catalog", "reconcile", "--let-go", &second["unknown"].to_string()]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
