@@ -43,7 +43,7 @@ choice!(
 );
 wrapped!(Problem in wire::SiteProblem, problem);
 record!(
-    LocalState, "local state of an entry", { sequence, epoch, digests, is_kept, compared_epoch, is_restored, problem },
+    LocalState, "local state of an entry", { sequence, epoch, digests, is_kept, compared_epoch, problem },
     renamed { problem_since: problem_since_ms },
     absent Some(Self::default())
 );

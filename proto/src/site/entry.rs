@@ -87,8 +87,6 @@ pub struct LocalState {
     pub is_kept: bool,
     /// The epoch of the exclusion during which an inclusion has last compared this site's bucket.
     pub compared_epoch: u64,
-    /// The kept bucket comes from a backup, so it may have been included since.
-    pub is_restored: bool,
     /// Why the entry is not fully in effect here. The worker retries while there is one.
     pub problem: Option<Problem>,
     /// Since when it has had a problem without interruption.
@@ -293,13 +291,13 @@ impl SiteEntry {
     /// Begins the next epoch in which the subject does not exist.
     pub fn delete(&mut self) {
         self.epoch = (self.epoch | 1).saturating_add(1);
-        self.registers.retain(|register| register.field == field::PREDECESSOR);
+        self.registers.retain(|register| field::outlasts_epoch(&register.field));
     }
 
     /// Begins the next epoch in which the subject exists.
     pub fn create(&mut self) {
         self.epoch = self.epoch.saturating_add(1) | 1;
-        self.registers.retain(|register| register.field == field::PREDECESSOR);
+        self.registers.retain(|register| field::outlasts_epoch(&register.field));
     }
 
     /// Merges another site's copy. Returns whether this one has changed.

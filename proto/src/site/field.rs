@@ -68,6 +68,8 @@ pub const EMPTIED: &str = "emptied";
 
 /// The entry of a bucket at the end of the last epoch in which it existed. Later epochs keep it.
 pub const PREDECESSOR: &str = "predecessor";
+/// The epoch in which a copy of the bucket was last included. Later epochs keep it.
+pub const INCLUDED: &str = "included";
 
 // Sets have one field for each element, so that changes of different elements do not conflict. The
 // value is the epoch of the group or user that the rest of the field's name refers to.
@@ -160,7 +162,12 @@ pub fn to_number(value: &[u8]) -> Option<u64> {
 
 /// Whether the field records a write, so that different values are no conflict.
 pub fn is_event(field: &str) -> bool {
-    [SESSIONS_REVOKED, STATUS_CHANGED, CREATED, EMPTIED, POLICY_USERS, PREDECESSOR].contains(&field)
+    [SESSIONS_REVOKED, STATUS_CHANGED, CREATED, EMPTIED, POLICY_USERS].contains(&field)
+        || outlasts_epoch(field)
+}
+
+pub fn outlasts_epoch(field: &str) -> bool {
+    [PREDECESSOR, INCLUDED].contains(&field)
 }
 
 /// Whether the field is an option of a bucket's entry, or replicates only with such an option.

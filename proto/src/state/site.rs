@@ -113,9 +113,6 @@ pub(crate) fn set_restored(context: &mut Context<'_>, is_restored: bool) {
     if let Some(row) = store::membership(context.tables) {
         store::put_membership(context, &SiteMembership { is_restored, ..row });
     }
-    if is_restored {
-        buckets::mark_kept_as_restored(context);
-    }
 }
 
 fn touch(context: &mut Context<'_>, subject: Subject) {

@@ -23,7 +23,6 @@ pub fn check(golden: &mut Golden) {
         digests,
         is_kept: true,
         compared_epoch: 0,
-        is_restored: false,
         problem: Some(Problem::NotSetUp),
         problem_since: Some(NOW),
     };

@@ -323,13 +323,13 @@ pub(super) fn keep_uncompared(context: &mut Context<'_>, mut own: SiteEntry) {
     store::put(context, own);
 }
 
-pub(super) fn mark_kept_as_restored(context: &mut Context<'_>) {
-    for mut entry in store::of_kind(context.tables, SubjectKind::Bucket) {
-        if entry.local.is_kept {
-            entry.local.is_restored = true;
-            store::put(context, entry);
-        }
-    }
+/// Whether the bucket was included after this site's copy had stopped replicating. The copy may have been
+/// part of that inclusion, if the site was restored or rolled back since.
+pub(super) fn has_missed_inclusion(own: &SiteEntry, incoming: &SiteEntry) -> bool {
+    let values = incoming.register(field::INCLUDED).into_iter().flat_map(|one| &one.values);
+    let mut epochs = values.filter_map(|one| field::to_number(&one.value));
+
+    own.local.epoch != 0 && epochs.any(|epoch| epoch > own.local.epoch)
 }
 
 /// Takes the local bucket from its owner if a later entry names another one. That user does not get the
@@ -365,6 +365,12 @@ pub(super) fn include(context: &mut Context<'_>, name: &str) -> Result<(), Rejec
     }
     capture::detach(&mut entry);
     merge::put_into_effect(context, entry);
+
+    // The record replicates, so a site that forgets the inclusion learns of it again.
+    let mut entry = store::get_or_new(context.tables, &SubjectKind::Bucket.named(name));
+    let epoch = entry.epoch.to_be_bytes().to_vec();
+    entry.write(field::INCLUDED, store::stamp(context), epoch);
+    store::put(context, entry);
     Ok(())
 }
 

@@ -104,7 +104,6 @@ fn record_deletion(context: &Context<'_>, entry: &mut SiteEntry) {
 pub(super) fn detach(entry: &mut SiteEntry) {
     entry.local.epoch = 0;
     entry.local.is_kept = false;
-    entry.local.is_restored = false;
     entry.local.digests.clear();
 }
 

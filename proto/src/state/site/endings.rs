@@ -20,7 +20,7 @@ pub(super) fn end_epoch(entry: &mut SiteEntry, stamp: Stamp) {
 
 fn encoded(entry: &SiteEntry) -> Vec<u8> {
     let mut last = SiteEntry { local: LocalState::default(), ..entry.clone() };
-    last.registers.retain(|register| register.field != field::PREDECESSOR);
+    last.registers.retain(|register| !field::outlasts_epoch(&register.field));
     last.encode()
 }
 
@@ -107,17 +107,18 @@ fn missed_states(reader: &dyn Reader, own: &SiteEntry, incoming: &SiteEntry) -> 
     let is_missed = |later: &SiteEntry| {
         if own.is_excluded() {
             // The copy takes part in the current state if the inclusion has compared it.
-            later.epoch < incoming.epoch || own.local.compared_epoch != own.epoch
-        } else if own.is_shared_here() {
-            buckets::has_missed_exclusion(own, later)
-        } else {
-            own.local.is_restored
+            let is_apart = later.epoch < incoming.epoch || own.local.compared_epoch != own.epoch;
+            return later.epoch > own.epoch && is_apart;
         }
+
+        let missed_exclusion = own.is_shared_here() && buckets::has_missed_exclusion(own, later);
+        let missed_inclusion = buckets::has_missed_inclusion(own, incoming);
+        later.epoch > own.local.epoch && (missed_exclusion || missed_inclusion)
     };
 
     let mut states = predecessors(incoming);
     states.extend(Some(incoming).filter(|incoming| incoming.exists()).cloned());
-    states.retain(|later| later.epoch > own.epoch && is_missed(later));
+    states.retain(is_missed);
     states
 }
 

@@ -8,7 +8,7 @@ use vaultaire_proto::Operation;
 use vaultaire_proto::site::call::{SiteAnswer, SiteRequest};
 use vaultaire_proto::site::change::SiteChange;
 use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
-use vaultaire_proto::site::membership::SiteMember;
+use vaultaire_proto::site::membership::{REVIEW_USER, SiteMember};
 
 use crate::regions::ReplicationContext;
 use crate::sites::client::{SiteClient, SiteError};
@@ -149,6 +149,12 @@ async fn check_copies(
         }
 
         let Some(owner) = owner else { continue };
+        if owner == REVIEW_USER {
+            return Err(unchanged(format!(
+                "the owner of bucket {bucket} at site {site} is in doubt; run `vaultaire bucket transfer` there to give it to the right user"
+            )));
+        }
+
         let (first, first_site) = first_owner.get_or_insert((owner.clone(), site));
         if *first != owner {
             return Err(unchanged(format!(

@@ -7,7 +7,6 @@ use super::world::{Site, allow, exchange, include, joined};
 use crate::command::Operation;
 use crate::command::changes::{BucketChange, UserRulesChange};
 use crate::command::identity::IdentityChange;
-use crate::id::NodeId;
 use crate::row::identity::SsoAccount;
 use crate::site::change::SiteChange;
 use crate::site::entry::SubjectKind;
@@ -384,21 +383,52 @@ fn a_copy_that_has_missed_an_inclusion_does_not_stay_with_its_former_owner() {
     assert_eq!(Some(us.bucket("photos").unwrap().owner), us.user(REVIEW_USER));
 }
 
-#[test]
-fn a_kept_copy_loses_revoked_permissions_only_if_it_was_restored() {
-    for is_restored in [false, true] {
-        let mut sites = with_grant();
-        let bucket = sites[0].bucket("photos").unwrap().id;
-        sites[0].accepts(Operation::DeleteBucket { bucket });
-        exchange(&mut sites);
-
+/// The steps by which the second site keeps its copy, includes it, and loses a grant and its owner.
+fn kept_and_included(is_recreated: bool, steps: usize) -> [Site; 2] {
+    let mut sites = with_grant();
+    for step in 0..steps {
         let [eu, us] = &mut sites;
-        if is_restored {
-            us.accepts(Operation::BeginGeneration { generation: 2, survivor: NodeId(1) });
+        match step {
+            0 => eu.accepts(Operation::DeleteBucket { bucket: eu.bucket("photos").unwrap().id }),
+            1 if is_recreated => eu.add_bucket("ann", "photos"),
+            1 => {}
+            2 => us.change(SiteChange::Include { bucket: "photos".into() }),
+            3 => {
+                eu.set_bucket_policy("photos", "");
+                transfer(eu, "photos", "bob");
+            }
+            _ => eu.change(SiteChange::Exclude { bucket: "photos".into() }),
         }
-        eu.add_bucket("ann", "photos");
-
-        us.receive(&eu.changes());
-        assert_eq!(policy_of(us, "photos").is_empty(), is_restored);
+        exchange(&mut sites);
     }
+    sites
+}
+
+#[test]
+fn a_copy_from_any_time_before_its_inclusion_loses_what_was_revoked_since() {
+    for (is_recreated, last_step) in [(false, 4), (false, 5), (true, 4), (true, 5)] {
+        let [eu, _] = kept_and_included(is_recreated, last_step);
+
+        for backup_step in 0..=2 {
+            let [_, mut restored] = kept_and_included(is_recreated, backup_step);
+            assert!(!policy_of(&restored, "photos").is_empty());
+
+            restored.receive(&eu.changes());
+            let case = format!("{is_recreated}, from {backup_step} to {last_step}");
+            assert!(policy_of(&restored, "photos").is_empty(), "{case}");
+
+            let owner = restored.bucket("photos").unwrap().owner;
+            assert_eq!(Some(owner), restored.user(REVIEW_USER), "{case}");
+        }
+    }
+}
+
+#[test]
+fn an_unrelated_bucket_of_the_same_name_takes_nothing_from_a_kept_copy() {
+    let [mut eu, mut us] = kept_and_included(false, 1);
+    eu.add_bucket("bob", "photos");
+
+    us.receive(&eu.changes());
+    assert!(!policy_of(&us, "photos").is_empty());
+    assert_eq!(Some(us.bucket("photos").unwrap().owner), us.user("ann"));
 }
