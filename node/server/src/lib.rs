@@ -5,6 +5,5 @@
 
 pub mod admin_port;
 pub mod adoption;
-pub mod imports;
 pub mod observe;
 pub mod start;

@@ -5,7 +5,6 @@
 
 mod golden;
 mod identity;
-mod imports;
 mod inventory;
 mod blocks;
 mod move_sources;

@@ -67,7 +67,6 @@ pub(crate) fn check_change(
             Some(_) => Ok(()),
         },
         BucketChange::Acl(_)
-        | BucketChange::Import { .. }
         | BucketChange::Owner(_)
         | BucketChange::Sharing(_)
         | BucketChange::Website(_)

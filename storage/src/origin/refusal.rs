@@ -41,8 +41,6 @@ pub enum OriginError {
     Refused(Box<Refusal>),
     #[error("cannot be sent the request: {0}")]
     Unsendable(String),
-    #[error("cannot be migrated: {0}")]
-    Unsupported(String),
 }
 
 impl OriginError {

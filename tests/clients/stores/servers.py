@@ -14,13 +14,8 @@ from locations import AzureStore, S3Store
 
 
 def minio(case, name="minio", **options):
-    return S3Store(name, minio_server(case, **options).endpoint)
-
-
-def minio_server(case, **options):
-    """With its process, for cases that kill it."""
     case.args.minio = os.path.join(tools.minio(tempfile.gettempdir()), "bin", "minio")
-    return stores.minio(case, **options)
+    return S3Store(name, stores.minio(case, **options).endpoint)
 
 
 def seaweedfs(case):
@@ -57,9 +52,7 @@ def seaweedfs(case):
 
     endpoint = Endpoint(f"http://127.0.0.1:{options['s3.port']}", ACCESS_KEY, SECRET_KEY)
     stores.when_ready(endpoint, "SeaweedFS")
-    store = S3Store("seaweedfs", endpoint)
-    store.process = process
-    return store
+    return S3Store("seaweedfs", endpoint)
 
 
 def remove_sockets(ports):

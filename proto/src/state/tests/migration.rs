@@ -77,11 +77,7 @@ fn indexed() -> (Control, Bucket, Audit) {
     };
     let row = settled(&mut control, adopt);
 
-    let index = CustodyChange::BeginIndexing {
-        generation: row.generation,
-        keys: KeyRules::ALL,
-        versions: None,
-    };
+    let index = CustodyChange::BeginIndexing { generation: row.generation, keys: KeyRules::ALL };
     let row = settled(&mut control, custody(row.id, index));
 
     let audit = bucket::extras(&control.tables, row.id).custody.audit.unwrap();
@@ -143,7 +139,7 @@ fn key_rules_are_fixed_while_there_are_rows_and_end_with_a_rollback() {
     assert_eq!(row.rules.keys, KeyRules::ALL);
 
     let keys = KeyRules::default();
-    let change = CustodyChange::BeginIndexing { generation: row.generation, keys, versions: None };
+    let change = CustodyChange::BeginIndexing { generation: row.generation, keys };
     assert_eq!(control.run(custody(row.id, change)), Response::Rejected(Rejection::StaleConfig));
 
     for mode in [AdoptionMode::Clearing, AdoptionMode::Shared] {

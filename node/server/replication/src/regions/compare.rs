@@ -20,6 +20,7 @@ use vaultaire_proto::object::replication::ReplicationStatus;
 use vaultaire_proto::region::{self, FarBucket, RegionAnswer, RegionRequest};
 use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey, TimeMs, VersionId};
+use vaultaire_router::headers::version_text;
 use vaultaire_runtime::admin::{
     self, CompareRegionsResponse, DifferenceCause, DifferenceKind, ReplicaDifference,
 };
@@ -328,7 +329,7 @@ fn is_full(found: &CompareRegionsResponse) -> bool {
 fn difference(listed: &ListedVersion, kind: DifferenceKind) -> ReplicaDifference {
     ReplicaDifference {
         key: listed.key.to_string(),
-        version: listed.entry.shown_id(),
+        version: version_text(listed.entry.null(), listed.entry.id()),
         kind: kind.into(),
         is_archived: is_archived(&listed.entry),
         ..ReplicaDifference::default()

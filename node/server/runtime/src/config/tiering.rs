@@ -10,8 +10,7 @@ use crate::config::settings::TieringSettings;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TieringSection {
-    /// Bandwidth limit for copying between tiers. Default: `"128MiB"`. Moves out of the source of a
-    /// migration are limited only if `[tiering]` sets one of its two limits.
+    /// Bandwidth limit for copying between tiers. Default: `"128MiB"`.
     #[serde(default, deserialize_with = "gc::size")]
     pub bytes_per_second: Option<ByteSize>,
     /// Rate limit for the Raft commands of moves. An object needs one command; a large object needs
@@ -31,13 +30,7 @@ impl TieringSection {
                 return Err(Error::setting(format!("tiering.{key}"), why));
             }
         }
-
-        Ok(TieringSettings {
-            bytes_per_second: bytes,
-            commands_per_second: commands,
-            limits_migrations: self.bytes_per_second.is_some()
-                || self.commands_per_second.is_some(),
-        })
+        Ok(TieringSettings { bytes_per_second: bytes, commands_per_second: commands })
     }
 }
 
@@ -54,12 +47,7 @@ mod tests {
         assert_eq!(settle("").unwrap(), TieringSettings::default());
         let slow =
             settle("[tiering]\nbytes_per_second = \"1MiB\"\ncommands_per_second = 5").unwrap();
-        let expected = TieringSettings {
-            bytes_per_second: 1 << 20,
-            commands_per_second: 5,
-            limits_migrations: true,
-        };
-        assert_eq!(slow, expected);
+        assert_eq!(slow, TieringSettings { bytes_per_second: 1 << 20, commands_per_second: 5 });
         for text in ["bytes_per_second = \"0B\"", "commands_per_second = 0"] {
             let error = settle(&format!("[tiering]\n{text}")).unwrap_err().to_string();
             assert!(error.contains("vaultaire tier pause"), "{error}");
