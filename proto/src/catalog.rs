@@ -1,6 +1,7 @@
 //! The interface to the replicated state: ask it, or commit a command. It does not mention Raft.
 
 pub mod queries;
+pub mod imported;
 pub mod local;
 
 use std::time::Duration;

@@ -34,6 +34,7 @@ use crate::object::{Attributes, Blob, Checksum, ChecksumAlgorithm, ChecksumScope
 use crate::row::audit::Attribution;
 use crate::row::custody::Fingerprint;
 use crate::row::events::{Origin, ShardEvents, Webhook};
+use crate::row::history::History;
 use crate::row::identity::Entity;
 use crate::row::inventory::{Inventory, NightlyRun};
 use crate::row::named_key::NamedKey;
@@ -572,6 +573,13 @@ pub enum Operation {
         bucket: BucketId,
         owner: UserId,
         rows: Vec<(ObjectKey, Fingerprint)>,
+    },
+    /// The same for the keys of a versioned bucket. `has_locks` says whether it has Object Lock.
+    AddHistories {
+        bucket: BucketId,
+        owner: UserId,
+        has_locks: bool,
+        histories: Vec<History>,
     },
     /// Changes what is known of one key at the origin. `owner` is the bucket's.
     ChangeOriginal {

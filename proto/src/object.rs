@@ -199,8 +199,9 @@ pub enum Body {
     /// Multipart, many parts: they are in manifest rows, under [`Version::manifest_id`].
     Manifest { parts: u16 },
     /// At the origin of an adopted bucket, under its own key. So are its headers, and its tags until they are
-    /// changed here.
-    Original { is_retagged: bool },
+    /// changed here. In a bucket with Object Lock, its retention and legal hold are unknown until they
+    /// have been read there.
+    Original { is_retagged: bool, has_unread_locks: bool },
 }
 
 /// A manifest row: parts of a version that has many. It has all of them until one is moved.
@@ -222,6 +223,8 @@ pub struct Version {
     pub id: VersionId,
     /// Shown as `null`: written while the bucket was not (or no longer) versioned.
     pub null: bool,
+    /// Shown in place of `id`: its id at the store that it was migrated from.
+    pub alias: Option<String>,
     pub owner: UserId,
     pub size_bytes: u64,
     /// The sum of [`Blob::spared_bytes`].
@@ -256,6 +259,20 @@ impl Version {
     pub fn is_original(&self) -> bool {
         matches!(self.body, Body::Original { .. })
     }
+
+    pub fn has_unread_locks(&self) -> bool {
+        matches!(self.body, Body::Original { has_unread_locks: true, .. })
+    }
+
+    /// The version id that clients see.
+    pub fn shown_id(&self) -> String {
+        shown_id(self.id, self.null, self.alias.as_deref())
+    }
+
+    /// Its version id at the source. None: it was not imported from a versioned bucket.
+    pub fn source_id(&self) -> Option<&str> {
+        self.id.is_imported().then(|| self.alias.as_deref().unwrap_or("null"))
+    }
 }
 
 /// What a version row holds.
@@ -269,13 +286,21 @@ pub enum VersionEntry {
     DeleteMarker(DeleteMarker),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeleteMarker {
     pub id: VersionId,
     pub null: bool,
+    pub alias: Option<String>,
     pub owner: UserId,
     pub modified: TimeMs,
     pub replication: ReplicationStatus,
+}
+
+impl DeleteMarker {
+    /// The version id that clients see.
+    pub fn shown_id(&self) -> String {
+        shown_id(self.id, self.null, self.alias.as_deref())
+    }
 }
 
 impl VersionEntry {
@@ -292,6 +317,18 @@ impl VersionEntry {
             Self::Object(version) => version.id,
             Self::DeleteMarker(marker) => marker.id,
         }
+    }
+
+    pub fn alias(&self) -> Option<&str> {
+        match self {
+            Self::Object(version) => version.alias.as_deref(),
+            Self::DeleteMarker(marker) => marker.alias.as_deref(),
+        }
+    }
+
+    /// The version id that clients see.
+    pub fn shown_id(&self) -> String {
+        shown_id(self.id(), self.null(), self.alias())
     }
 
     /// 0 for a delete marker.
@@ -351,4 +388,8 @@ impl VersionEntry {
             Self::DeleteMarker(marker) => marker.null,
         }
     }
+}
+
+fn shown_id(id: VersionId, null: bool, alias: Option<&str>) -> String {
+    if null { "null".to_owned() } else { alias.map_or_else(|| id.to_string(), str::to_owned) }
 }

@@ -9,7 +9,9 @@ pub mod disk;
 pub mod endpoint;
 pub mod events;
 pub mod function;
+pub mod history;
 pub mod identity;
+pub mod import;
 pub mod inventory;
 pub mod lifecycle;
 pub mod link;
@@ -33,6 +35,7 @@ use self::custody::Custody;
 use self::events::EventRule;
 use self::function::Function;
 use self::identity::KeyLimits;
+use self::import::ImportRecord;
 use self::lifecycle::LifecycleRule;
 use self::origin::{AdoptionMode, OriginBucket};
 use self::pack::PackUsage;
@@ -209,6 +212,8 @@ pub struct BucketExtras {
     /// In the order of their names.
     pub functions: Vec<Function>,
     pub sharing: ShareSettings,
+    /// None: `vaultaire migrate` has not imported it.
+    pub import: Option<ImportRecord>,
 }
 
 /// A key of the ring that objects are encrypted with. `secrets.key` has sealed it.

@@ -11,6 +11,7 @@
 )]
 
 pub mod access_key;
+mod alias;
 pub mod audit;
 pub mod backend;
 pub mod blob;
@@ -25,6 +26,7 @@ pub mod expiry;
 pub mod generation;
 pub mod guard;
 pub mod identity;
+mod import;
 pub mod invariants;
 pub mod inventory;
 pub mod key;
@@ -378,6 +380,9 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::ReplicasSent(sent) => Ok(link::sent(context, sent)),
         Operation::AddOriginals { bucket, owner, rows } => {
             original::add(context, (*bucket, *owner), rows)
+        }
+        Operation::AddHistories { bucket, owner, has_locks, histories } => {
+            original::import::add(context, (*bucket, *owner), *has_locks, histories)
         }
         Operation::ChangeOriginal { bucket, owner, key, change } => {
             original::change(context, (*bucket, *owner), key, change)

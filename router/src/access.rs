@@ -29,7 +29,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::principal::Principal;
-use crate::{acl, limits};
+use crate::{acl, alias, limits, query};
 
 /// What a request needs permission for: actions on its bucket, or on one of the bucket's objects.
 #[derive(Clone, Copy, Debug)]
@@ -306,7 +306,13 @@ async fn allows_resource(
     let signer = SignerPolicies::of(ctx, identity).await?;
     let principal = Principal::for_policies(ctx, identity, &signer, None).await?;
     let asker = Asker { principal: Some(&principal), owner: None };
-    let facts = facts::of(ctx, call, asker, signer.all().flat_map(Policy::keys));
+    let mut facts = facts::of(ctx, call, asker, signer.all().flat_map(Policy::keys));
+
+    let asks_for_groups = signer.all().any(facts::asks_for_owner_groups);
+    if asks_for_groups {
+        Box::pin(facts::add_owner_groups(ctx, &mut facts, identity.signer()?)).await?;
+    }
+
     let request = Request { principal: principal.in_policies(), action, resource, facts: &facts };
 
     let mut is_allowed = !identity.is_restricted();
@@ -328,6 +334,12 @@ pub async fn hide_absence(
     wanted: Wanted<'_>,
     error: Error,
 ) -> Error {
+    if error.is(Code::NoSuchVersion)
+        && let Some(text) = wanted.version.filter(|text| alias::must_exist(bucket, text))
+    {
+        return query::invalid_version(text);
+    }
+
     let call = wanted.call;
     let tells = error.is(Code::NoSuchKey) || error.is(Code::NoSuchVersion);
     let may_list = call.identity.user == Some(bucket.owner) && !call.identity.is_narrowed();

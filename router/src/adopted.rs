@@ -17,13 +17,14 @@ mod copy;
 mod permit;
 pub(crate) mod forwarded;
 pub(crate) mod owned;
+mod versions;
 
 use std::sync::Arc;
 
 use http::{HeaderMap, Method, StatusCode};
 use vaultaire_proto::ObjectKey;
-use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::Acl;
+use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::state::deviation;
 use vaultaire_storage::origin::refusal::LOOP;
@@ -39,7 +40,7 @@ use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::ops::get_acl;
 use crate::reply::Reply;
-use crate::{access, custody, functions, object_lock, s3};
+use crate::{access, functions, object_lock, s3};
 
 /// False for most requests to other buckets, which so pay nothing for adoption.
 pub fn may_concern(call: &Call) -> bool {
@@ -125,6 +126,9 @@ async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<R
     }
 
     let mut reply = answer::reply(call, &origin, answer);
+    if let Some(row) = row.filter(|row| row.id.is_imported()) {
+        versions::describe(call, &bucket, row, reply.headers_mut());
+    }
     if call.identity.is_local && Box::pin(may_have_locks(call, &origin, &reply)).await {
         reply.extensions_mut().insert(object_lock::LocksUnconfirmed);
     }
@@ -156,6 +160,10 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     if needs_permit_now(&call)? {
         let written = [call.object_key()?.clone()];
         let Some(granted) = Permit::acquire(ctx, &bucket, &written).await? else {
+            // Its body has been read, so only the client can repeat it.
+            if call.operation == Operation::PutObjectRetention {
+                return Err(owned::changing());
+            }
             return after_cutover(ctx, call).await;
         };
         permit = granted;
@@ -198,7 +206,9 @@ fn needs_permit_now(call: &Call) -> Result<bool, Error> {
         Operation::DeleteObject
         | Operation::CompleteMultipartUpload
         | Operation::PutObjectTagging
-        | Operation::DeleteObjectTagging => true,
+        | Operation::DeleteObjectTagging
+        | Operation::PutObjectRetention
+        | Operation::PutObjectLegalHold => true,
         _ => false,
     })
 }
@@ -215,12 +225,15 @@ pub async fn tags(
     key: &ObjectKey,
     version: Option<&str>,
 ) -> Result<Vec<(String, String)>, Error> {
+    let mut row = None;
     if !bucket.rules.is_forwarded() {
-        let head = custody::head(ctx, bucket.id, key).await?;
-        if head.as_ref().is_none_or(deviation::deviates) {
-            return Ok(head.map(|head| head.attributes.tags).unwrap_or_default());
+        row = versions::selected(ctx, bucket, key, version).await?.and_then(VersionEntry::object);
+        if row.as_ref().is_none_or(deviation::deviates) {
+            return Ok(row.map(|row| row.attributes.tags).unwrap_or_default());
         }
     }
+    let version = row.as_ref().and_then(Version::source_id).or(version);
+
     // An odd key may lead out of the bucket, and has not been checked yet.
     rights::other_readings(key.as_str())?;
     let origin = ctx.origins.of(ctx, bucket).await?;

@@ -23,7 +23,7 @@ use crate::lookup::Manifest;
 use crate::operation::Operation;
 use crate::range::{self, RangeSpec};
 use crate::reply::{self, Reply};
-use crate::{archive, encryption, gate, headers, limits, query};
+use crate::{archive, encryption, gate, limits, query};
 
 pub const SOURCE: &str = "x-amz-copy-source";
 
@@ -141,7 +141,7 @@ impl CopySource {
     /// Names the copied version in the response, if S3 shows its id.
     pub fn describe(&self, answer: &mut Reply) {
         if self.bucket.versioning != Versioning::Off {
-            let id = headers::version_text(self.version.null, self.version.id);
+            let id = self.version.shown_id();
             reply::set_header(answer, "x-amz-copy-source-version-id", id);
         }
     }

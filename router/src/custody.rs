@@ -3,25 +3,29 @@
 //!
 //! `fetch` moves an original to a tier, `evidence` checks the copy, and `home` changes a key at the origin.
 //! `obstacles` says what cannot be written back, and `unlisted` indexes what the origin's listings leave out.
+//! In a versioned bucket, `versions` compares the history of a key with its rows, and `locks` reads locks.
 
 pub mod fetch;
 pub mod evidence;
 pub mod home;
 mod obstacles;
 mod unlisted;
+pub mod versions;
+pub(crate) mod locks;
 
 use std::sync::Arc;
 
 use http::HeaderMap;
 use http::header::ETAG;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::command::custody::{Occasion, OriginalChange};
 use vaultaire_proto::command::level::FENCED_CUTOVER_LEVEL;
 use vaultaire_proto::object::{Version, VersionEntry};
-use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::custody::{self, Deviation, Fingerprint};
 use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::{
     BucketId, Catalog, CatalogError, Consistency, ETag, ObjectKey, Operation, Rejection, Response,
 };
@@ -81,6 +85,10 @@ impl OwnedBucket {
 
     pub fn client(&self) -> &OriginClient {
         &self.origin.client
+    }
+
+    pub fn is_versioned(&self) -> bool {
+        self.row.versioning != Versioning::Off
     }
 
     pub(crate) async fn mode_now(&self) -> Result<Option<AdoptionMode>, Error> {
@@ -144,12 +152,16 @@ impl OwnedBucket {
 
     /// Both in one.
     pub async fn sight(&self, key: &ObjectKey, occasion: Occasion) -> Result<bool, Error> {
+        if self.is_versioned() {
+            let seen = self.look_at_versions(key, None).await?;
+            return self.compare_versions(&seen, occasion).await;
+        }
         self.tell(&self.look(key).await?, occasion).await
     }
 
     /// Lets the rows follow a key that a node may have written. False: other writes were faster each time.
     pub async fn follow_write(&self, key: &ObjectKey) -> Result<bool, Error> {
-        forwarded::note_key(self, &self.row.rules.keys.normalize(key), None).await
+        forwarded::note_key(self, &self.row.rules.keys.normalize(key), None, None).await
     }
 
     /// False: the key or the bucket has changed meanwhile, or it is too early.
@@ -197,7 +209,7 @@ fn failure(error: OriginError) -> Error {
             Error::relayed(&refusal.code, refusal.status, message, HeaderMap::new())
         }
         OriginError::Unsendable(_) => Error::with(Code::InvalidArgument, message),
-        OriginError::Unreachable(_) | OriginError::Unfit { .. } => {
+        OriginError::Unreachable(_) | OriginError::Unfit { .. } | OriginError::Unsupported(_) => {
             Error::with(Code::ServiceUnavailable, message)
         }
     }
@@ -219,8 +231,17 @@ pub(crate) async fn head(
     bucket: BucketId,
     key: &ObjectKey,
 ) -> Result<Option<Version>, Error> {
-    let found = queries::version_without_parts(&*ctx.catalog, FRESH, bucket, key.clone(), None);
-    Ok(found.await?.and_then(VersionEntry::object))
+    Ok(entry(ctx, bucket, key, None).await?.and_then(VersionEntry::object))
+}
+
+/// The selected entry of a key or its newest one, without the parts of a large object.
+pub(crate) async fn entry(
+    ctx: &Context,
+    bucket: BucketId,
+    key: &ObjectKey,
+    selector: Option<VersionSelector>,
+) -> Result<Option<VersionEntry>, Error> {
+    Ok(queries::version_without_parts(&*ctx.catalog, FRESH, bucket, key.clone(), selector).await?)
 }
 
 pub(crate) async fn deviation(

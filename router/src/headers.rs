@@ -57,7 +57,7 @@ pub fn describe(headers: &mut HeaderMap, version: &Version, versioning: Versioni
 /// Sets the version's id, if S3 shows one.
 pub fn describe_id(headers: &mut HeaderMap, version: &Version, versioning: Versioning) {
     if versioning != Versioning::Off {
-        text(headers, VERSION_ID, &version_text(version.null, version.id));
+        text(headers, VERSION_ID, &version.shown_id());
     }
 }
 
@@ -67,7 +67,7 @@ pub fn describe_checksum(headers: &mut HeaderMap, stored: &Checksum, value: &str
     text(headers, "x-amz-checksum-type", checksum::scope_name(stored.scope));
 }
 
-/// S3's id of a version, which is `null` if the bucket was not versioned when it was written.
+/// Names a version whose row is not at hand. It is `null` if the bucket was not versioned when it was written.
 pub fn version_text(null: bool, id: VersionId) -> String {
     if null { "null".to_owned() } else { id.to_string() }
 }

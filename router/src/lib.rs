@@ -13,6 +13,7 @@ pub mod access_cache;
 pub mod acl;
 pub mod accesses;
 pub mod adopted;
+mod alias;
 pub mod archive;
 pub mod attributes;
 pub mod audit;

@@ -9,7 +9,7 @@ use vaultaire_proto::{BucketId, CatalogError, Consistency, ObjectKey, UploadId, 
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::{adopted, headers, http_date};
+use crate::{adopted, http_date};
 
 /// Whether the parts of a large multipart object are needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +73,7 @@ pub fn object_of(
                     .header("last-modified", http_date::header(marker.modified))
                     .header("allow", "DELETE"),
             };
-            let id = headers::version_text(marker.null, marker.id);
+            let id = marker.shown_id();
             Err(error.header("x-amz-delete-marker", "true").header("x-amz-version-id", id))
         }
     }

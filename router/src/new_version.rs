@@ -258,7 +258,9 @@ impl Source<'_> {
     fn lock(self, ctx: &Context, bucket: &Bucket, guards: &mut Guards) -> Result<(), Error> {
         match self {
             Self::Request(call) => object_lock::lock_new(ctx, call, bucket, guards),
-            Self::Replica { .. } | Self::Migration { .. } | Self::Salvage { .. } => {
+            // The source has applied its default retention already.
+            Self::Migration { .. } => Ok(()),
+            Self::Replica { .. } | Self::Salvage { .. } => {
                 let rule = bucket.rules.lock.and_then(|lock| lock.retention);
                 let default = rule.map(|rule| object_lock::from_now(rule, ctx.clock.now()));
                 guards.retention = guards.retention.or(default);

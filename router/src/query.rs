@@ -52,16 +52,20 @@ impl<'a> FromIterator<(&'a str, &'a str)> for Query {
     }
 }
 
-/// Parses `versionId`.
+/// Parses `versionId`, which may be the alias of a migrated version.
 pub fn version(text: Option<&str>) -> Result<Option<VersionSelector>, Error> {
     match text {
         None => Ok(None),
         Some("null") => Ok(Some(VersionSelector::Null)),
-        Some(text) => VersionId::parse(text).map(VersionSelector::Id).map(Some).map_err(|_| {
-            Error::argument("versionId", "Invalid version id specified")
-                .detail("ArgumentValue", text)
-        }),
+        Some(text) => {
+            let id = VersionId::of_name(text).ok_or_else(|| invalid_version(text))?;
+            Ok(Some(VersionSelector::Id(id)))
+        }
     }
+}
+
+pub fn invalid_version(text: &str) -> Error {
+    Error::argument("versionId", "Invalid version id specified").detail("ArgumentValue", text)
 }
 
 fn decode(text: &str) -> Option<Cow<'_, str>> {

@@ -6,6 +6,8 @@ pub mod refusal;
 pub mod survey;
 pub mod listing;
 pub mod sorted;
+pub mod histories;
+pub mod protection;
 pub mod lifecycle;
 pub mod tags;
 pub mod writes;

@@ -11,7 +11,7 @@ use crate::client::Client;
 use crate::remote::read_text;
 
 // Each command declares `--ca-file` itself, because its default differs.
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct EndpointArgs {
     /// A PEM file with the only server certificates to accept, whatever their issuer, names and dates.
     #[arg(long, value_name = "FILE", conflicts_with = "ca_file")]

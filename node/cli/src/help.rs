@@ -21,7 +21,7 @@ pub const GROUPS: [(&str, &[&str]); 10] = [
     ("Analytics", &["inventory", "postgres"]),
     ("Cluster administration", &["cluster", "backend", "gc", "backup", "catalog"]),
     ("Cross-region replication", &["site", "remote", "replication"]),
-    ("Migration", &["adopt", "unadopt", "evacuate", "verify-manifest", "export"]),
+    ("Migration", &["migrate", "adopt", "unadopt", "evacuate", "verify-manifest", "export"]),
     ("Help", &["completions", "man", "help"]),
 ];
 

@@ -25,7 +25,7 @@ use vaultaire_storage::pipeline::expand::expanded;
 use vaultaire_storage::pipeline::frames::MARKER;
 use vaultaire_storage::pipeline::seal::{self, Header, MasterKey};
 
-use crate::client::{NodeArgs, Target};
+use crate::client::{Client, NodeArgs, Target};
 use crate::output::{Output, STDOUT};
 
 pub type Args = NodeArgs<Command>;
@@ -114,7 +114,53 @@ pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Error> {
 }
 
 async fn export(target: &Target, path: &Path, output: Output) -> Result<(), Error> {
-    let client = target.connect().await?;
+    let keys = write_export(&target.connect().await?, path).await?;
+    if path == Path::new(STDOUT) {
+        return Ok(());
+    }
+    output.print(&json!({ "file": path, "keys": keys }), || {
+        format!(
+            "{} contains all keys. Store it separately from the nodes: anyone who has it can \
+             decrypt every object.\nNew objects are encrypted from now on.",
+            path.display()
+        )
+    })
+}
+
+/// Enables encryption unless it is enabled. It accepts the file of an interrupted attempt.
+pub async fn export_once(client: &Client, path: &Path) -> Result<(), Error> {
+    let ring = client.call(admin::GetKeyRingRequest {}).await?;
+    if ring.exported > 0 {
+        return Ok(());
+    }
+    if !path.exists() {
+        return write_export(client, path).await.map(drop);
+    }
+
+    let number = newest_in(path, &ring)?;
+    let synced = File::open(path).and_then(|file| file.sync_all());
+    synced.map_err(|source| Error::file("write", path, source))?;
+    client.call(admin::NoteKeyExportRequest { number }).await.map(drop)
+}
+
+/// The number of the cluster's newest key, if the file is an export with all its keys.
+pub fn newest_in(path: &Path, ring: &admin::GetKeyRingResponse) -> Result<u32, Error> {
+    let is_complete = read(path).is_ok_and(|(exported, sealer)| {
+        let theirs = exported.ring.iter().map(|key| key.sealed_key.clone());
+        let ours = ring.keys.iter().map(|key| hex::encode(&key.sealed_key));
+        theirs.eq(ours) && keys(&exported, &sealer).is_ok()
+    });
+
+    ring.keys.last().map(|key| key.number).filter(|_| is_complete).ok_or_else(|| {
+        Error::Usage(format!(
+            "{} exists, and is not an export of this cluster's keys; choose another file",
+            path.display()
+        ))
+    })
+}
+
+/// Returns the number of keys.
+async fn write_export(client: &Client, path: &Path) -> Result<usize, Error> {
     let ring = client.call(admin::GetKeyRingRequest {}).await?;
     let Some(newest) = ring.keys.last().map(|key| key.number) else {
         return Err(Error::Unmet(
@@ -148,17 +194,7 @@ async fn export(target: &Target, path: &Path, output: Output) -> Result<(), Erro
     write_new(path, format!("{text}\n").as_bytes())?;
     let note = admin::NoteKeyExportRequest { number: newest };
     client.call(note).await?;
-    if path == Path::new(STDOUT) {
-        return Ok(());
-    }
-    let value = json!({ "file": path, "keys": exported.ring.len() + exported.named.len() });
-    output.print(&value, || {
-        format!(
-            "{} contains all keys. Store it separately from the nodes: anyone who has it can \
-             decrypt every object.\nNew objects are encrypted from now on.",
-            path.display()
-        )
-    })
+    Ok(exported.ring.len() + exported.named.len())
 }
 
 fn opened(sealer: &Sealer, number: u32, sealed_key: &[u8]) -> Result<MasterKey, Error> {

@@ -33,6 +33,7 @@ pub mod keys;
 pub mod lifecycle;
 pub mod liveness;
 pub mod man;
+mod migrate;
 pub mod offline;
 pub mod operations;
 pub mod output;
@@ -131,6 +132,8 @@ enum Command {
     Workers(workers::Args),
     /// Manage buckets, their quotas and their replication.
     Bucket(bucket::Args),
+    /// Migrate the buckets, settings and identities of a MinIO or another S3 server.
+    Migrate(Box<migrate::Args>),
     /// Serve an existing bucket of another provider in place, or migrate it.
     Adopt(Box<adopt::Args>),
     /// Stop serving an adopted bucket. Its objects remain in the source bucket.
@@ -264,6 +267,7 @@ fn dispatch(cli: Cli) -> Result<(), Error> {
         Command::Status(target) => run_command(status::run(target, output)),
         Command::Workers(args) => run_command(workers::run(args, output)),
         Command::Bucket(args) => run_command(bucket::run(args, output)),
+        Command::Migrate(args) => run_command(migrate::run(*args, output)),
         Command::Adopt(args) => run_command(adopt::run(*args, output)),
         Command::Unadopt(args) => run_command(adopt::unadopt(args, output)),
         Command::AccessKey(args) => run_command(key::run(args, output)),
@@ -405,6 +409,7 @@ mod tests {
             "vaultaire config check f.toml",
             "vaultaire completions bash",
             "vaultaire man pages",
+            "vaultaire migrate https://a.example --access-key k --secret-key-file s --cut-over --json",
             "vaultaire workers --json",
         ] {
             let parsed = command.clone().try_get_matches_from(line.split(' '));

@@ -90,6 +90,7 @@ fn to_json(args: &Args, sent: &admin::SendToTierResponse) -> Value {
         "objects": sent.objects,
         "size_bytes": sent.size_bytes,
         "there_objects": sent.there_objects,
+        "deleted_objects": sent.deleted_objects,
         "dry_run": args.dry_run,
         "arrived": args.wait,
     })
@@ -103,6 +104,11 @@ fn summary(args: &Args, sent: &admin::SendToTierResponse) -> String {
     };
     match (args.dry_run, args.wait) {
         (true, _) => format!("{objects} object(s), {size}, would move to {tier}{there}"),
+        (false, true) if sent.deleted_objects > 0 => format!(
+            "{objects} object(s), {size}, were queued for {tier}{there}; {} were deleted or \
+             replaced in the meantime, and all others have moved",
+            sent.deleted_objects
+        ),
         (false, true) => format!("{objects} object(s), {size}, moved to {tier}{there}"),
         (false, false) => format!(
             "{objects} object(s), {size}, are being moved to {tier}{there}; `vaultaire tier list` \

@@ -55,6 +55,7 @@ handlers! {
     UnadoptBucketRequest => unadopt, |request| Effect::on(&request.name);
     OrderCustodyRequest => owning::order, |request| Effect::on(&request.name);
     ListRemainingRequest => owning::remaining, reads;
+    LookUpSourceObjectsRequest => owning::look_up, |request| Effect::on(&request.name);
     ResolveStraysRequest => owning::resolve,
         |request| Effect::on(&request.name).unless(request.decision() == admin::StrayDecision::Unspecified);
 }

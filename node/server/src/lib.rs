@@ -5,5 +5,6 @@
 
 pub mod admin_port;
 pub mod adoption;
+pub mod imports;
 pub mod observe;
 pub mod start;

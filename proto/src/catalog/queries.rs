@@ -310,6 +310,9 @@ pub async fn origin_totals(
             strays: all.strays + one.strays,
             refusals: all.refusals + one.refusals,
             refusal: all.refusal.max(one.refusal),
+            versions: all.versions + one.versions,
+            delete_markers: all.delete_markers + one.delete_markers,
+            first_change: all.first_change.into_iter().chain(one.first_change).min(),
         };
     }
     Ok(all)

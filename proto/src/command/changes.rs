@@ -7,6 +7,7 @@ use crate::object::guards::{Acl, Retention};
 use crate::row::archive::ArchiveRules;
 use crate::row::events::EventRule;
 use crate::row::function::{Function, FunctionInput};
+use crate::row::import::{ImportRecord, ImportedSettings};
 use crate::row::lifecycle::{LifecycleRule, LifecycleState};
 use crate::row::origin::{AdoptionMode, OriginBucket};
 use crate::row::pack::Packing;
@@ -70,6 +71,11 @@ pub enum BucketChange {
     Website(Option<Website>),
     /// Adds to [`crate::row::BucketExtras::switched_off`].
     SwitchedOff(String),
+    /// Records the progress of `vaultaire migrate`, and imports the settings that are due.
+    Import {
+        record: ImportRecord,
+        settings: ImportedSettings,
+    },
     /// Another way to the origin of an adopted bucket, or another mode.
     Origin {
         origin: OriginBucket,

@@ -4,8 +4,10 @@ use crate::command::replication::upload_of_replica;
 use crate::etag::ETag;
 use crate::id::{BucketId, GroupId, UploadId, VersionId};
 use crate::name::ObjectKey;
+use crate::object::guards::Retention;
 use crate::object::{Attributes, Checksum, Part};
 use crate::row::custody::{Audit, Fingerprint};
+use crate::row::history::{SourceVersion, SourceVersioning};
 use crate::row::key_rules::KeyRules;
 use crate::row::origin::AdoptionMode;
 use crate::time::TimeMs;
@@ -50,6 +52,8 @@ pub enum CustodyChange {
     BeginIndexing {
         generation: u64,
         keys: KeyRules,
+        /// None: the source has never been versioned.
+        versions: Option<SourceVersioning>,
     },
     /// Records an audit that has proved the rows, and holds writes. The bucket gets a new generation, so once
     /// that is settled, no shard grants a permit to a node that has not seen the hold.
@@ -109,6 +113,37 @@ pub enum OriginalChange {
     },
     /// Makes a moved object an original again: its copy here is damaged, and the origin still has `found`.
     Revert { revision: u64, found: Fingerprint },
+    /// In a versioned bucket, this takes the place of all others but the three about moves.
+    Versions(VersionsChange),
+}
+
+/// For one key of a versioned bucket. `has_locks` says whether the bucket has Object Lock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum VersionsChange {
+    /// Before the cutover: makes the rows follow the source, if they still have this digest.
+    Replace { digest: u64, found: Vec<SourceVersion>, has_locks: bool },
+    /// After the cutover: reports the history that the source has.
+    Compare { found: Vec<SourceVersion>, has_locks: bool, occasion: Occasion },
+    /// Records the locks that an original has at the source, unless they are known.
+    SetLocks { version: VersionId, retention: Option<Retention>, legal_hold: bool },
+    /// Makes a moved version an original again, because its copy here is damaged.
+    Revert { version: VersionId },
+}
+
+impl OriginalChange {
+    /// None: it is not about a move.
+    pub fn transition(&self) -> Option<u64> {
+        match self {
+            Self::BeginMove { transition, .. }
+            | Self::Move { transition, .. }
+            | Self::Stay { transition, .. } => Some(*transition),
+            Self::Sighting { .. }
+            | Self::Claim { .. }
+            | Self::Release { .. }
+            | Self::Revert { .. }
+            | Self::Versions(_) => None,
+        }
+    }
 }
 
 /// Why somebody has looked at a key of the origin.

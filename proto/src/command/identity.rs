@@ -63,6 +63,10 @@ pub enum IdentityChange {
     CreateKey {
         key: AccessKey,
     },
+    /// Gives an existing key another user, secret or limits. Its sessions end, and its status stays.
+    ReplaceKey {
+        key: AccessKey,
+    },
     /// Deactivating ends the key's sessions for good.
     SetKeyStatus {
         access_key: String,

@@ -5,7 +5,9 @@ use self::CommandScope::{Control, Everywhere, ShardOf, Shards};
 use self::RepeatRule::{ByDigest, Harmless, Remembered};
 use super::archives::RequestRestore;
 use super::changes::{BucketChange, SetGuard, UserRulesChange};
-use super::custody::{CustodyChange, Occasion, OriginalChange, PermitChange, REVERT_LEVEL};
+use super::custody::{
+    CustodyChange, Occasion, OriginalChange, PermitChange, REVERT_LEVEL, VersionsChange,
+};
 use super::identity::IdentityChange;
 use super::members::MemberChange;
 use super::replication::{
@@ -23,6 +25,7 @@ use crate::row::audit::Attribution;
 use crate::row::endpoint::EndpointOptions;
 use crate::row::events::{EventRule, Webhook};
 use crate::row::function::FunctionInput;
+use crate::row::history::SourceVersion;
 use crate::row::lifecycle::LifecycleRule;
 use crate::row::named_key::NamedKey;
 use crate::row::replication::{Remote, ReplicationRule};
@@ -296,6 +299,8 @@ impl Operation {
             // The audit after it finds a row that a late repeat has brought back.
             Self::AddOriginals { rows, .. } => row(16, Shards, Harmless)
                 .with_bytes(rows.iter().map(|(key, _)| key.as_str().len() + LISTED_PART_BYTES).sum()),
+            Self::AddHistories { histories, .. } => row(22, Shards, Harmless)
+                .with_bytes(histories.iter().map(|one| one.key.as_str().len() + history_bytes(&one.versions)).sum()),
             Self::ChangeOriginal { key, change, .. } => profile_of_original(key, change),
             Self::PurgeOrigin { .. }       => row(16, Shards, Harmless),
             // A permit that a late repeat brings back expires.
@@ -467,6 +472,7 @@ fn profile_of_replica(put: &PutReplica) -> CommandProfile<'_> {
         VersionEntry::DeleteMarker(_) => (1, put.target.key.as_str().len()),
     };
     let has_new_fields = put.has_lock_history
+        || put.entry.alias().is_some()
         || put.keeps_locks
         || put.revival != Revival::Never
         || !put.erased_in.is_empty();
@@ -510,8 +516,16 @@ fn profile_of_original<'a>(key: &ObjectKey, change: &'a OriginalChange) -> Comma
         OriginalChange::Revert { .. } => {
             row(REVERT_LEVEL, Shards, Harmless).with_bytes(key.as_str().len())
         }
+        OriginalChange::Versions(
+            VersionsChange::Replace { found, .. } | VersionsChange::Compare { found, .. },
+        ) => row(22, Shards, Harmless).with_bytes(key.as_str().len() + history_bytes(found)),
+        OriginalChange::Versions(_) => row(22, Shards, Harmless).with_bytes(key.as_str().len()),
         _ => profile.with_bytes(key.as_str().len()),
     }
+}
+
+fn history_bytes(versions: &[SourceVersion]) -> usize {
+    versions.iter().map(|version| version.name().len() + LISTED_PART_BYTES).sum()
 }
 
 fn news_bytes(news: &LinkNews) -> usize {
@@ -588,7 +602,7 @@ fn level_of_bucket(change: &BucketChange) -> u32 {
         {
             22
         }
-        BucketChange::AllowStaleReads(_) => 22,
+        BucketChange::AllowStaleReads(_) | BucketChange::Import { .. } => 22,
         BucketChange::Replication(new) if new.rules.iter().any(|rule| rule.skips_kms) => 22,
         BucketChange::Packing(_) | BucketChange::SetFunction { .. } => 20,
         BucketChange::Compression(_) => 19,
@@ -626,6 +640,9 @@ fn change_bytes(change: &BucketChange) -> usize {
         }
         BucketChange::Events(rules) => rules.iter().map(EventRule::text_bytes).sum(),
         BucketChange::Replication(new) => new.rules.iter().map(ReplicationRule::text_bytes).sum(),
+        BucketChange::Import { record, settings } => {
+            record.enabled_rules.iter().map(String::len).sum::<usize>() + settings.text_bytes()
+        }
         BucketChange::Website(Some(website)) => website.text_bytes(),
         BucketChange::Origin { origin, .. } => {
             origin.authority.len() + origin.endpoint.text_bytes()

@@ -44,6 +44,7 @@ choice!(
         ForgetOrigin { bucket },
         ChangeCustody { bucket, change },
         AddOriginals { bucket, owner, rows },
+        AddHistories { bucket, owner, has_locks, histories },
         ChangeOriginal { bucket, owner, key, change },
         PurgeOrigin { bucket },
         ChangePermit { bucket, id, change },

@@ -1,17 +1,21 @@
 //! Converts the rows and commands of adopted buckets that the cluster owns.
 
 use super::shape::{Choice, ConversionError, Field, Wire};
-use crate::command::custody::{CustodyChange, Occasion, OriginalChange, PermitChange};
+use crate::command::custody::{
+    CustodyChange, Occasion, OriginalChange, PermitChange, VersionsChange,
+};
 use crate::name::ObjectKey;
 use crate::row::custody::{
     Audit, Custody, CustodyTerms, Deviation, Fingerprint, OriginTotals, Stray, WritePermit,
 };
+use crate::row::history::{History, SourceVersion, SourceVersioning};
 use crate::row::key_rules::KeyRules;
 use crate::wire::v1 as wire;
 use crate::wire::v1::custody_change::{self, Change as CustodyOneof};
 use crate::wire::v1::occasion::{self, Kind as OccasionOneof};
 use crate::wire::v1::original_change::{self, Change as OriginalOneof};
 use crate::wire::v1::permit_change::{self, Change as PermitOneof};
+use crate::wire::v1::versions_change::{self, Change as VersionsOneof};
 
 record!(
     Custody, "custody of a bucket", { terms, audit, last_audit, obstacle },
@@ -37,8 +41,12 @@ record!(Stray, "stray", { key, found });
 record!(WritePermit, "write permit", { id, keys }, renamed { began: began_ms, due: due_ms });
 record!(
     OriginTotals, "totals of an origin",
-    { originals, original_bytes, deviations, remnants, strays, refusals, refusal }
+    { originals, original_bytes, deviations, remnants, strays, refusals, refusal, versions, delete_markers },
+    renamed { first_change: first_change_ms }
 );
+record!(SourceVersioning, "versioning of a source", { versioning, lock });
+record!(SourceVersion, "version at a source", { id, etag, size_bytes, storage_class }, renamed { modified: modified_ms });
+record!(History, "history of a key", { key, versions });
 tuple! {
     (ObjectKey: key, Fingerprint: found) => wire::ListedOriginal, "listed original";
 }
@@ -58,13 +66,14 @@ choice!(
         Claimed { checks_writes, checks_deletions },
         Audited { audit, is_over },
         Fence { audit },
-        BeginIndexing { generation, keys },
+        BeginIndexing { generation, keys, versions },
     },
 );
 wrapped!(CustodyChange in wire::CustodyChange, change);
 
 choice!(
     OriginalChange => OriginalOneof in original_change, "change of an original",
+    messages [Versions],
     records {
         Sighting { head, revision, found, occasion },
         BeginMove { transition, attributes },
@@ -76,6 +85,17 @@ choice!(
     },
 );
 wrapped!(OriginalChange in wire::OriginalChange, change);
+
+choice!(
+    VersionsChange => VersionsOneof in versions_change, "change of imported versions",
+    records {
+        Replace { digest, found, has_locks },
+        Compare { found, has_locks, occasion },
+        SetLocks { version, retention, legal_hold },
+        Revert { version },
+    },
+);
+wrapped!(VersionsChange in wire::VersionsChange, change);
 
 choice!(
     Occasion => OccasionOneof in occasion, "occasion of a sighting",

@@ -17,7 +17,7 @@ record!(ShardEvents, "rules for events of a shard", { generation, bucket, owner,
 record!(Origin, "origin of a change", { how, user, address, request });
 record!(
     PendingEvent, "event",
-    { rule, name, bucket, owner, key, version, null, size_bytes, etag, change, origin },
+    { rule, name, bucket, owner, key, version, null, alias, size_bytes, etag, change, origin },
     renamed { at: at_ms }
 );
 record!(Outbox, "outbox", { waiting, lost });

@@ -139,6 +139,7 @@ choice!(
     records {
         CheckLifecycle { generation, state },
         Origin { origin, mode },
+        Import { record, settings },
         Subscribe { webhook, rule },
         SetFunction { name, function },
         SetFunctionInput { name, input },

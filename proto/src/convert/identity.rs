@@ -59,6 +59,7 @@ choice!(
         SetRestricted { user, is_restricted },
         LinkAccount { user, account },
         CreateKey { key },
+        ReplaceKey { key },
         SetKeyStatus { access_key, is_inactive },
         CreateShare { share },
         RestoreShare { user, id },

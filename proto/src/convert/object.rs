@@ -45,11 +45,11 @@ record!(
     Version, "version",
     {
         id, null, owner, size_bytes, etag, checksum, place_epoch, attributes, body, tiered,
-        archived, replication, spared_bytes,
+        archived, replication, spared_bytes, alias,
     },
     renamed { modified: modified_ms }
 );
-record!(DeleteMarker, "delete marker", { id, null, owner, replication }, renamed { modified: modified_ms });
+record!(DeleteMarker, "delete marker", { id, null, alias, owner, replication }, renamed { modified: modified_ms });
 
 choice!(
     VersionEntry => EntryOneof in wire, "version entry",
@@ -61,7 +61,7 @@ choice!(
     Body => BodyOneof in wire, "body",
     messages [Whole],
     values { Parts in PartList { parts } },
-    records { Original { is_retagged } },
+    records { Original { is_retagged, has_unread_locks } },
     renamed { Manifest in ManifestReference { parts: parts } },
 );
 embedded!(Body);

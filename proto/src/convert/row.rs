@@ -4,6 +4,7 @@ use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::row::archive::ArchiveRules;
 use crate::row::disk::ListedDisk;
 use crate::row::function::Function;
+use crate::row::import::{ImportRecord, ImportedSettings};
 use crate::row::move_source::{MoveSource, Successor};
 use crate::row::time_gap::TimeGap;
 use crate::row::watermark::Watermark;
@@ -33,7 +34,15 @@ record!(
 );
 record!(
     BucketExtras, "extras of a bucket",
-    { cors, tags, policy, public_access, acl, lifecycle, quota, events, archive, replication, encryption, website, switched_off, origin, custody, functions, sharing }
+    { cors, tags, policy, public_access, acl, lifecycle, quota, events, archive, replication, encryption, website, switched_off, origin, custody, functions, sharing, import }
+);
+record!(
+    ImportRecord, "import record", { source, enabled_rules, has_searched_drives, is_complete },
+    renamed { compared: compared_ms }
+);
+record!(
+    ImportedSettings, "imported settings",
+    { policy, public_access, tags, cors, lifecycle, encrypts, quota }
 );
 record!(
     Function, "function",

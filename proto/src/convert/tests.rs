@@ -5,6 +5,7 @@
 
 mod golden;
 mod identity;
+mod imports;
 mod inventory;
 mod blocks;
 mod move_sources;

@@ -8,6 +8,12 @@
 //! | | `11` | milliseconds | tag | shard | generation | log index | place in the entry | expiry |
 //!
 //! Ordinary ids begin with zeros, so the versions from before sort below all of these.
+//!
+//! A version that a migration has *imported* has the log index 0, which no command has. Its rank in the
+//! history of its key follows the time, and a hash fills the remaining bits. Clients know such a version by
+//! its *alias*, which is its id at the source.
+
+use std::ops::RangeInclusive;
 
 use super::{ClusterId, GroupId, VersionId};
 use crate::time::TimeMs;
@@ -22,9 +28,17 @@ const SHARD: Bits = Bits(63, 6);
 const GENERATION: Bits = Bits(50, 13);
 const INDEX: Bits = Bits(10, 40);
 const SUB: Bits = Bits(1, 9);
+const RANK: Bits = Bits(70, 14);
+const HASH: Bits = Bits(50, 20);
 
 const TIMED: u64 = 0b11;
 const HASHED: u64 = 0b10;
+
+/// The highest rank of an imported version.
+pub const RANK_MAX: u64 = (1 << RANK.1) - 1;
+
+/// Stores use 31 characters or more. A much shorter text is a client's mistake.
+const ALIAS_BYTES: RangeInclusive<usize> = 24..=256;
 
 /// The first moment of 2100. Replicas with later ids are refused.
 pub const TIME_MAX: TimeMs = TimeMs(4_102_444_800_000);
@@ -121,6 +135,27 @@ impl VersionId {
         }
     }
 
+    /// The id of an imported version. Within a millisecond, the rank decides the order.
+    pub fn imported(time: TimeMs, rank: u64, hash: u64) -> Self {
+        let order = KIND.of(TIMED) | TIME.of(time.0) | RANK.of(rank);
+        Self::from_bytes((order | HASH.of(hash) | SUB.of(hash >> HASH.1)).to_be_bytes())
+    }
+
+    pub fn is_imported(self) -> bool {
+        self.time().is_some() && INDEX.within(self) == 0 && self != self.of_expiry()
+    }
+
+    /// The id that selects the version which a client names by its id or its alias. None: the text is neither.
+    pub fn of_name(text: &str) -> Option<Self> {
+        if let Ok(id) = Self::parse(text) {
+            return Some(id);
+        }
+
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~+/=".contains(&byte);
+        let is_alias = ALIAS_BYTES.contains(&text.len()) && text.bytes().all(is_allowed);
+        is_alias.then(|| Self::of_hash(xxhash_rust::xxh3::xxh3_128(text.as_bytes())))
+    }
+
     /// An id that no log position and no version has.
     pub fn of_hash(hash: u128) -> Self {
         Self::from_bytes((KIND.of(HASHED) | hash >> KIND.1).to_be_bytes())
@@ -141,6 +176,30 @@ mod tests {
         let id = writer(1, (1 << 40) - 1, 1_800_000_000_000).id_after(None);
         assert_eq!((id.time(), id.log_index()), (Some(TimeMs(1_800_000_000_000)), (1 << 40) - 1));
         assert!(id.is_of_version() && id > VersionId { generation: 8192, index: u64::MAX, sub: 0 });
+    }
+
+    #[test]
+    fn imported_ids_sort_by_time_and_rank_below_later_writes() {
+        let ids = [(4, RANK_MAX, u64::MAX), (5, 1, u64::MAX), (5, 2, 0), (5, RANK_MAX, u64::MAX)];
+        let ids = ids.map(|(time, rank, hash)| VersionId::imported(TimeMs(time), rank, hash));
+        assert!(ids.is_sorted_by(|one, next| one < next));
+        assert!(ids.iter().all(|id| id.is_imported() && id.is_of_version()));
+        assert!(!ids[0].of_expiry().is_imported());
+
+        let written = writer(1, 1, 6).id_after(None);
+        assert!(written > ids[3] && !written.is_imported());
+    }
+
+    #[test]
+    fn an_alias_selects_no_other_version() {
+        let alias = VersionId::of_name("5687a876-08d1-4a1f-8310-53c74c9d8462");
+        assert!(alias.is_some_and(|id| !id.is_of_version()));
+
+        let own = writer(1, 1, 6).id_after(None);
+        assert_eq!(VersionId::of_name(&own.to_string()), Some(own));
+        for text in ["", "null", "invalid-version-id", "5687a876 08d1 4a1f 8310 53c74c9d8462"] {
+            assert_eq!(VersionId::of_name(text), None, "{text}");
+        }
     }
 
     #[test]

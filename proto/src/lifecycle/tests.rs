@@ -35,6 +35,7 @@ fn version(index: u64, modified: TimeMs) -> Version {
         modified,
         spared_bytes: 0,
         place_epoch: 1,
+        alias: None,
         tiered: None,
         archived: None,
         attributes: Attributes::default(),
@@ -62,6 +63,7 @@ fn marker(key: &str, index: u64, modified: TimeMs, latest: bool) -> ListedVersio
     let marker = DeleteMarker {
         id: id(index),
         null: false,
+        alias: None,
         owner: UserId(1),
         modified,
         replication: Default::default(),

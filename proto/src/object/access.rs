@@ -12,7 +12,7 @@ pub fn digest(version: Option<&Version>) -> [u8; 16] {
     let attributes = &version.attributes;
     let mut bytes = version.owner.0.to_be_bytes().to_vec();
     // The tags of such an object are at its origin.
-    bytes.push(u8::from(matches!(version.body, Body::Original { is_retagged: false })));
+    bytes.push(u8::from(matches!(version.body, Body::Original { is_retagged: false, .. })));
 
     // No UTF-8 text contains the separators 0xfe and 0xff.
     for text in attributes.tags.iter().flat_map(|(name, value)| [name, value]) {

@@ -81,7 +81,7 @@ const SENDER_KEYS: [&str; 5] =
     ["aws:principalaccount", "aws:sourceip", "aws:userid", "aws:username", "aws:principalarn"];
 
 /// The keys that a request can have. A policy with another one would never work as it was meant.
-const KEYS: [&str; 42] = [
+const KEYS: [&str; 43] = [
     "aws:currenttime",
     "aws:epochtime",
     "aws:principalaccount",
@@ -124,7 +124,12 @@ const KEYS: [&str; 42] = [
     "s3:x-amz-server-side-encryption-customer-algorithm",
     "s3:x-amz-storage-class",
     "s3:x-amz-website-redirect-location",
+    BUCKET_OWNER_GROUP,
 ];
+
+/// The key whose values are the groups of the bucket's owner. In a request on no existing bucket, they
+/// are those of the signer, who would own a new one.
+pub const BUCKET_OWNER_GROUP: &str = "vaultaire:bucketownergroup";
 
 /// What the key of a tag begins with that the object has already.
 pub const EXISTING_TAG: &str = "s3:existingobjecttag/";

@@ -162,4 +162,9 @@ pub struct OriginTotals {
     /// Moves that were given up, and the key and the reason of the last one.
     pub refusals: u64,
     pub refusal: String,
+    /// What was imported from a versioned source, and has not been deleted since.
+    pub versions: u64,
+    pub delete_markers: u64,
+    /// When a client first changed a versioned bucket after its cutover.
+    pub first_change: Option<TimeMs>,
 }

@@ -102,6 +102,8 @@ pub struct PendingEvent {
     pub version: VersionId,
     /// Whether S3 shows the version id as `null`.
     pub null: bool,
+    /// Shown in place of `version`.
+    pub alias: Option<String>,
     pub size_bytes: u64,
     /// None: a delete marker has none.
     pub etag: Option<ETag>,

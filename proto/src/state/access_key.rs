@@ -59,6 +59,26 @@ pub(crate) fn create(context: &mut Context<'_>, new: AccessKey) -> Outcome {
     Ok(Response::AccessKey(row))
 }
 
+/// Unlike a deletion and a creation, this leaves no record that looks like a revocation.
+pub(crate) fn replace(context: &mut Context<'_>, new: AccessKey) -> Outcome {
+    let former = get(context.tables, &new.access_key)?;
+    user::get(context.tables, new.user)?;
+
+    let row = AccessKey {
+        user: new.user,
+        sealed_secret: new.sealed_secret,
+        limits: new.limits,
+        description: new.description,
+        ..former
+    };
+    rows::put(context.tables, key::access_key(&row.access_key), &row);
+
+    // Sessions have copies of the former limits.
+    revoke_sessions(context, &row.access_key);
+    revision::note(context, Entity::Key(row.access_key), Event::Changed);
+    Ok(Response::Done)
+}
+
 pub(crate) fn set_status(context: &mut Context<'_>, id: &str, is_inactive: bool) -> Outcome {
     let row = AccessKey { is_inactive, ..get(context.tables, id)? };
     rows::put(context.tables, key::access_key(id), &row);

@@ -24,7 +24,7 @@ use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
 use crate::state::{
-    cluster_status, generation, inventory, named_key, origin, rows, site, user_rules,
+    cluster_status, generation, import, inventory, named_key, origin, rows, site, user_rules,
 };
 use crate::tables::{Reader, scan};
 
@@ -138,6 +138,9 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
             change_extras(context, id, |extras| extras.functions = functions);
         }
         BucketChange::Owner(owner) => return transfer(context, row, *owner),
+        BucketChange::Import { record, settings } => {
+            return import::apply(context, row, record, settings);
+        }
         BucketChange::Sharing(settings) => {
             change_extras(context, id, |extras| extras.sharing = *settings);
         }

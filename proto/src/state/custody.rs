@@ -5,12 +5,12 @@ use crate::command::custody::CustodyChange;
 use crate::id::BucketId;
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::Bucket;
 use crate::row::custody::{Audit, Custody};
 use crate::row::key_rules::KeyRules;
 use crate::row::origin::AdoptionMode::{
     self, Clearing, Closing, Indexing, Owned, Parted, Parting, ReadOnly, Returning, Shared,
 };
+use crate::row::{Bucket, Versioning};
 use crate::state::bucket;
 use crate::state::context::{Context, Outcome};
 
@@ -18,6 +18,8 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &CustodyCh
     let row = bucket::open_bucket(context, id)?;
     let former = row.rules.adoption.ok_or(Rejection::NotAdopted)?;
     let mut custody = bucket::extras(context.tables, id).custody;
+    let is_versioned = row.versioning != Versioning::Off;
+
     match change {
         CustodyChange::Mode { generation, mode } => {
             if *generation != row.generation || !leads_to(former, *mode) {
@@ -25,13 +27,20 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &CustodyCh
             }
             return Ok(enter(context, row, custody, *mode));
         }
-        CustodyChange::BeginIndexing { generation, keys } => {
-            if *generation != row.generation || !leads_to(former, Some(Indexing)) {
+        CustodyChange::BeginIndexing { generation, keys, versions } => {
+            // Versions are imported only into a bucket without rows.
+            let has_old_rows = former == Clearing && (is_versioned || versions.is_some());
+            if *generation != row.generation || !leads_to(former, Some(Indexing)) || has_old_rows {
                 return Err(Rejection::StaleConfig);
             }
 
             let mut row = row;
             row.rules.keys = *keys;
+            if let Some(source) = versions {
+                row.versioning = source.versioning;
+                row.rules.lock = source.lock;
+                custody.terms.keeps_originals = true;
+            }
             return Ok(enter(context, row, custody, Some(Indexing)));
         }
         CustodyChange::Claimed { checks_writes, checks_deletions } => {
@@ -39,7 +48,9 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &CustodyCh
             custody.terms.checks_deletions = *checks_deletions;
             custody.terms.is_store_gone = false;
         }
-        CustodyChange::KeepOriginals(keeps) => custody.terms.keeps_originals = *keeps,
+        CustodyChange::KeepOriginals(keeps) => {
+            custody.terms.keeps_originals = *keeps || is_versioned;
+        }
         CustodyChange::StoreGone(is_gone) => custody.terms.is_store_gone = *is_gone,
         CustodyChange::AcceptUnlisted => custody.terms.accepts_unlisted = true,
         CustodyChange::AcceptUnverified(accepts) => custody.terms.accepts_unverified = *accepts,
@@ -114,6 +125,8 @@ fn enter(
     });
     if mode == Some(Shared) {
         row.rules.keys = KeyRules::default();
+        row.rules.lock = None;
+        row.versioning = Versioning::Off;
     }
     row.rules.adoption = mode;
     bucket::put_changed(context, row)

@@ -8,9 +8,9 @@ use crate::convert::Stored;
 use crate::id::BucketId;
 use crate::name::ObjectKey;
 use crate::object::{Body, Version};
-use crate::row::ShardBucket;
 use crate::row::custody::{Deviation, Fingerprint, OriginTotals, Stray};
 use crate::row::origin::AdoptionMode;
+use crate::row::{ShardBucket, Versioning};
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
 use crate::state::{original, rows, version};
@@ -61,6 +61,10 @@ pub(crate) fn note_write(
         return;
     }
     let Target { bucket, key, .. } = target;
+    if row.versioning != Versioning::Off {
+        return original::import::note_change(context, *bucket, row);
+    }
+
     let remnant = former.and_then(|former| original::forget(context, *bucket, key, former));
     if let Some(remnant) = remnant {
         leave(context, *bucket, key, remnant);
@@ -116,7 +120,7 @@ pub(crate) fn update(
 
 /// Whether the origin lacks the bytes or the tags of an object.
 pub fn deviates(head: &Version) -> bool {
-    head.body != Body::Original { is_retagged: false }
+    !matches!(head.body, Body::Original { is_retagged: false, .. })
 }
 
 pub(crate) fn remove(

@@ -112,6 +112,7 @@ pub(crate) fn report(
             key: key.clone(),
             version: entry.id(),
             null: entry.null(),
+            alias: entry.alias().map(str::to_owned),
             size_bytes: entry.size_bytes(),
             etag: match entry {
                 VersionEntry::Object(version) => Some(version.etag),

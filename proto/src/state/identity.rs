@@ -55,6 +55,7 @@ pub(crate) fn change(context: &mut Context<'_>, request: &ChangeIdentity) -> Out
             Ok(response)
         }
         IdentityChange::CreateKey { key } => access_key::create(context, key.clone()),
+        IdentityChange::ReplaceKey { key } => access_key::replace(context, key.clone()),
         IdentityChange::SetKeyStatus { access_key, is_inactive } => {
             access_key::set_status(context, access_key, *is_inactive)
         }
@@ -88,6 +89,7 @@ fn check_caller(
             }
             key.limits.clone()
         }
+        IdentityChange::ReplaceKey { key } => key.limits.clone(),
         IdentityChange::SetKeyStatus { access_key, is_inactive: false } => {
             access_key::get(context.tables, access_key)?.limits
         }

@@ -15,6 +15,7 @@ use crate::row::link::{LANES, Unsent, UnsentPlace, UnsentPlaces};
 use crate::row::move_source::MoveSource;
 use crate::row::{
     BlobOwner, BlobRow, BlobState, Epoch, EpochState, ShardBucket, TransitionTotals, UploadPart,
+    Versioning,
 };
 use crate::state::key::{self, Prefix};
 use crate::state::query::scans;
@@ -238,6 +239,7 @@ pub fn i10_objects_have_their_bucket(reader: &dyn Reader) -> Result<(), Violatio
 pub fn i11_deviations_are_exact(reader: &dyn Reader) -> Result<(), Violation> {
     for (bucket, row) in shard_buckets(reader) {
         let Some(mode) = row.adoption else { continue };
+        let is_versioned = row.versioning != Versioning::Off;
         let rows_of = |prefix| scan(reader, &key::rows_of_bucket(prefix, bucket)).count() as u64;
         let counted = deviation::totals(reader, bucket);
         let mut held = OriginTotals {
@@ -251,7 +253,8 @@ pub fn i11_deviations_are_exact(reader: &dyn Reader) -> Result<(), Violation> {
         for (_, key, head) in versions(reader).iter().filter(|(of, ..)| *of == bucket) {
             let row = deviation::find(reader, bucket, key);
             let is_doomed = head.is_original() && row.as_ref().is_some_and(Deviation::has_remains);
-            if is_doomed || mode.tracks_origin() && row.is_some() != deviation::deviates(head) {
+            let needs_row = !is_versioned && deviation::deviates(head);
+            if is_doomed || mode.tracks_origin() && row.is_some() != needs_row {
                 return Err(format!("I11: {key} is {:?} and has {row:?}", head.body));
             }
             if head.is_original() {

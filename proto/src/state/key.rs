@@ -170,6 +170,10 @@ pub enum Prefix {
     GuardedKey = 0x70,
     /// (bucket, id) -> a write that a node forwards to the bucket's origin.
     WritePermit = 0x7b,
+    /// (bucket, key, id of an alias) -> the id of the version that has this alias.
+    VersionAlias = 0x90,
+    /// (bucket, key, id of an alias) -> a version that the source still has, and that was removed here.
+    RemovedImport = 0x91,
 }
 
 /// Ends an escaped object key inside a longer row key. Sorts below every continuation.
@@ -445,6 +449,14 @@ pub fn origin_totals(bucket: BucketId) -> Vec<u8> {
 /// The deviation or the stray of a key.
 pub fn at_origin(prefix: Prefix, bucket: BucketId, key: &str) -> Vec<u8> {
     joined(prefix, &[&bucket.0.to_be_bytes(), key.as_bytes()])
+}
+
+pub fn version_alias(bucket: BucketId, key: &ObjectKey, alias: VersionId) -> Vec<u8> {
+    [&rows_of_key(Prefix::VersionAlias, bucket, key.as_str())[..], &alias.to_bytes()].concat()
+}
+
+pub fn removed_import(bucket: BucketId, key: &ObjectKey, alias: VersionId) -> Vec<u8> {
+    [&rows_of_key(Prefix::RemovedImport, bucket, key.as_str())[..], &alias.to_bytes()].concat()
 }
 
 pub fn write_permit(bucket: BucketId, id: RequestId) -> Vec<u8> {

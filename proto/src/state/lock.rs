@@ -11,7 +11,7 @@ use crate::row::Versioning;
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
-use crate::state::{object, unsent, upgrade, version};
+use crate::state::{object, original, unsent, upgrade, version};
 use crate::time::TimeMs;
 
 /// Whether a version may be removed, by somebody who may or may not bypass the governance mode.
@@ -25,7 +25,7 @@ pub(crate) fn check_removal(
         retention.until > now
             && !(bypasses_governance && retention.mode == RetentionMode::Governance)
     });
-    match is_retained || guards.legal_hold {
+    match is_retained || guards.legal_hold || version.has_unread_locks() {
         true => Err(Rejection::ObjectLocked),
         false => Ok(()),
     }
@@ -46,6 +46,10 @@ pub(crate) fn check_overwrite(
 pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> Outcome {
     let bucket = guard::bucket(context, &set.target, Intent::Add)?;
     let mut changed = object::selected(context, &set.target, set.version)?;
+    if changed.has_unread_locks() {
+        return Err(Rejection::ObjectLocked);
+    }
+
     let longest = changed.retentions().map(|retention| retention.until).max();
     let guards = &mut changed.attributes.guards;
     match &set.guard {
@@ -69,6 +73,7 @@ pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> Outcome {
         note_change(context, &mut changed, &set.guard);
     }
     version::update(context, set.target.bucket, &set.target.key, &changed);
+    original::import::note_change(context, set.target.bucket, &bucket);
     let Target { bucket, key, .. } = &set.target;
     if !matches!(set.guard, Guard::Acl(_)) {
         unsent::queue_changed(context, *bucket, key, &changed, &[]);

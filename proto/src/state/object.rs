@@ -10,7 +10,9 @@ use crate::row::{BlobOwner, ShardBucket, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
-use crate::state::{blob, deviation, key, lock, order, quota, removal, rows, unsent, version};
+use crate::state::{
+    blob, deviation, key, lock, order, original, quota, removal, rows, unsent, version,
+};
 
 /// Makes bytes that are already on their backends the current version.
 pub(crate) fn put(context: &mut Context<'_>, put: &PutVersion) -> Outcome {
@@ -37,6 +39,7 @@ pub(crate) fn put(context: &mut Context<'_>, put: &PutVersion) -> Outcome {
         modified: context.now,
         spared_bytes: put.blob.spared_bytes(),
         place_epoch: 1,
+        alias: None,
         tiered: None,
         archived: None,
         replication: ReplicationState::default(),
@@ -159,7 +162,8 @@ fn add_marker(context: &mut Context<'_>, delete: &DeleteVersion, row: &ShardBuck
     let (id, null) =
         (order::next_id(context, row, &delete.target), row.versioning != Versioning::Enabled);
     let replication = ReplicationStatus::Unasked;
-    let marker = DeleteMarker { id, null, owner: delete.owner, modified: context.now, replication };
+    let (owner, modified) = (delete.owner, context.now);
+    let marker = DeleteMarker { id, null, alias: None, owner, modified, replication };
     let mut entry = VersionEntry::DeleteMarker(marker);
     if row.shared.is_some() {
         let status = unsent::queue_written(context, *bucket, key, &entry);
@@ -169,11 +173,12 @@ fn add_marker(context: &mut Context<'_>, delete: &DeleteVersion, row: &ShardBuck
         replace_null(context, &delete.target, &entry);
     } else {
         version::adopt_null_head(context, *bucket, key);
-        rows::put(context.tables, key::version(*bucket, key, marker.id), &entry);
+        rows::put(context.tables, key::version(*bucket, key, id), &entry);
     }
     version::set_head(context, *bucket, key, None);
+    original::import::note_change(context, *bucket, row);
     events::report(context, *bucket, key, Happening::MarkerCreated, &entry);
-    Response::Deleted(DeleteOutcome { version: Some(marker.id), null, marker: true })
+    Response::Deleted(DeleteOutcome { version: Some(id), null, marker: true })
 }
 
 /// Removes one version or delete marker for good.
@@ -225,11 +230,12 @@ pub(crate) fn set_tags(
         *changed = Some(context.writer().id_after(*changed));
         unsent::queue_changed(context, target.bucket, &target.key, &tagged, &former_tags);
     }
-    if let Body::Original { is_retagged } = &mut tagged.body {
+    if let Body::Original { is_retagged, .. } = &mut tagged.body {
         *is_retagged = true;
     }
     version::update(context, target.bucket, &target.key, &tagged);
-    if tagged.is_original() {
+    original::import::note_change(context, target.bucket, &bucket);
+    if tagged.is_original() && bucket.versioning == Versioning::Off {
         deviation::update(context, target.bucket, &target.key, |_| {});
     }
     let entry = VersionEntry::Object(tagged);

@@ -67,6 +67,7 @@ pub(crate) fn check_change(
             Some(_) => Ok(()),
         },
         BucketChange::Acl(_)
+        | BucketChange::Import { .. }
         | BucketChange::Owner(_)
         | BucketChange::Sharing(_)
         | BucketChange::Website(_)

@@ -4,6 +4,8 @@
 mod sighting;
 mod moves;
 mod claims;
+pub(crate) mod import;
+mod versions;
 
 use crate::command::custody::{OriginalChange, upload_of_move};
 use crate::command::{Target, shard_of};
@@ -13,9 +15,9 @@ use crate::object::replication::ReplicationState;
 use crate::object::{Attributes, Body, Version};
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::ShardBucket;
 use crate::row::custody::{Deviation, Fingerprint, Stray};
 use crate::row::origin::AdoptionMode;
+use crate::row::{ShardBucket, Transition, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::{deviation, rows, upload, version};
@@ -29,6 +31,8 @@ struct KeyRows<'a> {
     owner: UserId,
     mode: AdoptionMode,
     key: &'a ObjectKey,
+    is_versioned: bool,
+    /// In a versioned bucket, this is the version that a move is about.
     head: Option<Version>,
     deviation: Option<Deviation>,
 }
@@ -38,7 +42,8 @@ pub(crate) fn add(
     (bucket, owner): (BucketId, UserId),
     listed: &[(ObjectKey, Fingerprint)],
 ) -> Outcome {
-    if shard_bucket(context, bucket)?.adoption != Some(AdoptionMode::Indexing) {
+    let row = shard_bucket(context, bucket)?;
+    if row.adoption != Some(AdoptionMode::Indexing) || row.versioning != Versioning::Off {
         return Err(Rejection::Superseded);
     }
     listed.iter().try_for_each(|(key, _)| check_shard(context, bucket, key))?;
@@ -68,12 +73,24 @@ pub(crate) fn change(
     change: &OriginalChange,
 ) -> Outcome {
     check_shard(context, bucket, key)?;
-    let mode = shard_bucket(context, bucket)?.adoption.filter(|mode| mode.tracks_origin());
-    let (head, deviation) =
-        (version::head(context.tables, bucket, key), deviation::find(context.tables, bucket, key));
-    let rows =
-        KeyRows { bucket, owner, mode: mode.ok_or(Rejection::Superseded)?, key, head, deviation };
+    let row = shard_bucket(context, bucket)?;
+    let mode = row.adoption.filter(|mode| mode.tracks_origin()).ok_or(Rejection::Superseded)?;
+    let is_versioned = row.versioning != Versioning::Off;
+    let is_about_versions = matches!(change, OriginalChange::Versions(_));
+    if change.transition().is_none() && is_about_versions != is_versioned {
+        return Err(Rejection::Superseded);
+    }
+
+    let head = match change.transition().filter(|_| is_versioned) {
+        Some(transition) => rows::get::<Transition>(context.tables, &key::transition(transition))
+            .and_then(|moving| version::by_id(context.tables, bucket, key, moving.version)),
+        None => version::head(context.tables, bucket, key),
+    };
+    let deviation = deviation::find(context.tables, bucket, key);
+    let rows = KeyRows { bucket, owner, mode, key, is_versioned, head, deviation };
+
     match change {
+        OriginalChange::Versions(change) => rows.change_versions(context, change)?,
         OriginalChange::Sighting { head, revision, found, occasion } => {
             rows.check_unchanged(*head, *revision)?;
             rows.sight(context, found.as_ref(), *occasion)?;
@@ -106,9 +123,11 @@ pub(crate) fn change(
 /// Refuses while an object would be lost with its row, or with the way to its origin.
 pub(crate) fn purge(context: &mut Context<'_>, bucket: BucketId) -> Outcome {
     let (row, totals) = (shard_bucket(context, bucket)?, deviation::totals(context.tables, bucket));
+    let is_versioned = row.versioning != Versioning::Off;
     let heads_max = match row.adoption {
+        Some(AdoptionMode::Clearing) if is_versioned && totals.first_change.is_none() => 0,
         Some(AdoptionMode::Clearing)
-            if totals.deviations == 0 && totals.originals == row.objects =>
+            if !is_versioned && totals.deviations == 0 && totals.originals == row.objects =>
         {
             PURGED_ROWS_MAX
         }
@@ -131,7 +150,14 @@ pub(crate) fn purge(context: &mut Context<'_>, bucket: BucketId) -> Outcome {
     let strays: Vec<Stray> =
         deviation::page(context.tables, (Prefix::Stray, bucket), "", PURGED_ROWS_MAX);
     strays.iter().for_each(|row| deviation::remove_stray(context, bucket, &row.key));
-    let more = [heads.len(), deviations.len(), strays.len()].contains(&PURGED_ROWS_MAX);
+
+    let is_rollback = row.adoption == Some(AdoptionMode::Clearing);
+    let versions =
+        if is_versioned && is_rollback { import::purge_versions(context, bucket) } else { 0 };
+    let removals = import::purge_removals(context, bucket);
+
+    let more = [heads.len(), deviations.len(), strays.len(), versions, removals]
+        .contains(&PURGED_ROWS_MAX);
     if !more {
         context.tables.delete(&key::origin_totals(bucket));
     }
@@ -201,11 +227,12 @@ fn row_of(context: &Context<'_>, owner: UserId, found: &Fingerprint) -> Version 
         modified: found.modified,
         spared_bytes: 0,
         place_epoch: 1,
+        alias: None,
         attributes: Attributes {
             storage_class: found.storage_class.clone(),
             ..Attributes::default()
         },
-        body: Body::Original { is_retagged: false },
+        body: Body::Original { is_retagged: false, has_unread_locks: false },
         tiered: None,
         archived: None,
         replication: ReplicationState::default(),

@@ -596,6 +596,7 @@ fn sort_in_marker(context: &mut Context<'_>, target: &Target, id: VersionId, own
     let marker = DeleteMarker {
         id,
         null: false,
+        alias: None,
         owner,
         modified: id.time().unwrap_or(context.now),
         replication: ReplicationStatus::Replica,

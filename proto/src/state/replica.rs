@@ -16,7 +16,8 @@ use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
 use crate::state::{
-    blob, key, order, quota, removal, rows, tombstone, transition, unsent, upgrade, upload, version,
+    alias, blob, key, order, quota, removal, rows, tombstone, transition, unsent, upgrade, upload,
+    version,
 };
 
 pub(crate) fn put(context: &mut Context<'_>, put: &PutReplica) -> Outcome {
@@ -215,6 +216,7 @@ pub(crate) fn sort_in(
         unsent::queue_arrived(context, *bucket, key, entry);
     }
     rows::put(context.tables, version::row_key(*bucket, key, entry), entry);
+    alias::add(context.tables, *bucket, key, entry);
     version::update_counters(context, *bucket, |row| {
         row.size_bytes = row.size_bytes.saturating_add(entry.size_bytes());
         row.spared_bytes = row.spared_bytes.saturating_add(entry.spared_bytes());

@@ -181,6 +181,8 @@ pub(crate) fn restate_settings(context: &mut Context<'_>, bucket: &Subject, chan
         BucketChange::Compression(_) => &[field::COMPRESSION],
         // Grants are a set, and a conflict of owners excludes the bucket.
         BucketChange::Acl(_) | BucketChange::Owner(_) => &[],
+        // An import must not win over a concurrent change by a user.
+        BucketChange::Import { .. } => &[],
         // These stay local.
         BucketChange::AllowStaleReads(_)
         | BucketChange::Archive(_)

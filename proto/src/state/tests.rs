@@ -27,6 +27,7 @@ mod identity;
 mod inventory;
 mod sites;
 mod migration;
+mod imported;
 mod move_sources;
 mod moved;
 mod packs;

@@ -12,7 +12,7 @@ use crate::object::{Blob, Body, INLINE_PARTS_MAX, Manifest, Part, Version, Versi
 use crate::row::{ShardBucket, Versioning};
 use crate::state::context::Context;
 use crate::state::key::Prefix;
-use crate::state::{blob, key, manifest, order, restore, rows, underway, unsent};
+use crate::state::{alias, blob, key, manifest, order, original, restore, rows, underway, unsent};
 use crate::tables::{Reader, scan};
 
 /// The current object of a key.
@@ -47,7 +47,7 @@ pub(crate) fn row_key(bucket: BucketId, key: &ObjectKey, entry: &VersionEntry) -
     }
 }
 
-/// The version that a client selects. A head that has no version row is the null version.
+/// The version that a client selects, by its id or its alias. A head that has no version row is the null version.
 pub fn find(
     reader: &dyn Reader,
     bucket: BucketId,
@@ -55,9 +55,14 @@ pub fn find(
     selector: VersionSelector,
 ) -> Option<VersionEntry> {
     match selector {
-        // The id of all zeros leads to the row of the null version, which has another id.
-        VersionSelector::Id(id) => rows::get(reader, &key::version(bucket, key, id))
-            .filter(|entry: &VersionEntry| !entry.null()),
+        VersionSelector::Id(id) => {
+            // The id of all zeros leads to the row of the null version, which has another id.
+            let read = |id: VersionId| {
+                rows::get(reader, &key::version(bucket, key, id))
+                    .filter(|entry: &VersionEntry| !entry.null())
+            };
+            read(id).or_else(|| read(alias::resolve(reader, bucket, key, id)?))
+        }
         VersionSelector::Null => rows::get(reader, &key::null_version(bucket, key)).or_else(|| {
             let head = head(reader, bucket, key).filter(|head| head.null)?;
             Some(VersionEntry::Object(head))
@@ -221,6 +226,8 @@ pub(crate) fn remove_entry(
     entry: &VersionEntry,
 ) {
     context.tables.delete(&row_key(bucket, key, entry));
+    alias::remove(context.tables, bucket, key, entry);
+    original::import::note_removed(context, bucket, key, entry);
     order::note_removed(context, bucket, key, entry.id());
     if entry.replication() != ReplicationStatus::Unasked {
         unsent::forget(context, bucket, key, entry.id());

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::FutureExt;
-use vaultaire_proto::ObjectKey;
+use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::Permission;
 use vaultaire_proto::policy::actions::{OPERATE, SHARE};
 use vaultaire_proto::policy::condition::EXISTING_TAG;
 use vaultaire_proto::policy::{self, Decision, Facts, Policy, Request};
 use vaultaire_proto::row::Bucket;
+use vaultaire_proto::{ObjectKey, VersionId};
 
 use super::facts::{self, Asker};
 use super::rules::{self, SignerPolicies};
@@ -19,11 +20,14 @@ use crate::access_cache::Rules;
 use crate::acl::{self, Needed};
 use crate::call::Context;
 use crate::error::Error;
+use crate::lookup::{self, Manifest};
 use crate::principal::Principal;
 use crate::{adopted, query};
 
 /// Each prefix that is tried for a listing costs one evaluation of all policies.
 const NAMED_PREFIXES_MAX: usize = 100;
+
+const VERSION_ID: &str = "s3:versionid";
 
 /// The rules and facts for one request.
 pub(super) struct Evaluation<'a> {
@@ -58,6 +62,25 @@ pub(super) async fn refusal(
         Existing::Unread | Existing::OriginTags(_) => loaded.as_ref(),
     };
     Ok(evaluation.decide(object).err())
+}
+
+/// Policies name a migrated version by its alias, so a request must not evade them with its own id.
+async fn name_by_alias(
+    ctx: &Context,
+    bucket: &Bucket,
+    wanted: Wanted<'_>,
+    facts: &mut Facts,
+) -> Result<(), Error> {
+    let id = wanted.version.and_then(|text| VersionId::parse(text).ok());
+    let (Some(key), Some(id)) = (wanted.key, id.filter(|id| id.is_imported())) else {
+        return Ok(());
+    };
+
+    let selector = Some(VersionSelector::Id(id));
+    if let Some(entry) = lookup::entry(ctx, bucket.id, key, selector, Manifest::LeaveOut).await? {
+        facts.insert(VERSION_ID.to_owned(), vec![entry.shown_id()]);
+    }
+    Ok(())
 }
 
 /// Whether the owner, ACL or tags of the object can change the decision.
@@ -97,6 +120,15 @@ impl<'a> Evaluation<'a> {
         let asker = Asker { principal: principal.as_ref(), owner: Some(bucket.owner) };
         let mut facts = facts::of(ctx, wanted.call, asker, keys);
         facts.extend(wanted.prefix.map(|prefix| ("s3:prefix".to_owned(), vec![prefix.to_owned()])));
+        if facts.contains_key(VERSION_ID) {
+            Box::pin(name_by_alias(ctx, bucket, wanted, &mut facts)).await?;
+        }
+
+        let asks_for_groups =
+            rules.policy.iter().chain(signer.all()).any(facts::asks_for_owner_groups);
+        if asks_for_groups {
+            facts::add_owner_groups(ctx, &mut facts, bucket.owner).await?;
+        }
 
         let acls_count = acl::counts(ctx, bucket);
         let is_blocked = rules.public_access.block_policies || rules.public_access.restrict_buckets;

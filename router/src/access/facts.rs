@@ -4,12 +4,15 @@ use std::net::IpAddr;
 
 use chrono::NaiveDateTime;
 use http::HeaderMap;
-use vaultaire_proto::policy::{Facts, account_text};
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::policy::condition::BUCKET_OWNER_GROUP;
+use vaultaire_proto::policy::{Facts, Policy, account_text};
 use vaultaire_proto::row::role;
-use vaultaire_proto::{TimeMs, UserId};
+use vaultaire_proto::{Consistency, TimeMs, UserId};
 
 use super::links;
 use crate::call::{Call, Context};
+use crate::error::Error;
 use crate::operation::Operation;
 use crate::principal::Principal;
 use crate::short_way::signature::signing_time;
@@ -105,6 +108,22 @@ pub fn of<'a>(
 ) -> Facts {
     let values = keys.map(|key| (key.to_owned(), values(ctx, call, asker, key)));
     values.filter(|(_, values)| !values.is_empty()).collect()
+}
+
+/// Whether the policy needs the fact that [`add_owner_groups`] reads.
+pub fn asks_for_owner_groups(policy: &Policy) -> bool {
+    policy.keys().any(|key| key == BUCKET_OWNER_GROUP)
+}
+
+/// They are not cached, because nothing in the request shows that they have changed.
+pub async fn add_owner_groups(
+    ctx: &Context,
+    facts: &mut Facts,
+    owner: UserId,
+) -> Result<(), Error> {
+    let (rules, _) = queries::user_rules(&*ctx.catalog, Consistency::Linearizable, owner).await?;
+    facts.insert(BUCKET_OWNER_GROUP.to_owned(), rules.groups);
+    Ok(())
 }
 
 /// The values of a key that is in lower case.

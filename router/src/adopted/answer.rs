@@ -151,7 +151,9 @@ pub fn error(error: OriginError) -> Error {
 pub fn error_about(key: &str, error: OriginError) -> Error {
     match error {
         OriginError::Refused(refusal) => refused(key, *refusal),
-        OriginError::Unreachable(_) | OriginError::Unfit { .. } => unavailable(),
+        OriginError::Unreachable(_) | OriginError::Unfit { .. } | OriginError::Unsupported(_) => {
+            unavailable()
+        }
         OriginError::Unsendable(_) => Error::with(
             Code::InvalidArgument,
             "A header of the request is not UTF-8, or the request is too long.",

@@ -115,7 +115,10 @@ impl Origin {
         let answer = self.client.send_once(request).await;
         let (name, url) = (&self.bucket, &self.client.origin().url);
         let fault = match &answer {
-            Ok(_) | Err(OriginError::Refused(_) | OriginError::Unsendable(_)) => None,
+            Ok(_)
+            | Err(
+                OriginError::Refused(_) | OriginError::Unsendable(_) | OriginError::Unsupported(_),
+            ) => None,
             Err(error @ OriginError::Unreachable(_)) => {
                 Some(format!("bucket {name}: {url} {error}"))
             }

@@ -51,9 +51,17 @@ pub async fn handle(
         let outcome = origin::whole(answer.into_body()).await.map_err(answer::error)?;
         xml.verbatim(lines(&String::from_utf8_lossy(&outcome)).ok_or_else(answer::unavailable)?);
         let failed = texts(&outcome, &["Error", "Key"]).map_err(answer::error)?;
-        keys.retain(|key| !failed.iter().any(|other| other == key.as_str()));
+        // A request can name several versions of a key, of which only some fail.
+        for name in &failed {
+            if let Some(place) = keys.iter().position(|key| key.as_str() == name.as_str()) {
+                keys.remove(place);
+            }
+        }
         keys.iter().for_each(|key| ctx.log_access(&bucket.name, key, AccessKind::Delete));
-        forwarded::note(ctx, bucket.id, &keys, None).await?;
+
+        keys.sort();
+        keys.dedup();
+        forwarded::note(ctx, bucket.id, &keys, None, None).await?;
         permit.release();
     }
     for (object, error) in refused {

@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use http::Response;
 use http::header::CONTENT_LENGTH;
+use http::{HeaderMap, Response};
 use tokio::time::sleep;
 use vaultaire_proto::command::custody::Occasion;
 use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::{BucketId, ETag, ObjectKey};
 use vaultaire_storage::origin::AnswerBody;
@@ -22,7 +23,7 @@ use crate::call::{Call, Context};
 use crate::custody::{self, OwnedBucket};
 use crate::error::Error;
 use crate::operation::Operation;
-use crate::{limits, markup};
+use crate::{headers, limits, markup};
 
 const KEYS_AT_ONCE: usize = 32;
 
@@ -43,18 +44,21 @@ pub async fn confirm(
     let keys = [call.object_key()?.clone()];
     match (call.operation, outcome) {
         (Op::PutObject | Op::DeleteObject, Ok(answer)) => {
-            note(ctx, bucket, &keys, custody::etag_in(answer.headers())).await?;
+            let etag = custody::etag_in(answer.headers());
+            let version = version_in(answer.headers());
+            note(ctx, bucket, &keys, etag, version.as_deref()).await?;
             permit.release();
             Ok(answer)
         }
         // These take effect after their status was sent.
         (Op::CopyObject | Op::CompleteMultipartUpload, Ok(mut answer)) => {
             let (ctx, id) = (Arc::clone(ctx), call.id.clone());
+            let version = version_in(answer.headers());
             let noted = move |document: Bytes| async move {
                 let etag = texts(&document, &["ETag"])
                     .ok()
                     .and_then(|texts| ETag::parse(texts.first()?).ok());
-                let Err(error) = note(&ctx, bucket, &keys, etag).await else {
+                let Err(error) = note(&ctx, bucket, &keys, etag, version.as_deref()).await else {
                     permit.release();
                     return document;
                 };
@@ -68,13 +72,22 @@ pub async fn confirm(
             Op::PutObject | Op::DeleteObject | Op::CopyObject | Op::CompleteMultipartUpload,
             Err(error),
         ) if error.status().is_server_error() => {
-            _ = tokio::time::timeout(limits::ANSWER_SILENCE_MAX, note(ctx, bucket, &keys, None))
-                .await;
+            _ = tokio::time::timeout(
+                limits::ANSWER_SILENCE_MAX,
+                note(ctx, bucket, &keys, None, None),
+            )
+            .await;
             Err(error)
         }
         (_, Err(error)) if error.status().is_server_error() => Err(error),
-        // A move may have read the former tags.
-        (Op::PutObjectTagging | Op::DeleteObjectTagging, Ok(answer)) => {
+        // A move may have read the former tags or locks.
+        (
+            Op::PutObjectTagging
+            | Op::DeleteObjectTagging
+            | Op::PutObjectRetention
+            | Op::PutObjectLegalHold,
+            Ok(answer),
+        ) => {
             let is_forwarded = custody::bucket(ctx, bucket).await?.rules.is_forwarded();
             permit.release();
             is_forwarded.then_some(answer).ok_or_else(owned::changing)
@@ -86,12 +99,18 @@ pub async fn confirm(
     }
 }
 
-/// Lets the rows follow keys that were written or deleted, if the bucket has rows.
+fn version_in(response: &HeaderMap) -> Option<String> {
+    response.get(headers::VERSION_ID)?.to_str().ok().map(str::to_owned)
+}
+
+/// Lets the rows follow keys that were written or deleted, if the bucket has rows. `etag` and `version` are
+/// those of the origin's response.
 pub async fn note(
     ctx: &Arc<Context>,
     bucket: BucketId,
     keys: &[ObjectKey],
     etag: Option<ETag>,
+    version: Option<&str>,
 ) -> Result<(), Error> {
     let row = custody::bucket(ctx, bucket).await?;
     if !row.rules.adoption.is_some_and(AdoptionMode::tracks_origin)
@@ -103,7 +122,7 @@ pub async fn note(
     // The write may have begun before the bucket had these rules.
     let keys = Vec::from_iter(keys.iter().map(|key| row.rules.keys.normalize(key)));
     let bucket = OwnedBucket::open(ctx, row).await?;
-    let notes = Vec::from_iter(keys.iter().map(|key| note_key(&bucket, key, etag)));
+    let notes = Vec::from_iter(keys.iter().map(|key| note_key(&bucket, key, etag, version)));
     let counted: Result<Vec<bool>, _> =
         stream::iter(notes).buffer_unordered(KEYS_AT_ONCE).try_collect().await;
     match counted.inspect_err(|error| tracing::warn!(%error, "a write to a source bucket was not recorded in the metadata"))
@@ -118,7 +137,15 @@ pub async fn note_key(
     bucket: &OwnedBucket,
     key: &ObjectKey,
     etag: Option<ETag>,
+    version: Option<&str>,
 ) -> Result<bool, Error> {
+    if bucket.is_versioned() {
+        // A bucket with exact keys does not know which key the origin has written.
+        let other = KeyRules::ALL.normalize(key);
+        return Ok(Box::pin(bucket.follow_versions(key, version)).await?
+            && (other == *key || Box::pin(bucket.follow_versions(&other, version)).await?));
+    }
+
     let mut counts = false;
     for attempt in 1..=ATTEMPTS_MAX {
         let sighting = bucket.look(key).await?;

@@ -7,16 +7,17 @@ use std::time::Duration;
 use http::StatusCode;
 use http::header::{IF_MATCH, IF_NONE_MATCH};
 use tokio::time::{Instant, sleep, timeout};
-use vaultaire_proto::ObjectKey;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::Occasion;
 use vaultaire_proto::object::Version;
-use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::state::deviation::deviates;
+use vaultaire_proto::{Consistency, ObjectKey};
 use vaultaire_storage::origin::OriginRequest;
 
-use super::rights;
 use super::table::{self, Way};
+use super::{rights, versions};
 use crate::access::{self, Wanted};
 use crate::call::{Call, Context};
 use crate::custody::evidence::CopyCheck;
@@ -41,6 +42,13 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Resul
     }
 
     discover_unlisted(ctx, &call, &bucket).await?;
+    if call.operation == Operation::RestoreObject
+        && let Some(original) = versions::original(ctx, &call, &bucket).await?
+    {
+        versions::pin(&mut call, &original);
+        return Box::pin(super::write(ctx, call)).await;
+    }
+
     match (is_for_origin(ctx, &call, &bucket).await?, writes) {
         (true, true) => super::write(ctx, call).await,
         (true, false) => super::read(ctx, &mut call, None).await,
@@ -52,6 +60,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Resul
 /// Asks the origin before a request relies on a key having no object there.
 async fn discover_unlisted(ctx: &Arc<Context>, call: &Call, bucket: &Bucket) -> Result<(), Error> {
     let Some(key) = &call.key else { return Ok(()) };
+    let version = call.query.get("versionId");
     let is_conditional =
         [IF_MATCH, IF_NONE_MATCH].iter().any(|name| call.headers.contains_key(name));
 
@@ -65,7 +74,7 @@ async fn discover_unlisted(ctx: &Arc<Context>, call: &Call, bucket: &Bucket) -> 
         }
         // Deleting a newer object must not uncover an unlisted one.
         Operation::DeleteObject => {}
-        _ if custody::head(ctx, bucket.id, key).await?.is_some() => return Ok(()),
+        _ if versions::selected(ctx, bucket, key, version).await?.is_some() => return Ok(()),
         _ => {}
     }
 
@@ -73,16 +82,21 @@ async fn discover_unlisted(ctx: &Arc<Context>, call: &Call, bucket: &Bucket) -> 
         // The operation refuses the request itself.
         Err(error) if error.status() == StatusCode::FORBIDDEN => Ok(()),
         Err(error) => Err(error),
-        Ok(()) => discover(ctx, bucket, key).await,
+        Ok(()) => discover(ctx, bucket, key, version).await,
     }
 }
 
 /// Afterwards the rows of an owned bucket know the key's unlisted object, if it has one.
-pub async fn discover(ctx: &Arc<Context>, bucket: &Bucket, key: &ObjectKey) -> Result<(), Error> {
+pub async fn discover(
+    ctx: &Arc<Context>,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    version: Option<&str>,
+) -> Result<(), Error> {
     if !bucket.rules.adoption.is_some_and(AdoptionMode::tracks_origin) {
         return Ok(());
     }
-    OwnedBucket::open(ctx, bucket.clone()).await?.discover(key).await
+    OwnedBucket::open(ctx, bucket.clone()).await?.discover(key, version).await
 }
 
 /// Refuses to change the rows of an adopted bucket unless they are the truth, and stay so. The shard refuses a command
@@ -110,14 +124,9 @@ async fn wait_for_closing(ctx: &Context, bucket: &Bucket) -> Result<Bucket, Erro
     Err(changing())
 }
 
-/// Whether it restores an original, or goes on with an upload that was begun before the bucket was owned.
+/// Whether it goes on with an upload that was begun before the bucket was owned.
 async fn is_for_origin(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<bool, Error> {
     let Some(key) = &call.key else { return Ok(false) };
-    if call.operation == Operation::RestoreObject {
-        return Ok(custody::head(ctx, bucket.id, key)
-            .await?
-            .is_some_and(|head| head.is_original()));
-    }
     let Some(id) = call.query.get("uploadId").filter(|id| !id.trim().is_empty()) else {
         return Ok(false);
     };
@@ -127,7 +136,12 @@ async fn is_for_origin(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<bo
             found => return found.map(|_| false),
         }
     }
-    if custody::deviation(ctx, bucket, key).await?.is_some() {
+
+    // Nothing is written to an origin that keeps its originals.
+    let extras =
+        queries::bucket_extras(&*ctx.catalog, Consistency::Linearizable, bucket.id).await?;
+    if extras.custody.terms.keeps_originals || custody::deviation(ctx, bucket, key).await?.is_some()
+    {
         return Ok(false);
     }
     access::check(ctx, bucket, Wanted::of(call)).await?;
@@ -157,7 +171,11 @@ pub async fn check_key(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<()
 
 async fn read(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Result<Reply, Error> {
     let key = call.key.clone().filter(|_| call.operation != Operation::ListParts);
-    if let Some(key) = &key {
+    if key.is_some() && bucket.versioning != Versioning::Off {
+        if let Some(original) = versions::original(ctx, &call, &bucket).await? {
+            return Box::pin(versions::read(ctx, &mut call, bucket, &original)).await;
+        }
+    } else if let Some(key) = &key {
         let mut attempts = 0;
         while let Some(original) =
             custody::head(ctx, bucket.id, key).await?.filter(Version::is_original)
@@ -198,6 +216,9 @@ async fn get_with_fallback(
         Err(error) if error.status().is_server_error() => error,
         outcome => return outcome,
     };
+    if bucket.versioning != Versioning::Off {
+        return Box::pin(versions::read_moved(ctx, call, bucket)).await.ok_or(failure);
+    }
 
     let owned = OwnedBucket::open(ctx, bucket.clone()).await?;
     let seen = owned.beside(call.object_key()?, None).await?;
@@ -224,7 +245,11 @@ async fn get_with_fallback(
     }
 }
 
-async fn read_original(ctx: &Context, call: &mut Call, original: &Version) -> Result<Reply, Error> {
+pub(super) async fn read_original(
+    ctx: &Context,
+    call: &mut Call,
+    original: &Version,
+) -> Result<Reply, Error> {
     if deviates(original) && call.operation == Operation::GetObjectTagging {
         let bucket = access::bucket(ctx, call).await?;
         access::check(ctx, &bucket, Wanted::of(call).on_version(Some(original))).await?;

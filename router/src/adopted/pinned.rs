@@ -52,7 +52,7 @@ pub async fn read(
     if call.operation == Operation::ListParts
         || !access::object::affects_decision(ctx, bucket, wanted).await?
     {
-        return origin.send(request::to_read(call)).await;
+        return origin.send(request::to_read(call, row.and_then(Version::source_id))).await;
     }
 
     for _ in 0..limits::RESOLVE_ATTEMPTS_MAX {
@@ -74,7 +74,8 @@ async fn attempt(
     row: Option<&Version>,
 ) -> Result<Option<Response<AnswerBody>>, Error> {
     let wanted = Wanted::of(call);
-    let before = head(call, origin).await?;
+    let version = row.and_then(Version::source_id).or(wanted.version);
+    let before = head(call, origin, version).await?;
     if before.as_ref().is_some_and(stamp_can_recur) {
         tokio::time::sleep(TIMESTAMP_RESOLUTION).await;
     }
@@ -82,8 +83,7 @@ async fn attempt(
     let tags = match row.filter(|row| deviates(row)) {
         Some(row) => row.attributes.tags.clone(),
         None => {
-            let (tags, headers) =
-                super::origin_tags(origin, call.object_key()?, wanted.version).await?;
+            let (tags, headers) = super::origin_tags(origin, call.object_key()?, version).await?;
             let versions = version_id(&headers).zip(before.as_ref().and_then(version_id));
             if versions.is_some_and(|(tagged, seen)| tagged != seen) {
                 return Ok(None);
@@ -93,26 +93,30 @@ async fn attempt(
     };
     access::check(ctx, bucket, Wanted { existing: Existing::OriginTags(&tags), ..wanted }).await?;
 
-    let outcome = origin.send(request::to_read(call)).await;
+    let outcome = origin.send(request::to_read(call, version)).await;
     let has_stamp = matches!(call.operation, Operation::GetObject | Operation::HeadObject);
     let after = match &outcome {
         Ok(_) if before.is_none() => return Ok(None),
         Ok(answer) if has_stamp && answer.status().is_success() => {
             Some(ObjectStamp::of(answer.headers()))
         }
-        Ok(_) | Err(_) => head(call, origin).await?.as_ref().map(ObjectStamp::of),
+        Ok(_) | Err(_) => head(call, origin, version).await?.as_ref().map(ObjectStamp::of),
     };
     if after == before.as_ref().map(ObjectStamp::of) { outcome.map(Some) } else { Ok(None) }
 }
 
 /// None: there is no such object, or it is a delete marker.
-async fn head(call: &Call, origin: &Origin) -> Result<Option<HeaderMap>, Error> {
+async fn head(
+    call: &Call,
+    origin: &Origin,
+    version: Option<&str>,
+) -> Result<Option<HeaderMap>, Error> {
     let is_needed =
         |name: &str| name == VIA || name.starts_with("x-amz-server-side-encryption-customer-");
     let request = OriginRequest {
         method: Method::HEAD,
         key: call.object_key()?.as_str(),
-        query: call.query.iter().filter(|(name, _)| *name == "versionId").collect(),
+        query: Vec::from_iter(version.map(|id| ("versionId", id))),
         headers: request::kept(&call.headers, is_needed),
         ..OriginRequest::default()
     };

@@ -117,10 +117,16 @@ pub fn of(call: &Call, method: Method) -> OriginRequest<'_> {
 }
 
 /// The request for a read. ACLs are not read at the origin, which only confirms that the object exists.
-pub fn to_read(call: &Call) -> OriginRequest<'_> {
+/// `version` takes the place of the one that the client has named.
+pub fn to_read<'a>(call: &'a Call, version: Option<&'a str>) -> OriginRequest<'a> {
     let is_head = matches!(call.operation, Operation::HeadObject | Operation::GetObjectAcl);
     let mut request = of(call, if is_head { Method::HEAD } else { Method::GET });
     request.query.retain(|(name, _)| *name != "acl");
+
+    if let Some(id) = version {
+        request.query.retain(|(name, _)| *name != "versionId");
+        request.query.push(("versionId", id));
+    }
     request
 }
 

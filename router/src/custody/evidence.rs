@@ -5,10 +5,11 @@ use futures::TryStreamExt;
 use futures::future::BoxFuture;
 use vaultaire_proto::ObjectKey;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::custody::{OriginalChange, REVERT_LEVEL};
+use vaultaire_proto::command::custody::{OriginalChange, REVERT_LEVEL, VersionsChange};
 use vaultaire_proto::object::guards::Encryption;
-use vaultaire_proto::object::{Blob, Body, Location, Version};
+use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
 use vaultaire_proto::row::custody::Fingerprint;
+use vaultaire_proto::row::history::SourceVersion;
 use vaultaire_storage::error::Class;
 
 use super::{FRESH, OwnedBucket, Sighting};
@@ -119,6 +120,53 @@ impl OwnedBucket {
             tracing::warn!(bucket = %self.row.name, %key, "a moved object is corrupt and was reverted to its original; move it again");
             Ok(())
         })
+    }
+
+    /// Whether the cluster's copy of a moved version is missing or corrupt. An archived one is checked by size.
+    pub fn is_damaged<'a>(
+        &'a self,
+        key: &'a ObjectKey,
+        moved: &'a Version,
+    ) -> BoxFuture<'a, Result<bool, Error>> {
+        Box::pin(async move {
+            let version = PinnedVersion::new(self.row.id, key, moved).find(&self.ctx).await?;
+            let Some(version) = version.filter(|version| !version.is_original()) else {
+                return Ok(false);
+            };
+
+            let now = self.ctx.clock.now();
+            if version.archived.as_ref().is_some_and(|archived| !archived.is_readable(now)) {
+                return Ok(!self.is_present(&version).await?);
+            }
+            Ok(!self.is_intact(key, &version).await?)
+        })
+    }
+
+    /// Fails unless the origin still has what a version was moved from.
+    pub async fn check_revertible(&self, key: &ObjectKey, moved: &Version) -> Result<(), Error> {
+        if self.has_original_of(key, moved).await? {
+            return Ok(());
+        }
+        Err(not_reverted("the source bucket no longer has that version; delete it"))
+    }
+
+    /// Whether the origin still has what a version was moved from.
+    pub async fn has_original_of(&self, key: &ObjectKey, moved: &Version) -> Result<bool, Error> {
+        let Some(expected) = SourceVersion::of(&VersionEntry::Object(moved.clone())) else {
+            return Ok(false);
+        };
+        self.has_version(key, &expected).await
+    }
+
+    /// Makes a damaged version an original again.
+    pub async fn revert_version(&self, key: &ObjectKey, moved: &Version) -> Result<(), Error> {
+        let revert = VersionsChange::Revert { version: moved.id };
+        if !self.change(key, OriginalChange::Versions(revert)).await? {
+            return Err(not_reverted("the key is busy"));
+        }
+
+        tracing::warn!(bucket = %self.row.name, %key, "a moved version is corrupt and was reverted to its original; move it again");
+        Ok(())
     }
 
     async fn is_intact(&self, key: &ObjectKey, version: &Version) -> Result<bool, Error> {

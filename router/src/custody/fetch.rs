@@ -17,9 +17,11 @@ use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::state::upload::etag_of;
 use vaultaire_proto::{ETag, ObjectKey};
 use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::origin::tags::{Original, Tags};
 use vaultaire_storage::origin::{AnswerBody, OriginRequest};
+use vaultaire_storage::provider::Provider;
 
-use super::{FRESH, OwnedBucket, etag_in, failure};
+use super::{FRESH, OwnedBucket, etag_in, failure, locks};
 use crate::body::store::{BlobSource, UncommittedBlob};
 use crate::error::Error;
 use crate::error::code::Code;
@@ -148,10 +150,15 @@ impl<'a> Fetch<'a> {
             .ok_or_else(|| Error::slow_down("moves are paused"))
     }
 
+    fn object(&self) -> Result<Original<'a>, Error> {
+        Ok(Original { version: self.original.source_id(), ..self.bucket.original(self.key)? })
+    }
+
     async fn read(&self, method: Method, piece: Piece) -> Result<Response<AnswerBody>, Error> {
-        let object = self.bucket.original(self.key)?;
+        let object = self.object()?;
         let number;
         let mut request = OriginRequest { method, key: object.key, ..OriginRequest::default() };
+        request.query.extend(object.version.map(|id| ("versionId", id)));
 
         match piece {
             Piece::Whole => {}
@@ -165,7 +172,10 @@ impl<'a> Fetch<'a> {
             }
         }
 
-        request.headers.insert(IF_MATCH, headers::etag(self.original.etag));
+        // SeaweedFS compares the condition with the current version, whichever one is named.
+        if object.version.is_none() {
+            request.headers.insert(IF_MATCH, headers::etag(self.original.etag));
+        }
         request.headers.insert("x-amz-checksum-mode", HeaderValue::from_static("ENABLED"));
         let answer = object.client.send(request).await.map_err(failure)?;
         match etag_in(answer.headers()) == Some(self.original.etag) {
@@ -177,11 +187,16 @@ impl<'a> Fetch<'a> {
     async fn describe(&self, headers: &HeaderMap) -> Result<Description<'a>, Error> {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
         let mut attributes = attributes::of_any_class(&attributes::as_utf8(headers))?;
-        // The header that counts tags is left out for a key that may not read them.
-        attributes.tags = match self.bucket.original(self.key)?.tags().await {
-            Err(error) if error.has_status(StatusCode::NOT_IMPLEMENTED) => Vec::new(),
-            tags => tags.map_err(failure)?.ok_or_else(|| Error::new(Code::NoSuchKey))?,
+        attributes.tags = self.tags(headers).await?;
+
+        let known = &self.original.attributes.guards;
+        let (retention, legal_hold) = if self.original.has_unread_locks() {
+            locks::read(self.object()?, headers).await.map_err(failure)?
+        } else {
+            (known.retention, known.legal_hold)
         };
+        attributes.guards.retention = retention;
+        attributes.guards.legal_hold = legal_hold;
 
         let OwnedBucket { ctx, row, .. } = self.bucket;
         let storage_class = &self.original.attributes.storage_class;
@@ -202,6 +217,24 @@ impl<'a> Fetch<'a> {
             Some(Checksum { algorithm, scope, value })
         });
         Ok(Description { version: version.in_tier(Some(self.tier)), checksum })
+    }
+
+    /// AWS omits the header that counts tags for a key that may not read them. MinIO and SeaweedFS send it
+    /// with the GET of any object but a folder marker, which saves a request for each small object without tags.
+    async fn tags(&self, headers: &HeaderMap) -> Result<Tags, Error> {
+        let provider = self.bucket.client().capabilities().provider;
+        let is_get = self.original.etag.parts == 0;
+        let is_folder = self.key.as_str().ends_with('/');
+        let has_count =
+            is_get && !is_folder && matches!(provider, Provider::Minio | Provider::SeaweedFs);
+        if has_count && !headers.contains_key("x-amz-tagging-count") {
+            return Ok(Tags::new());
+        }
+
+        match self.object()?.tags().await {
+            Err(error) if error.has_status(StatusCode::NOT_IMPLEMENTED) => Ok(Tags::new()),
+            tags => tags.map_err(failure)?.ok_or_else(|| Error::new(Code::NoSuchKey)),
+        }
     }
 
     async fn store(

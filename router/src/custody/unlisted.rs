@@ -21,9 +21,17 @@ use crate::error::Error;
 use crate::{commit, limits, request_id};
 
 impl OwnedBucket {
-    /// Afterwards the rows know the key's unlisted object, if it has one.
-    pub(crate) fn discover<'a>(&'a self, key: &'a ObjectKey) -> BoxFuture<'a, Result<(), Error>> {
+    /// Afterwards the rows know the key's unlisted object, if it has one. In a versioned bucket that is its
+    /// current version, and the one that `version` names.
+    pub(crate) fn discover<'a>(
+        &'a self,
+        key: &'a ObjectKey,
+        version: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
+            if self.is_versioned() {
+                return self.discover_versions(key, version).await;
+            }
             if !self.may_hide(key).await? {
                 return Ok(());
             }
@@ -36,6 +44,27 @@ impl OwnedBucket {
             }
             Err(changing())
         })
+    }
+
+    /// Like `discover`. Returns whether the migration accounts for the object: it has a row, a client has
+    /// deleted or replaced it, or it is an out-of-band write.
+    pub async fn look_up(&self, key: &ObjectKey, version: Option<&str>) -> Result<bool, Error> {
+        self.discover(key, version).await?;
+        if self.has_row(key, version).await? {
+            return Ok(true);
+        }
+        if self.is_versioned() {
+            return self.is_discoverable(key, version).await;
+        }
+        if is_known(&self.beside(key, None).await?) {
+            return Ok(true);
+        }
+
+        let shard = self.ctx.shard(&self.row, key);
+        let strays =
+            queries::strays(&*self.ctx.catalog, FRESH, shard, self.row.id, key.to_string(), 1)
+                .await?;
+        Ok(strays.iter().any(|stray| stray.key == *key))
     }
 
     /// Rules out most keys without a listing, which costs more than a HEAD.
@@ -57,7 +86,7 @@ impl OwnedBucket {
         }
     }
 
-    fn lists_completely(&self) -> bool {
+    pub fn lists_completely(&self) -> bool {
         self.client().capabilities().complete_listing == Support::Yes
     }
 
@@ -92,7 +121,7 @@ impl OwnedBucket {
     }
 
     /// A bucket that is finishing takes no new originals, and must not finish without this one.
-    async fn cancel_finish(&self) -> Result<(), Error> {
+    pub(super) async fn cancel_finish(&self) -> Result<(), Error> {
         let catalog = &*self.ctx.catalog;
         let row = settle_bucket(catalog, bucket(&self.ctx, self.row.id).await?).await?;
         if row.rules.adoption != Some(AdoptionMode::Parting) {

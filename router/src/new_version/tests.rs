@@ -74,7 +74,8 @@ async fn no_source_drops_encryption_retention_or_class() {
         (replica(None), storage_class, None, BUCKET_KEY),
         (replica(Some("payroll")), storage_class, Some(PAYROLL), PAYROLL),
     ] {
-        let locked = Some(RetentionMode::Compliance);
+        let takes_default = !matches!(source, Source::Migration { .. });
+        let locked = takes_default.then_some(RetentionMode::Compliance);
         for (name, number, mode) in [("plain", in_plain, None), ("vault", Some(in_vault), locked)] {
             let name = BucketName::parse(name).unwrap();
             let bucket = access::read(ctx, &name).await.unwrap().unwrap();

@@ -39,6 +39,11 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     Ok(reply::empty(status))
 }
 
+/// Reads the rules of a bucket that is imported.
+pub fn parse(text: &str) -> Result<Vec<CorsRule>, Error> {
+    read(xml::parse(text.as_bytes())?)
+}
+
 /// Reads the rules from XML, and checks them as AWS does.
 fn read(asked: dto::CORSConfiguration) -> Result<Vec<CorsRule>, Error> {
     let refuse = |message: String| Err(Error::with(Code::InvalidRequest, message));

@@ -75,6 +75,15 @@ pub fn parse(text: &str) -> Result<Vec<LifecycleRule>, Error> {
     read(xml::parse(text.as_bytes())?)
 }
 
+/// Reads the rules of a bucket that is imported. MinIO allows a rule without a filter, for all objects.
+pub fn parse_imported(text: &str) -> Result<Vec<LifecycleRule>, Error> {
+    let mut asked: dto::BucketLifecycleConfiguration = xml::parse(text.as_bytes())?;
+    for rule in asked.rules.iter_mut().filter(|rule| rule.filter.is_none()) {
+        rule.prefix.get_or_insert_default();
+    }
+    read(asked)
+}
+
 fn archives_small(call: &Call) -> Result<bool, Error> {
     match call.header(SMALLEST_TRANSITION) {
         None | Some(NO_SMALL_ONES) => Ok(false),

@@ -36,3 +36,9 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     commit::control(ctx, call.request_id(), audit::of_bucket(ctx, &call, set).await?).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
+
+/// Reads the tags of a bucket that is imported.
+pub fn parse(text: &str) -> Result<Vec<(String, String)>, Error> {
+    let tagging: dto::Tagging = xml::parse(text.as_bytes())?;
+    tags::of_xml(tagging.tag_set, Tagged::Bucket)
+}

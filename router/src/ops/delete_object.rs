@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::error::map::unexpected;
 use crate::object_lock::bypasses_governance;
 use crate::reply::{self, Reply};
-use crate::{access, condition, headers, query};
+use crate::{access, alias, condition, custody, headers, query};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -28,7 +28,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     };
     let deleted = delete(ctx, commit::deadline(), command, deletion).await?;
     let mut answer = reply::empty(StatusCode::NO_CONTENT);
-    if let Some(id) = version_text(&deleted) {
+    if let Some(id) = version_text(&deleted, call.query.get("versionId")) {
         reply::set_header(&mut answer, headers::VERSION_ID, id);
     }
     if deleted.marker {
@@ -53,6 +53,11 @@ pub async fn delete(
     command: ObjectCommand<'_>,
     deletion: Deletion,
 ) -> Result<DeleteOutcome, Error> {
+    alias::check(ctx, command.bucket, command.key.as_str(), command.wanted.version).await?;
+    if deletion.version.is_some() && command.bucket.rules.adoption.is_some() {
+        Box::pin(custody::locks::load(ctx, command.bucket, command.key, deletion.version)).await?;
+    }
+
     let owner = command.bucket.owner;
     let response = commit::on_object_by(ctx, deadline, command, |target| {
         let Deletion { version, condition, bypasses_governance } = deletion.clone();
@@ -72,7 +77,9 @@ pub async fn delete(
     }
 }
 
-/// The id of the version that was removed or added, if S3 shows it.
-pub fn version_text(deleted: &DeleteOutcome) -> Option<String> {
-    deleted.version.map(|id| headers::version_text(deleted.null, id))
+/// The id of the version that was removed or added, if S3 shows it. `named` is the id in the request,
+/// which may be an alias.
+pub fn version_text(deleted: &DeleteOutcome, named: Option<&str>) -> Option<String> {
+    let id = deleted.version?;
+    Some(named.map_or_else(|| headers::version_text(deleted.null, id), str::to_owned))
 }

@@ -90,7 +90,7 @@ async fn delete(
     adopted::keys::check_spelling(ctx, bucket, wanted.with(actions, &sent)).await?;
     access::check(ctx, bucket, wanted).await?;
     if bucket.rules.adoption.is_some() {
-        Box::pin(adopted::owned::discover(ctx, bucket, &key)).await?;
+        Box::pin(adopted::owned::discover(ctx, bucket, &key, wanted.version)).await?;
     }
 
     let bypasses_governance = bypasses_governance(ctx, bucket, wanted).await?;
@@ -104,7 +104,7 @@ async fn delete(
         given_up.lock().insert(shard);
     }
     let deleted = outcome?;
-    let id = delete_object::version_text(&deleted);
+    let id = delete_object::version_text(&deleted, wanted.version);
     Ok(dto::DeletedObject {
         delete_marker: deleted.marker.then_some(true),
         delete_marker_version_id: id.filter(|_| deleted.marker),

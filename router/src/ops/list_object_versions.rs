@@ -15,7 +15,7 @@ use crate::error::code::Code;
 use crate::listing::{self, Encoding};
 use crate::markup::NAMESPACE;
 use crate::reply::{self, Reply};
-use crate::{access, archive, checksum, headers, http_date, limits, query};
+use crate::{access, alias, archive, checksum, headers, http_date, limits, query};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -29,6 +29,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             "A version-id marker cannot be specified without a key marker.",
         ));
     }
+    alias::check(ctx, &bucket, &key_marker, marker_text).await?;
+
     let list = ListVersions {
         bucket: bucket.id,
         prefix: listing::text(&call, "prefix"),
@@ -55,7 +57,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             max_keys: listing::int(limit),
             name: Some(bucket.name.as_str().to_owned()),
             next_key_marker: next_key.map(|key| encoding.name(&key)),
-            // A null version is named by its id here, which marks the position even if that
+            // A null version or one with an alias is named by its id here, which marks the position even if that
             // version is deleted before the next page is read.
             next_version_id_marker: last.map(|listed| listed.entry.id().to_string()),
             prefix: Some(encoding.name(&prefix)),
@@ -111,7 +113,7 @@ fn line(
     let is_latest = Some(listed.latest);
     let key = Some(encoding.name(listed.key.as_str()));
     let owner = Some(owner.clone());
-    let version_id = Some(headers::version_text(listed.entry.null(), listed.entry.id()));
+    let version_id = Some(listed.entry.shown_id());
     let version = match &listed.entry {
         VersionEntry::Object(version) => version,
         VersionEntry::DeleteMarker(marker) => {

@@ -5,7 +5,7 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use s3s::dto;
 use vaultaire_proto::Operation as Command;
 use vaultaire_proto::command::changes::{Guard, SetGuard};
-use vaultaire_proto::object::guards::Retention;
+use vaultaire_proto::object::guards::{Guards, Retention};
 use vaultaire_proto::row::Bucket;
 
 use crate::access::{self, Wanted};
@@ -19,7 +19,7 @@ use crate::markup::Markup;
 use crate::object_lock::{self, mode_name};
 use crate::operation::Operation;
 use crate::reply::{self, Reply};
-use crate::{http_date, query};
+use crate::{custody, http_date, query};
 
 const RETENTION_BYTES_MAX: u64 = 4096;
 
@@ -81,6 +81,10 @@ async fn set(ctx: &Context, call: &Call, bucket: &Bucket, guard: Guard) -> Resul
     let version = query::version(call.query.get("versionId"))?;
     let bypasses_governance =
         object_lock::bypasses_governance(ctx, bucket, Wanted::of(call)).await?;
+    if bucket.rules.adoption.is_some() {
+        Box::pin(custody::locks::load(ctx, bucket, call.object_key()?, version)).await?;
+    }
+
     let command = ObjectCommand::of(call, bucket, call.object_key()?);
     let committed = commit::on_object(ctx, command, |target| {
         Command::SetGuard(SetGuard { target, version, bypasses_governance, guard: guard.clone() })
@@ -94,7 +98,11 @@ async fn set(ctx: &Context, call: &Call, bucket: &Bucket, guard: Guard) -> Resul
 
 async fn shown(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<Reply, Error> {
     let version = access::object::named(ctx, call, bucket, Manifest::LeaveOut).await?;
-    let guards = &version.attributes.guards;
+    show(call, &version.attributes.guards)
+}
+
+/// The response to GetObjectRetention or GetObjectLegalHold.
+pub fn show(call: &Call, guards: &Guards) -> Result<Reply, Error> {
     let mut xml = Markup::new();
     if call.operation == Operation::GetObjectLegalHold {
         let status = if guards.legal_hold { "ON" } else { "OFF" };

@@ -59,6 +59,32 @@ async fn a_user_with_a_policy_may_do_what_that_allows_and_no_more() {
 }
 
 #[tokio::test]
+async fn a_wildcard_can_be_limited_to_the_buckets_of_a_group() {
+    let world = World::with_bucket("photos").await;
+    world.put("/photos/k").body("x").await.expect(200);
+    let owner = UserId(world.get("/").await.expect(200).tag("ID").unwrap().parse().unwrap());
+    let member = bob(&world).await;
+
+    let policy = r#"{"Statement": {"Effect": "Allow", "Action": "s3:*", "Resource": "*",
+        "Condition": {"StringEquals": {"vaultaire:BucketOwnerGroup": "team"}}}}"#;
+    let group = UserRulesChange::PutGroup { name: "team".to_owned(), policy: policy.to_owned() };
+    let join = |user| UserRulesChange::UserGroups { user, groups: vec!["team".to_owned()] };
+    change(&world, group).await;
+    change(&world, join(member)).await;
+
+    world.put("/own").by(&world.bob).await.expect(200);
+    world.put("/own/k").by(&world.bob).body("y").await.expect(200);
+    world.get("/photos/k").by(&world.bob).await.refused(403, "AccessDenied");
+    assert_eq!(world.get("/").by(&world.bob).await.expect(200).tags("Name"), ["own"]);
+
+    change(&world, join(owner)).await;
+    world.get("/photos/k").by(&world.bob).await.expect(200);
+
+    change(&world, UserRulesChange::UserGroups { user: owner, groups: Vec::new() }).await;
+    world.get("/photos/k").by(&world.bob).await.refused(403, "AccessDenied");
+}
+
+#[tokio::test]
 async fn groups_add_up_and_every_denial_wins() {
     let world = World::with_bucket("photos").await;
     world.put("/photos/k").body("x").await.expect(200);

@@ -53,6 +53,24 @@ async fn versions_are_kept_shown_and_removed() {
 }
 
 #[tokio::test]
+async fn an_id_of_another_store_is_invalid_in_a_bucket_that_was_not_migrated() {
+    let world = versioned().await;
+    world.put("/photos/k").body("x").await.expect(200);
+    let id = "5687a876-08d1-4a1f-8310-53c74c9d8462";
+
+    let uri = format!("/photos/k?versionId={id}");
+    world.get(&uri).await.refused(400, "InvalidArgument");
+    world.delete(&uri).await.refused(400, "InvalidArgument");
+
+    let source = format!("photos/k?versionId={id}");
+    let copy = world.put("/photos/c").header("x-amz-copy-source", source);
+    copy.await.refused(400, "InvalidArgument");
+
+    let list = format!("/photos?versions&key-marker=k&version-id-marker={id}");
+    world.get(&list).await.refused(400, "InvalidArgument");
+}
+
+#[tokio::test]
 async fn a_bucket_with_nothing_but_old_versions_is_not_empty() {
     let world = versioned().await;
     world.put("/photos/k").body("x").await.expect(200);

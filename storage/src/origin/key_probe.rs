@@ -1,14 +1,23 @@
-//! Finds out how an origin normalizes keys, by asking for the deed under other spellings. It only reads.
+//! Finds out how an origin normalizes keys, by asking for the deed under other spellings. A versioned bucket
+//! has no deed, and a lock could keep a probe object there for years. So it is probed with a multipart upload
+//! that is then aborted.
 
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 use vaultaire_proto::row::key_rules::KeyRules;
 
 use super::refusal::OriginError;
 use super::tags::Original;
+use super::writes::OriginUpload;
 use super::{OriginClient, deed};
-use crate::provider::Support;
+use crate::provider::{Provider, Support};
 
-/// Fails if the bucket has no deed.
+/// What the store has under the key of the deed.
+enum Probe<'a> {
+    Deed { client: &'a OriginClient, etag: &'a str },
+    Upload(&'a OriginUpload<'a>),
+}
+
+/// Only reads. Fails if the bucket has no deed.
 pub async fn rules_of(client: &OriginClient) -> Result<KeyRules, OriginError> {
     let Some(etag) = etag_of(client, deed::KEY).await? else {
         return Err(OriginError::Unreachable(format!("it does not have {}", deed::KEY)));
@@ -17,22 +26,63 @@ pub async fn rules_of(client: &OriginClient) -> Result<KeyRules, OriginError> {
         return Ok(KeyRules::default());
     }
 
-    Ok(KeyRules {
-        strips_leading_slashes: is_deed(client, format!("/{}", deed::KEY), &etag).await?,
-        merges_slashes: is_deed(client, deed::KEY.replace('/', "//"), &etag).await?,
-        resolves_dots: is_deed(client, deed::KEY.replace('/', "/./"), &etag).await?,
-        converts_backslashes: is_deed(client, deed::KEY.replace('/', "\\"), &etag).await?,
-    })
+    Probe::Deed { client, etag: &etag }.rules().await
 }
 
-async fn is_deed(client: &OriginClient, spelling: String, etag: &str) -> Result<bool, OriginError> {
-    match etag_of(client, &spelling).await {
-        Ok(found) => Ok(found.as_deref() == Some(etag)),
-        Err(error) if error.has_status(StatusCode::TOO_MANY_REQUESTS) => Err(error),
-        // The usual spelling was served, so the refusal, redirect or broken signature is about this one.
-        Err(OriginError::Refused(refusal)) if refusal.status.is_client_error() => Ok(false),
-        Err(OriginError::Unfit { .. }) => Ok(false),
-        Err(error) => Err(error),
+/// Creates no object and no version.
+pub async fn rules_by_upload(client: &OriginClient) -> Result<KeyRules, OriginError> {
+    if client.capabilities().exact_keys == Support::Yes {
+        return Ok(KeyRules::default());
+    }
+
+    let object = Original { client, key: deed::KEY, version: None };
+    let upload = object.begin_upload(HeaderMap::new()).await?;
+    let probed = rules_of_upload(&upload).await;
+    upload.abort().await;
+
+    // SeaweedFS resolves dots in the keys of objects, but not in those of uploads.
+    let mut rules = probed?;
+    rules.resolves_dots |=
+        rules.merges_slashes && client.capabilities().provider == Provider::SeaweedFs;
+    Ok(rules)
+}
+
+async fn rules_of_upload(upload: &OriginUpload<'_>) -> Result<KeyRules, OriginError> {
+    upload.list_parts_as(deed::KEY).await?;
+
+    // A store that finds an upload by its ID alone tells nothing about keys.
+    let probe = Probe::Upload(upload);
+    if probe.is_found(format!("{}.other", deed::KEY)).await? {
+        return Ok(KeyRules::default());
+    }
+    probe.rules().await
+}
+
+impl Probe<'_> {
+    async fn rules(&self) -> Result<KeyRules, OriginError> {
+        Ok(KeyRules {
+            strips_leading_slashes: self.is_found(format!("/{}", deed::KEY)).await?,
+            merges_slashes: self.is_found(deed::KEY.replace('/', "//")).await?,
+            resolves_dots: self.is_found(deed::KEY.replace('/', "/./")).await?,
+            converts_backslashes: self.is_found(deed::KEY.replace('/', "\\")).await?,
+        })
+    }
+
+    async fn is_found(&self, spelling: String) -> Result<bool, OriginError> {
+        let outcome = match *self {
+            Self::Deed { client, etag } => {
+                etag_of(client, &spelling).await.map(|found| found.as_deref() == Some(etag))
+            }
+            Self::Upload(upload) => upload.list_parts_as(&spelling).await.map(|()| true),
+        };
+
+        match outcome {
+            Err(error) if error.has_status(StatusCode::TOO_MANY_REQUESTS) => Err(error),
+            // The usual spelling was served, so the refusal, redirect or broken signature is about this one.
+            Err(OriginError::Refused(refusal)) if refusal.status.is_client_error() => Ok(false),
+            Err(OriginError::Unfit { .. }) => Ok(false),
+            outcome => outcome,
+        }
     }
 }
 

@@ -81,7 +81,18 @@ pub(crate) fn has_expiry(configuration: &Value) -> Option<bool> {
     (has_only(configuration, &known) && !verdicts.contains(&None)).then_some(false)
 }
 
-/// The same for one rule, in S3's form or in Google's.
+/// Whether any rule deletes noncurrent versions or delete markers.
+pub(crate) fn expires_versions(configuration: &Value) -> bool {
+    rules(configuration).iter().filter(|rule| rule["Status"] != "Disabled").any(|rule| {
+        let markers = &rule["Expiration"]["ExpiredObjectDeleteMarker"];
+        markers.as_bool().unwrap_or(markers.as_str() == Some("true"))
+            || rule.get("NoncurrentVersionExpiration").is_some()
+            || rule.get("DelMarkerExpiration").is_some()
+            || rule["Action"].get("Delete").is_some()
+    })
+}
+
+/// Whether one rule deletes current objects, in S3's form or in Google's.
 pub(crate) fn expires(rule: &Value) -> Option<bool> {
     if let Some(action) = rule.get("Action") {
         if action.get("Delete").is_some() {

@@ -10,7 +10,7 @@ use super::documents::{records, texts};
 use super::refusal::OriginError;
 
 /// The codes with which a store says that no object can have a key.
-const IMPOSSIBLE_KEY: [&str; 3] =
+pub(super) const IMPOSSIBLE_KEY: [&str; 3] =
     ["KeyTooLongError", "XMinioInvalidObjectName", "XMinioInvalidResourceName"];
 
 /// A version that has bytes.
@@ -167,11 +167,11 @@ impl<'a> Listing<'a> {
     }
 }
 
-fn garbled() -> OriginError {
+pub(super) fn garbled() -> OriginError {
     OriginError::Unreachable("its listing is not valid S3 output, or does not advance".to_owned())
 }
 
-fn key_decoder(document: &[u8]) -> Result<impl Fn(String) -> String, OriginError> {
+pub(super) fn key_decoder(document: &[u8]) -> Result<impl Fn(String) -> String, OriginError> {
     let is_encoded = texts(document, &["EncodingType"])?.concat() == "url";
     Ok(move |key: String| {
         if is_encoded {
@@ -186,7 +186,6 @@ pub(crate) fn parse(
     document: &[u8],
     scope: Scope<'_>,
 ) -> Result<(Vec<ListedOriginal>, Option<Markers>), OriginError> {
-    let text = |name| texts(document, &[name]).map(|found| found.concat());
     let decoded = key_decoder(document)?;
     let entries =
         records(document, &[if scope == Scope::AllVersions { "Version" } else { "Contents" }])?;
@@ -201,12 +200,22 @@ pub(crate) fn parse(
         })
     });
     let page = page.collect::<Option<_>>().ok_or_else(garbled)?;
+    Ok((page, next_markers(document, scope)?))
+}
+
+/// None: this is the last page.
+pub(super) fn next_markers(
+    document: &[u8],
+    scope: Scope<'_>,
+) -> Result<Option<Markers>, OriginError> {
+    let text = |name| texts(document, &[name]).map(|found| found.concat());
     let mut next = match (text("IsTruncated")?.as_str(), scope) {
-        ("false", _) => return Ok((page, None)),
+        ("false", _) => return Ok(None),
         ("true", Scope::CurrentObjects(_)) => {
             vec![("continuation-token", text("NextContinuationToken")?)]
         }
         ("true", Scope::AllVersions) => {
+            let decoded = key_decoder(document)?;
             vec![
                 ("key-marker", decoded(text("NextKeyMarker")?)),
                 ("version-id-marker", text("NextVersionIdMarker")?),
@@ -215,7 +224,7 @@ pub(crate) fn parse(
         _ => return Err(garbled()),
     };
     next.retain(|(_, marker)| !marker.is_empty());
-    if next.is_empty() { Err(garbled()) } else { Ok((page, Some(next))) }
+    if next.is_empty() { Err(garbled()) } else { Ok(Some(next)) }
 }
 
 #[cfg(test)]

@@ -41,6 +41,8 @@ pub enum OriginError {
     Refused(Box<Refusal>),
     #[error("cannot be sent the request: {0}")]
     Unsendable(String),
+    #[error("cannot be migrated: {0}")]
+    Unsupported(String),
 }
 
 impl OriginError {

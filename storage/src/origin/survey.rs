@@ -24,7 +24,7 @@ pub struct Survey {
     pub versioning: Option<String>,
     pub encryption: Option<String>,
     pub lifecycle_rules: Option<usize>,
-    /// Whether one of them deletes current objects. Also `None` if one has an unknown form.
+    /// Whether one of them deletes objects, or versions if there are any. Also `None` if one has an unknown form.
     pub has_expiry: Option<bool>,
     pub has_policy: Option<bool>,
     pub requester_pays: Option<bool>,
@@ -63,6 +63,11 @@ pub async fn of(client: &OriginClient) -> Result<Survey, OriginError> {
         backend: backend(client).await?,
         deed: Deed::read(client).await.ok().flatten(),
     };
+    let is_versioned = survey.versioning.as_ref().is_some_and(|status| !status.is_empty());
+    if is_versioned && rules.as_ref().is_some_and(lifecycle::expires_versions) {
+        survey.has_expiry = Some(true);
+    }
+
     if let Some(key) = texts(&first, &["Contents", "Key"])?.first() {
         let head = OriginRequest { method: Method::HEAD, key, ..OriginRequest::default() };
         survey.may_read = match client.send(head).await {

@@ -131,6 +131,11 @@ impl OriginUpload<'_> {
         self.object.element(expected.added_to(request)?, "ETag").await
     }
 
+    /// Lists its parts under another key, which succeeds if the store takes that for the same.
+    pub(super) async fn list_parts_as(&self, key: &str) -> Result<(), OriginError> {
+        self.object.client.read(key, &[("uploadId", self.id.as_str())]).await.map(drop)
+    }
+
     pub async fn abort(&self) {
         if let Err(error) = self.object.client.send(self.request(Method::DELETE)).await {
             tracing::warn!(key = self.object.key, %error, "an incomplete upload is left to the lifecycle rules of the source bucket");

@@ -205,7 +205,9 @@ def wrong_orders(case):
     for order in ("compare", "resolve", "release-brake", "finish"):
         here.refuses("adopt", order, HERE, saying=["--mode own"])
     store.make_versioned()
-    here.refuses(*adopt_line(here, store.endpoint, "--mode", "own", bucket=BUCKET, name="versions"), saying=["has versions", "nothing was changed"])
+    noncurrent = {"Rules": [{"Status": "Enabled", "Filter": {"Prefix": ""}, "NoncurrentVersionExpiration": {"NoncurrentDays": 9}}]}
+    store.s3.put_bucket_lifecycle_configuration(Bucket=BUCKET, LifecycleConfiguration=noncurrent)
+    here.refuses(*adopt_line(here, store.endpoint, "--mode", "own", bucket=BUCKET, name="versions"), saying=["lifecycle rule", "nothing was changed"])
     expiry = {"Rules": [{"Status": "Enabled", "Filter": {"Prefix": "tmp/"}, "Expiration": {"Days": 9}}]}
     store.s3.put_bucket_lifecycle_configuration(Bucket=THERE, LifecycleConfiguration=expiry)
     here.refuses("adopt", HERE, "--mode", "own", saying=["lifecycle rule"])

@@ -51,7 +51,10 @@ def moto(case):
 
 
 def minio(case, certificates=None, **variables):
-    """MinIO without buckets. It serves HTTPS if `certificates` names a folder with `public.crt` and `private.key`."""
+    """MinIO without buckets. It serves HTTPS if `certificates` names a folder with `public.crt` and `private.key`.
+
+    Once its `process` has ended, its `start` returns a new one with the same address and data.
+    """
     address = f"127.0.0.1:{free_port()}"
     variables |= {
         "HOME": case.folder,
@@ -67,11 +70,17 @@ def minio(case, certificates=None, **variables):
         line += ["--certs-dir", certificates]
         endpoint = Endpoint(f"https://{address}", ACCESS_KEY, SECRET_KEY, os.path.join(certificates, "public.crt"))
 
-    with open(os.path.join(case.folder, "minio.log"), "w") as log:
-        process = subprocess.Popen(line, env=variables, stdout=log, stderr=log)
-    case.callback(process.wait)
-    case.callback(process.kill)
-    return when_ready(endpoint, "MinIO")
+    def start():
+        with open(os.path.join(case.folder, "minio.log"), "a") as log:
+            process = subprocess.Popen(line, env=variables, stdout=log, stderr=log)
+        case.callback(process.wait)
+        case.callback(process.kill)
+
+        store = when_ready(endpoint, "MinIO")
+        store.process, store.start = process, start
+        return store
+
+    return start()
 
 
 def when_ready(endpoint, name):

@@ -103,6 +103,25 @@ def redirected_move(case):
     here.cli(*line, "--wait")
 
 
+def deleted_during_move(case):
+    """`tier move --wait` does not count a deleted version as moved."""
+    here = case.region("here")
+    add_cloud(case, here)
+    here.make_versioned()
+    _, version_id = put(here, "object", CONTENT)
+    put(here, "object-kept", CONTENT)
+    here.cli("tier", "pause")
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        line = ["tier", "move", URL, "--prefix", "--to", "cloud"]
+        waiting = pool.submit(here.cli, *line, "--wait")
+        eventually(lambda: here.cli(*line, "--dry-run")["there_objects"] == 2, "the queued moves")
+
+        here.s3.delete_object(Bucket=BUCKET, Key="object", VersionId=version_id)
+        here.cli("tier", "resume")
+        assert waiting.result()["deleted_objects"] == 1, waiting.result()
+
+
 def unreachable_source(case):
     """A cloud copy is corrupt while its source cannot be read. After a restart, collection still keeps the source."""
     here = case.region("here")

@@ -14,8 +14,13 @@ from locations import AzureStore, S3Store
 
 
 def minio(case, name="minio", **options):
+    return S3Store(name, minio_server(case, **options).endpoint)
+
+
+def minio_server(case, **options):
+    """With its process, for cases that kill it."""
     case.args.minio = os.path.join(tools.minio(tempfile.gettempdir()), "bin", "minio")
-    return S3Store(name, stores.minio(case, **options).endpoint)
+    return stores.minio(case, **options)
 
 
 def seaweedfs(case):
@@ -52,7 +57,9 @@ def seaweedfs(case):
 
     endpoint = Endpoint(f"http://127.0.0.1:{options['s3.port']}", ACCESS_KEY, SECRET_KEY)
     stores.when_ready(endpoint, "SeaweedFS")
-    return S3Store("seaweedfs", endpoint)
+    store = S3Store("seaweedfs", endpoint)
+    store.process = process
+    return store
 
 
 def remove_sockets(ports):

@@ -25,7 +25,7 @@ pub enum Command {
         /// Only keys with this prefix.
         #[arg(long, default_value = "", hide_default_value = true)]
         prefix: String,
-        /// Which object to keep. The other one is deleted.
+        /// Which object to keep. The other one is deleted, unless the bucket is versioned.
         #[arg(long, value_name = "SIDE")]
         keep: Option<Side>,
     },
@@ -97,9 +97,15 @@ pub async fn run(command: &Command, target: &Target, output: Output) -> Result<(
     };
     let request =
         admin::OrderCustodyRequest { name: format!("{BUCKETS}{name}"), order: order.into() };
-    target.connect().await?.call(request).await?;
-    output
-        .print(&json!({ "name": name }), || format!("{name} {text}; see `vaultaire adopt status`."))
+    let warning = target.connect().await?.call(request).await?.warning;
+
+    let mut value = json!({ "name": name });
+    let mut text = format!("{name} {text}; see `vaultaire adopt status`.");
+    if !warning.is_empty() {
+        text = format!("{text}\nWarning: {warning}");
+        value["warning"] = json!(warning);
+    }
+    output.print(&value, || text)
 }
 
 async fn resolve(
@@ -167,6 +173,7 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
         "indexing" => {
             "indexing the source bucket; it stays in shared mode until a comparison finds no difference".to_owned()
         }
+        "returning" if custody.is_versioned => "rolling back the migration".to_owned(),
         "returning" => format!(
             "rolling back the migration, {deviations} keys remaining; objects that are written \
              back get a new Last-Modified date"
@@ -184,6 +191,10 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
             ),
         ),
     ];
+    if custody.is_versioned {
+        lines.extend(version_lines(adoption, custody));
+    }
+
     let fate = if custody.keeps_originals { "are kept" } else { "are pending deletion" };
     lines.extend((*remnants > 0).then(|| {
         ("", format!("{remnants} stale source objects (moved, overwritten or deleted) {fate}"))
@@ -229,7 +240,7 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
         ("owned", 0) if !adoption.problems.is_empty() => {}
         ("owned", 0) => {
             lines.push(("next", format!("vaultaire adopt finish {name}")));
-            if *remnants > 0 {
+            if *remnants > 0 || custody.is_versioned {
                 let text = "this verifies the moved objects first, archived ones only by size; keep the source bucket until it completes";
                 lines.push(("", text.to_owned()));
             }
@@ -245,6 +256,32 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
             ));
         }
         _ => {}
+    }
+    lines
+}
+
+fn version_lines(adoption: &Adoption, custody: &Custody) -> Vec<Line> {
+    let Custody { versions, delete_markers, .. } = custody;
+    let mut lines = vec![
+        (
+            "versions",
+            format!("{versions} versions and {delete_markers} delete markers are indexed"),
+        ),
+        (
+            "",
+            "the source bucket is not changed after the cutover, as with --keep-originals"
+                .to_owned(),
+        ),
+    ];
+
+    if custody.has_changes {
+        let text = "no longer possible, because clients have changed the bucket since the cutover";
+        lines.push(("rollback", text.to_owned()));
+    }
+    if adoption.store.as_ref().is_some_and(|store| store.provider == "MinIO") {
+        let text = "MinIO does not list the versions of `a/b` beside `a`; those that nobody \
+            requests before `adopt finish` are not migrated";
+        lines.push(("warning", text.to_owned()));
     }
     lines
 }
@@ -288,6 +325,10 @@ pub fn to_json(custody: &Custody) -> Value {
         "deletions_wait_until_ms": custody.deletions_wait_until_ms,
         "waits_for_backups": custody.waits_for_backups,
         "accepts_unverified": custody.accepts_unverified,
+        "is_versioned": custody.is_versioned,
+        "versions": custody.versions,
+        "delete_markers": custody.delete_markers,
+        "has_changes": custody.has_changes,
         "audit": custody.audit.as_ref().map(audit),
         "last_audit": custody.last_audit.as_ref().map(audit),
     })

@@ -30,8 +30,10 @@ pub async fn run(target: &Target, name: &str, prefix: &str, output: Output) -> R
         next = page.continues_after;
     }
 
-    let objects =
-        shown.iter().map(|object| json!({ "key": object.key, "size_bytes": object.size_bytes }));
+    let objects = shown.iter().map(|object| {
+        let version_id = Some(&object.version_id).filter(|id| !id.is_empty());
+        json!({ "key": object.key, "version_id": version_id, "size_bytes": object.size_bytes })
+    });
     output.print(&json!({ "count": count, "objects": Vec::from_iter(objects) }), || {
         text(&shown, count)
     })
@@ -42,10 +44,15 @@ fn text(shown: &[RemainingObject], count: usize) -> String {
         return "No indexed objects remain.".to_owned();
     }
 
+    let has_versions = shown.iter().any(|object| !object.version_id.is_empty());
     let row = |object: &RemainingObject| {
-        vec![object.key.escape_debug().to_string(), bytes(object.size_bytes)]
+        let mut cells = vec![object.key.escape_debug().to_string(), bytes(object.size_bytes)];
+        cells.extend(has_versions.then(|| object.version_id.clone()));
+        cells
     };
-    let rows = table(&["KEY", "SIZE"], shown.iter().map(row));
+    let headings: &[&str] =
+        if has_versions { &["KEY", "SIZE", "VERSION ID"] } else { &["KEY", "SIZE"] };
+    let rows = table(headings, shown.iter().map(row));
     let hint = if count > shown.len() { " Use --prefix to see the rest." } else { "" };
     format!("{rows}\nObjects remaining: {count}.{hint}")
 }

@@ -1,6 +1,6 @@
 //! Finding and listing users. `lifecycle` creates, disables and deletes them, `keys` gives them access
 //! keys and `rules` limits them. `export` seals all of that for another cluster, where `import` carries
-//! out a `plan`.
+//! out a `plan`. `migration` takes over the identities of another kind of server.
 
 pub mod lifecycle;
 pub mod keys;
@@ -11,6 +11,7 @@ pub mod directory;
 pub mod export;
 pub mod plan;
 pub mod import;
+pub mod migration;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

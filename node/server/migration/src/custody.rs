@@ -4,7 +4,7 @@
 //! In reading order: `orders` (what operators ask for), `remaining` (lists what is left to do), `steward` (what
 //! follows in each mode), `audit` (makes the rows, and compares them with the origin), `cutover` (makes the rows the
 //! truth), `copies` (verifies what has moved), `remains` (deletes there), `homeward` (writes back). Originals move to
-//! tiers by the `tiers::mover`.
+//! tiers by the `tiers::mover`. For a versioned bucket, `versions` has the audit and `rollback` the way back.
 
 pub mod orders;
 pub mod remaining;
@@ -14,6 +14,8 @@ mod cutover;
 mod copies;
 mod remains;
 mod homeward;
+mod versions;
+mod rollback;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,12 +31,14 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::CustodyChange;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::custody::{Custody, OriginTotals};
+use vaultaire_proto::row::history::SourceVersioning;
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, Rejection};
 use vaultaire_router::custody::{Custodian, OwnedBucket};
 use vaultaire_runtime::workers::WorkerContext;
 use vaultaire_storage::origin::deed::{self, Deed};
+use vaultaire_storage::origin::protection;
 use vaultaire_storage::origin::refusal::OriginError;
 
 use crate::custody::steward::Steward;
@@ -136,6 +140,10 @@ impl<'a> Estate<'a> {
         &self.bucket.row
     }
 
+    pub fn is_versioned(&self) -> bool {
+        self.bucket.is_versioned()
+    }
+
     pub async fn totals(&self) -> Result<OriginTotals, Error> {
         Ok(queries::origin_totals(self.proposer.catalog(), FRESH, self.row().id).await?)
     }
@@ -161,11 +169,31 @@ impl<'a> Estate<'a> {
     }
 
     /// Fails unless the origin is this very cluster's. Rows that were restored may be older than what it has.
+    /// A versioned origin is never changed, and needs no deed.
     async fn check_deed(&self) -> Result<(), Error> {
+        if self.is_versioned() {
+            return Ok(());
+        }
+
         match Deed::read(self.bucket.client()).await.map_err(unanswered)? == Some(self.deed()) {
             true => Ok(()),
             false => Err(Error::Unmet(without_deed(self.row()))),
         }
+    }
+
+    /// Fails if the origin's versioning or Object Lock settings have changed since indexing began.
+    async fn check_versioning(&self) -> Result<(), Error> {
+        let Bucket { name, versioning, rules, .. } = self.row();
+        let expected = SourceVersioning { versioning: *versioning, lock: rules.lock };
+        let found = protection::versioning(self.bucket.client()).await.map_err(unanswered)?;
+        if found == self.is_versioned().then_some(expected) {
+            return Ok(());
+        }
+
+        Err(Error::Unmet(format!(
+            "the versioning or Object Lock settings of the source bucket have changed during \
+             indexing; run `vaultaire adopt {name} --mode shared`, and then `--mode own` again"
+        )))
     }
 }
 

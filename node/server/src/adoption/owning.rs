@@ -11,11 +11,11 @@ use vaultaire_migration::custody::{self, Estate};
 use vaultaire_planning::learning::adopted::{Adopted, store, tiering};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::Occasion;
-use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::custody::{Audit, Custody};
 use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
-use vaultaire_proto::{BucketId, Operation, TimeMs};
+use vaultaire_proto::row::{Bucket, Versioning};
+use vaultaire_proto::{BucketId, ObjectKey, Operation, TimeMs};
 use vaultaire_runtime::admin::{self, CustodyOrder, StrayDecision};
 use vaultaire_runtime::grpc::names;
 use vaultaire_storage::origin::deed::{self, Deed};
@@ -25,6 +25,7 @@ use super::FRESH;
 use crate::adoption::AdoptionContext;
 
 const STRAYS_PAGE: usize = 200;
+const LOOKUPS_MAX: usize = 1000;
 
 const UNENCRYPTED: &str = "the source bucket encrypts new objects, but the cluster encrypts \
     nothing until you run `vaultaire encryption export`";
@@ -41,18 +42,14 @@ pub async fn check_fit(
         (None, _) => {
             "it is not known whether it has versions; grant the key s3:GetBucketVersioning"
         }
-        (Some(status), _) if !status.is_empty() => {
-            "it has versions, and only current objects would be indexed; `--mode shared` can \
-             serve it and tier it in place"
-        }
         (_, None) => {
             "its lifecycle rules are not known, and may delete objects; grant the key \
              s3:GetLifecycleConfiguration, and remove rules that are in neither the S3 nor the \
              Google format"
         }
         (_, Some(true)) => {
-            "a lifecycle rule of the source bucket deletes objects, which only the cluster may do \
-             during a migration; disable that rule"
+            "a lifecycle rule of the source bucket deletes objects or versions, which only the \
+             cluster may do during a migration; disable that rule"
         }
         _ if !encrypts && is_encrypted(survey) => UNENCRYPTED,
         _ if !encrypts && survey.encryption.is_none() => {
@@ -144,7 +141,30 @@ pub async fn order(
             estate.finish(order == CustodyOrder::FinishWithoutStore).await?;
         }
     }
-    Ok(admin::OrderCustodyResponse {})
+
+    let finishes = !matches!(request.order(), CustodyOrder::Compare | CustodyOrder::ReleaseBrake);
+    let warning = estate.unlisted_warning().filter(|_| finishes).unwrap_or_default();
+    Ok(admin::OrderCustodyResponse { warning })
+}
+
+pub async fn look_up(
+    ctx: &AdoptionContext,
+    request: admin::LookUpSourceObjectsRequest,
+) -> Result<admin::LookUpSourceObjectsResponse, Error> {
+    if request.objects.len() > LOOKUPS_MAX {
+        return Err(Error::Usage(format!("look up at most {LOOKUPS_MAX} objects at a time")));
+    }
+
+    let mut wanted = Vec::new();
+    for admin::SourceObject { key, version_id } in &request.objects {
+        let parsed =
+            ObjectKey::parse(key).map_err(|error| Error::Usage(format!("{key:?}: {error}")))?;
+        wanted.push((parsed, Some(version_id.clone()).filter(|id| !id.is_empty())));
+    }
+
+    let found = named(ctx, &request.name).await?.look_up(&wanted).await?;
+    let missing = request.objects.into_iter().zip(found).filter(|(_, is_found)| !is_found);
+    Ok(admin::LookUpSourceObjectsResponse { missing: missing.map(|(object, _)| object).collect() })
 }
 
 pub async fn resolve(
@@ -178,6 +198,7 @@ pub async fn remaining(
     let objects = page.objects.into_iter().map(|object| admin::RemainingObject {
         key: object.key.to_string(),
         size_bytes: object.version.size_bytes,
+        version_id: object.version.source_id().unwrap_or_default().to_owned(),
     });
     Ok(admin::ListRemainingResponse {
         objects: objects.collect(),
@@ -215,9 +236,11 @@ pub async fn status(
     let Custody { terms, audit, last_audit, obstacle, .. } =
         queries::bucket_extras(catalog, FRESH, row.id).await?.custody;
     let totals = queries::origin_totals(catalog, FRESH, row.id).await?;
+    let is_versioned = row.versioning != Versioning::Off;
     if stage == "owned" {
-        let is_deedless =
-            survey.is_some_and(|survey| survey.deed != Some(Deed::new(catalog.cluster(), row.id)));
+        let is_deedless = !is_versioned
+            && survey
+                .is_some_and(|survey| survey.deed != Some(Deed::new(catalog.cluster(), row.id)));
         problems.extend(is_deedless.then(|| custody::without_deed(row)));
         problems
             .extend((totals.strays > 0).then(|| source_buckets::with_strays(row, totals.strays)));
@@ -263,6 +286,10 @@ pub async fn status(
         last_audit: last_audit.map(shown),
         accepts_unverified: terms.accepts_unverified,
         normalizes: rule_names(row.rules.keys),
+        is_versioned,
+        versions: totals.versions,
+        delete_markers: totals.delete_markers,
+        has_changes: totals.first_change.is_some(),
     };
     Ok((Some(custody), problems))
 }

@@ -65,7 +65,7 @@ use crate::adoption::AdoptionContext;
 use crate::observe::status::StatusContext;
 use crate::start::console::ConsoleContext;
 use crate::start::engine::Engine;
-use crate::{adoption, observe};
+use crate::{adoption, imports, observe};
 
 /// The parts of a node from which the contexts are built.
 pub(super) struct NodeParts<'node> {
@@ -156,6 +156,7 @@ impl NodeParts<'_> {
             users::import::routes(&identity),
             users::keys::routes(&identity),
             users::lifecycle::routes(&identity),
+            users::migration::routes(&identity),
             users::rules::routes(&identity),
             encryption::routes(&encryption),
             encryption::named::routes(&encryption),
@@ -179,6 +180,7 @@ impl NodeParts<'_> {
             inventory::routes(&analytics),
             postgres::routes(&analytics),
             adoption::routes(&adoption),
+            imports::routes(&adoption),
             observe::info::routes(&status),
             observe::status::routes(&status),
         ];

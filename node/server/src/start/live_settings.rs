@@ -45,8 +45,7 @@ impl LiveSettings {
         self.defaults.set(defaults(settings));
         self.repair.set_per_second(settings.repair.bytes_per_second);
         self.replication.set_per_second(replication_rate(settings));
-        self.moves.bytes.set_per_second(settings.tiering.bytes_per_second);
-        self.moves.commands.set_per_second(settings.tiering.commands_per_second);
+        self.moves.follow(&settings.tiering);
         let (new, old) = (settings, &self.started);
         let unchanged = [
             ("data_dir", new.data_dir == old.data_dir),

@@ -73,6 +73,7 @@ fn stored_bytes_never_change() {
     upload_rows(&mut golden);
     super::regions::check(&mut golden);
     super::sites::check(&mut golden);
+    super::imports::check(&mut golden);
     super::roles::check(&mut golden);
     super::people::check(&mut golden);
     super::identity::check(&mut golden);
@@ -232,6 +233,7 @@ fn control_rows(golden: &mut Golden) {
     let extras = BucketExtras {
         functions: Vec::new(),
         sharing: ShareSettings::default(),
+        import: None,
         cors: vec![cors_rule()],
         tags: attributes().tags,
         policy: policy(),
@@ -400,6 +402,7 @@ fn shard_rows(golden: &mut Golden) {
         key: key(),
         version: version_id(),
         null: true,
+        alias: None,
         size_bytes: 1_048_576,
         etag: Some(etag()),
         change: version_id(),

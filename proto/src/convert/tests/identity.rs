@@ -98,7 +98,8 @@ fn changes() -> Vec<(&'static str, IdentityChange)> {
         ("delete_user", IdentityChange::DeleteUser { user: USER }),
         ("set_restricted", IdentityChange::SetRestricted { user: USER, is_restricted: true }),
         ("link_account", IdentityChange::LinkAccount { user: USER, account }),
-        ("create_limited_key", IdentityChange::CreateKey { key }),
+        ("create_limited_key", IdentityChange::CreateKey { key: key.clone() }),
+        ("replace_key", IdentityChange::ReplaceKey { key }),
         (
             "set_key_status",
             IdentityChange::SetKeyStatus { access_key: "AK".into(), is_inactive: true },

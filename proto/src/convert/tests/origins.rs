@@ -3,7 +3,9 @@
 use super::golden::Golden;
 use super::samples::{BUCKET, USER, entry};
 use crate::command::changes::BucketChange;
-use crate::command::custody::{CustodyChange, Occasion, OriginalChange, PermitChange};
+use crate::command::custody::{
+    CustodyChange, Occasion, OriginalChange, PermitChange, VersionsChange,
+};
 use crate::command::{ConfigureBucket, Operation};
 use crate::etag::ETag;
 use crate::id::{RequestId, VersionId};
@@ -12,9 +14,10 @@ use crate::object::Attributes;
 use crate::row::custody::{
     Audit, Custody, CustodyTerms, Deviation, Fingerprint, OriginTotals, Stray, WritePermit,
 };
+use crate::row::history::{History, SourceVersion, SourceVersioning};
 use crate::row::key_rules::KeyRules;
 use crate::row::origin::{AdoptionMode, OriginBucket};
-use crate::row::rules::BucketRules;
+use crate::row::rules::{BucketRules, ObjectLock};
 use crate::row::{Bucket, BucketExtras, BucketPhase, Versioning};
 use crate::time::TimeMs;
 
@@ -31,7 +34,7 @@ pub fn check(golden: &mut Golden, bucket: Bucket) {
     for (name, operation) in commands().into_iter().chain(commands_of_custody()) {
         golden.check(&format!("entry.{name}"), &entry(operation));
     }
-    for (name, operation) in commands_of_level_22() {
+    for (name, operation) in commands_of_level_22().into_iter().chain(commands_of_versions()) {
         golden.check(&format!("entry.{name}"), &entry(operation));
     }
     let permit =
@@ -81,6 +84,7 @@ pub fn check(golden: &mut Golden, bucket: Bucket) {
             strays: 5,
             refusals: 6,
             refusal: "cold".into(),
+            ..OriginTotals::default()
         },
     );
 }
@@ -94,7 +98,7 @@ fn no_older_release_is_sent_these_commands() {
         let level = if name == "original.revert" { 21 } else { 16 };
         assert_eq!(operation.profile().level, level, "{name}");
     }
-    for (name, operation) in commands_of_level_22() {
+    for (name, operation) in commands_of_level_22().into_iter().chain(commands_of_versions()) {
         assert_eq!(operation.profile().level, 22, "{name}");
     }
 }
@@ -184,7 +188,11 @@ fn commands_of_level_22() -> Vec<(&'static str, Operation)> {
         ("custody.fence", custody(CustodyChange::Fence { audit: audit() })),
         (
             "custody.begin_indexing",
-            custody(CustodyChange::BeginIndexing { generation: 2, keys: KeyRules::ALL }),
+            custody(CustodyChange::BeginIndexing {
+                generation: 2,
+                keys: KeyRules::ALL,
+                versions: None,
+            }),
         ),
         ("custody.accept_unlisted", custody(CustodyChange::AcceptUnlisted)),
         (
@@ -204,6 +212,45 @@ fn commands_of_level_22() -> Vec<(&'static str, Operation)> {
         ("custody.accept_unverified", custody(CustodyChange::AcceptUnverified(true))),
         ("permit.grant", permit(PermitChange::Grant { generation: 2, keys: vec![key()] })),
         ("permit.expire", permit(PermitChange::Expire(TimeMs(9)))),
+    ]
+}
+
+fn commands_of_versions() -> Vec<(&'static str, Operation)> {
+    let (bucket, owner, has_locks) = (BUCKET, USER, true);
+    let of_key = |change| Operation::ChangeOriginal {
+        bucket,
+        owner,
+        key: key(),
+        change: OriginalChange::Versions(change),
+    };
+    let history = || {
+        let id = "5687a876-08d1-4a1f-8310-53c74c9d8462".to_owned();
+        vec![SourceVersion::marker(Some(id), TimeMs(9)), SourceVersion::object(None, found())]
+    };
+
+    let lock = Some(ObjectLock::default());
+    let versions = Some(SourceVersioning { versioning: Versioning::Enabled, lock });
+    let change = CustodyChange::BeginIndexing { generation: 2, keys: KeyRules::ALL, versions };
+    let histories = vec![History { key: key(), versions: history() }];
+    let version = VersionId::imported(TimeMs(9), 1, 2);
+    let occasion = Occasion::Doubt;
+
+    vec![
+        ("custody.begin_indexing_versions", Operation::ChangeCustody { bucket, change }),
+        ("add_histories", Operation::AddHistories { bucket, owner, has_locks, histories }),
+        (
+            "versions.replace",
+            of_key(VersionsChange::Replace { digest: 7, found: history(), has_locks }),
+        ),
+        (
+            "versions.compare",
+            of_key(VersionsChange::Compare { found: history(), has_locks, occasion }),
+        ),
+        (
+            "versions.set_locks",
+            of_key(VersionsChange::SetLocks { version, retention: None, legal_hold: true }),
+        ),
+        ("versions.revert", of_key(VersionsChange::Revert { version })),
     ]
 }
 

@@ -251,6 +251,7 @@ pub(super) fn version() -> Version {
         modified: NOW,
         spared_bytes: 0,
         place_epoch: 5,
+        alias: None,
         tiered: None,
         archived: None,
         attributes: attributes(),
@@ -296,6 +297,7 @@ pub(super) fn delete_marker() -> DeleteMarker {
     DeleteMarker {
         id: version_id(),
         null: false,
+        alias: None,
         owner: USER,
         modified: NOW,
         replication: Default::default(),

@@ -4,6 +4,7 @@ use super::{KeyRows, drop_parts, forget, target};
 use crate::command::CreateUpload;
 use crate::command::custody::upload_of_move;
 use crate::object::archived::Archived;
+use crate::object::guards::Guards;
 use crate::object::{Attributes, Body, Checksum, Part, Version};
 use crate::rejection::Rejection;
 use crate::row::BlobOwner;
@@ -60,8 +61,18 @@ impl KeyRows<'_> {
         } else {
             &attributes.tags
         };
+
+        // Once the row has the locks, clients may have changed them.
+        let has_own_locks = self.is_versioned && !original.has_unread_locks();
+        let locks = if has_own_locks { &original.attributes.guards } else { &attributes.guards };
+        let guards = Guards {
+            retention: locks.retention,
+            legal_hold: locks.legal_hold,
+            ..attributes.guards.clone()
+        };
+
         Some(Version {
-            attributes: Attributes { tags: tags.clone(), ..attributes.clone() },
+            attributes: Attributes { tags: tags.clone(), guards, ..attributes.clone() },
             checksum: checksum.cloned(),
             archived: archive
                 .map(|class| Archived { storage_class: class.to_owned(), restore: None }),
@@ -89,8 +100,9 @@ impl KeyRows<'_> {
         // All originals of one command have the same id, so that cannot name the parts of one.
         moved.replication.manifest = version::manifest_name(context, moved.id, &moved.body);
         underway::end(context, &moved);
-        version::set_head(context, bucket, key, Some(&moved));
-        if let Some(remnant) = forget(context, bucket, key, &original) {
+        version::update(context, bucket, key, &moved);
+        let remnant = forget(context, bucket, key, &original);
+        if let Some(remnant) = remnant.filter(|_| !self.is_versioned) {
             deviation::leave(context, bucket, key, remnant);
             deviation::update(context, bucket, key, |row| row.is_moved = true);
         }
@@ -152,7 +164,7 @@ impl KeyRows<'_> {
         // Clients may have changed the tags since the move.
         if let Some(mut original) = version::head(context.tables, bucket, key) {
             original.attributes.tags.clone_from(&moved.attributes.tags);
-            original.body = Body::Original { is_retagged: true };
+            original.body = Body::Original { is_retagged: true, has_unread_locks: false };
             version::set_head(context, bucket, key, Some(&original));
             deviation::update(context, bucket, key, |_| {});
         }
@@ -173,12 +185,8 @@ impl KeyRows<'_> {
         let original = self.moving(transition)?;
         drop_parts(context, self.bucket, self.key, original);
         underway::end(context, original);
-        version::set_head(
-            context,
-            self.bucket,
-            self.key,
-            Some(&Version { tiered: None, ..original.clone() }),
-        );
+        let unsent = Version { tiered: None, ..original.clone() };
+        version::update(context, self.bucket, self.key, &unsent);
         deviation::count(context, self.bucket, |all| {
             all.refusals = all.refusals.saturating_add(1);
             all.refusal = format!("{:?}: {reason}", self.key.as_str());

@@ -13,7 +13,7 @@ use crate::state::query::cursor::{self, Cursor};
 use crate::state::query::list::first_head;
 use crate::state::query::merge::Listing;
 use crate::state::query::{PageStart, page_start, rolled_up};
-use crate::state::{key, rows, version};
+use crate::state::{alias, key, rows, version};
 use crate::tables::Reader;
 
 /// How many rows of versions the search among the heads may be ahead.
@@ -104,10 +104,13 @@ fn older_than(
     marker: VersionSelector,
 ) -> Vec<VersionEntry> {
     let null = version::find(shard, list.bucket, key, VersionSelector::Null);
-    // If the null version is gone meanwhile, nothing tells where the last page ended. The key is
+    // If the null version or an alias is gone meanwhile, nothing tells where the last page ended. The key is
     // listed again, since showing a version twice is better than never.
     let marked = match marker {
-        VersionSelector::Id(id) => Some(id),
+        VersionSelector::Id(id) => {
+            let is_alias = !id.is_of_version() && id != VersionId::default();
+            alias::resolve(shard, list.bucket, key, id).or((!is_alias).then_some(id))
+        }
         VersionSelector::Null => null.as_ref().map(VersionEntry::id),
     };
     let from = match marked {
@@ -280,6 +283,7 @@ mod tests {
         let marker = DeleteMarker {
             id,
             null: false,
+            alias: None,
             owner: UserId(1),
             modified: TimeMs(0),
             replication: Default::default(),

@@ -154,6 +154,33 @@ fn the_sessions_of_a_deactivated_key_do_not_come_back() {
 }
 
 #[test]
+fn a_replaced_key_loses_its_sessions_and_keeps_its_status() {
+    let mut control = Control::upgraded();
+    let user = control.add_user("ann");
+    control.accepts(session(user, "before", "ann"));
+
+    let replace = |id: &str| {
+        let limits = KeyLimits { expires: None, policy: "read".into() };
+        let key = AccessKey {
+            access_key: id.into(),
+            user,
+            sealed_secret: vec![1],
+            limits,
+            ..AccessKey::default()
+        };
+        IdentityChange::ReplaceKey { key }
+    };
+    control.rejects(replace("missing"), Rejection::NoSuchAccessKey);
+    control.accepts(replace("ann"));
+    assert_eq!(control.usable("ann").unwrap().limits.policy, "read");
+    assert_eq!(control.usable("before"), None);
+
+    control.accepts(IdentityChange::SetKeyStatus { access_key: "ann".into(), is_inactive: true });
+    control.accepts(replace("ann"));
+    assert_eq!(control.usable("ann"), None);
+}
+
+#[test]
 fn nothing_derived_from_a_key_is_wider_or_lasts_longer() {
     let mut control = Control::upgraded();
     let user = control.add_user("ann");

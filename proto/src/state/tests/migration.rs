@@ -77,7 +77,11 @@ fn indexed() -> (Control, Bucket, Audit) {
     };
     let row = settled(&mut control, adopt);
 
-    let index = CustodyChange::BeginIndexing { generation: row.generation, keys: KeyRules::ALL };
+    let index = CustodyChange::BeginIndexing {
+        generation: row.generation,
+        keys: KeyRules::ALL,
+        versions: None,
+    };
     let row = settled(&mut control, custody(row.id, index));
 
     let audit = bucket::extras(&control.tables, row.id).custody.audit.unwrap();
@@ -139,7 +143,7 @@ fn key_rules_are_fixed_while_there_are_rows_and_end_with_a_rollback() {
     assert_eq!(row.rules.keys, KeyRules::ALL);
 
     let keys = KeyRules::default();
-    let change = CustodyChange::BeginIndexing { generation: row.generation, keys };
+    let change = CustodyChange::BeginIndexing { generation: row.generation, keys, versions: None };
     assert_eq!(control.run(custody(row.id, change)), Response::Rejected(Rejection::StaleConfig));
 
     for mode in [AdoptionMode::Clearing, AdoptionMode::Shared] {

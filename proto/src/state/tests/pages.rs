@@ -51,6 +51,7 @@ fn entry(id: VersionId, null: bool, marker: bool) -> VersionEntry {
         return VersionEntry::DeleteMarker(DeleteMarker {
             id,
             null,
+            alias: None,
             owner: UserId(1),
             modified,
             replication: Default::default(),
@@ -66,6 +67,7 @@ fn entry(id: VersionId, null: bool, marker: bool) -> VersionEntry {
         modified: TimeMs(0),
         spared_bytes: 0,
         place_epoch: 1,
+        alias: None,
         tiered: None,
         archived: None,
         attributes: Attributes::default(),

@@ -101,7 +101,7 @@ impl Fetch<'_> {
         let page = (0, self.original.etag.parts.into());
         let stored = lookup::parts(ctx, row, self.key, self.upload(), page).await?;
         let (begun, stored) = stored.ok_or_else(overtaken)?;
-        if begun.attributes.guards != attributes.guards {
+        if begun.attributes.guards.encryption != attributes.guards.encryption {
             return Err(stays("encryption was enabled during its move; move it again"));
         }
         Ok(stored.into_iter().map(|row| row.part).collect())

@@ -224,6 +224,7 @@ mod tests {
             modified: TimeMs(1000),
             spared_bytes: 0,
             place_epoch: 1,
+            alias: None,
             tiered: None,
             archived: None,
             replication: ReplicationState::default(),
@@ -258,8 +259,14 @@ mod tests {
         let id = |index| VersionId { generation: 1, index, sub: 0 };
         let timed = VersionId::from_bytes([0xc0; 16]);
         let (owner, replication) = (UserId(1), ReplicationStatus::Pending);
-        let marker =
-            DeleteMarker { id: id(5), null: false, owner, modified: TimeMs(5000), replication };
+        let marker = DeleteMarker {
+            id: id(5),
+            null: false,
+            alias: None,
+            owner,
+            modified: TimeMs(5000),
+            replication,
+        };
         let marker = VersionEntry::DeleteMarker(marker);
         assert_eq!(Standing::of(None, &marker), Standing::Same);
         for (origin, arrived, standing) in [

@@ -37,7 +37,7 @@ macro_rules! columns {
 pub const ALL: &[ObjectColumn] = columns! { it:
     Bucket bucket Text = it.bucket.row.name.as_str();
     Key key Text = it.key.as_str();
-    VersionId version_id Text = (!it.entry.null()).then(|| it.entry.id().to_string())?;
+    VersionId version_id Text = (!it.entry.null()).then(|| it.entry.shown_id())?;
     IsLatest is_latest Flag = it.is_latest;
     IsDeleteMarker is_delete_marker Flag = it.version().is_none();
     Size size Number = it.version()?.size_bytes;

@@ -1,5 +1,6 @@
 //! The rate limits that moves between tiers, packs and migrations share.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use vaultaire_cluster::runtime::throttle::Throttle;
@@ -13,6 +14,8 @@ pub const PACK_QUIET: Duration = Duration::from_millis(1500);
 pub struct MoveLimits {
     pub bytes: Throttle,
     pub commands: Throttle,
+    /// Whether the two also apply to moves out of a source bucket.
+    pub limits_migrations: AtomicBool,
     /// A pack that is not full leaves when nothing has come for this long.
     pub pack_quiet: Duration,
 }
@@ -22,7 +25,22 @@ impl MoveLimits {
         Self {
             bytes: Throttle::new(tiering.bytes_per_second),
             commands: Throttle::new(tiering.commands_per_second),
+            limits_migrations: AtomicBool::new(tiering.limits_migrations),
             pack_quiet: PACK_QUIET,
+        }
+    }
+
+    /// Follows changed settings.
+    pub fn follow(&self, tiering: &TieringSettings) {
+        self.bytes.set_per_second(tiering.bytes_per_second);
+        self.commands.set_per_second(tiering.commands_per_second);
+        self.limits_migrations.store(tiering.limits_migrations, Ordering::Relaxed);
+    }
+
+    /// Waits until an object or a part of this size may leave a source bucket.
+    pub async fn take_for_migration(&self, size_bytes: u64) {
+        if self.limits_migrations.load(Ordering::Relaxed) {
+            futures::join!(self.bytes.take(size_bytes), self.commands.take(1));
         }
     }
 }

@@ -40,10 +40,17 @@ pub const PAUSE: Duration = Duration::from_secs(1);
 
 const PAGE: usize = 256;
 
-/// How long a step lasts at most. The next step notices a pause by an operator.
-const STEP_MAX: Duration = Duration::from_secs(5);
+/// How long a round lasts at most. The next round takes up shards that were idle, or are newly led.
+const ROUND_MAX: Duration = Duration::from_secs(5);
+
+/// Rounds follow each other without the worker's pause while a shard has more to move.
+const ROUNDS_MAX: usize = 12;
 
 const OBJECTS_IN_FLIGHT: usize = 8;
+
+/// Small objects mostly wait for round trips and for the log, which commits many at once.
+const SMALL_OBJECTS_IN_FLIGHT: usize = 32;
+const SMALL_BYTES_MAX: u64 = 256 << 10;
 
 /// Pause before objects that could not be moved are tried again, doubled each time.
 const REST_MIN: Duration = Duration::from_secs(5);
@@ -94,13 +101,23 @@ impl Mover {
         Self { custodian: Some(custodian), ..self }
     }
 
-    /// Moves objects of all shards for up to `STEP_MAX`.
+    /// Moves objects of all shards for up to `ROUNDS_MAX` rounds.
     pub async fn step(&mut self, context: &DataContext) {
+        for _ in 0..ROUNDS_MAX {
+            let until = Instant::now() + ROUND_MAX;
+            self.round(context, until).await;
+            if Instant::now() < until {
+                return;
+            }
+        }
+    }
+
+    /// Returns before `until` only if no shard can go on.
+    async fn round(&mut self, context: &DataContext, until: Instant) {
         self.shards.retain(|shard, _| (context.leads)(*shard));
         for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
             self.shards.entry(shard).or_insert_with(|| ShardProgress::new(context));
         }
-        let until = Instant::now() + STEP_MAX;
         let (limits, custodian) = (&self.limits, self.custodian.as_ref());
         let steps = self.shards.iter_mut().map(|(shard, progress)| async move {
             if let Err(error) = progress.advance(context, limits, custodian, *shard, until).await {
@@ -155,6 +172,8 @@ impl ShardProgress {
             let emptied = ids(&|row| row.keeps_garbage);
             let archived = ids(&|row| archives.contains_key(row.tier()));
             let pack_tiers = &PackTiers::read(catalog, &context.targets).await?;
+            let are_small = page.rows.iter().all(|(_, row)| row.size_bytes <= SMALL_BYTES_MAX);
+            let in_flight = if are_small { SMALL_OBJECTS_IN_FLIGHT } else { OBJECTS_IN_FLIGHT };
             let moves = page.rows.into_iter().map(|(transition, row)| {
                 let archive = archives.get(&row.tier).copied();
                 let (emptied, archives) = (&emptied, &archived);
@@ -174,7 +193,7 @@ impl ShardProgress {
                 .map(move |outcome| (transition, outcome))
             });
             let moves: Vec<_> = moves.collect();
-            let mut outcomes = stream::iter(moves).buffer_unordered(OBJECTS_IN_FLIGHT);
+            let mut outcomes = stream::iter(moves).buffer_unordered(in_flight);
             let mut packs = self.gathering.take_overdue();
             let mut failed = Vec::new();
             while let Some((transition, outcome)) = outcomes.next().await {

@@ -11,11 +11,12 @@ use futures::{StreamExt, TryStreamExt, stream};
 use tokio::sync::mpsc;
 use vaultaire_cluster::catalog::commands::{Proposer, rejected};
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::catalog::queries;
+use vaultaire_proto::catalog::imported::{ImportedKey, ImportedPages};
+use vaultaire_proto::catalog::{ListedObject, queries};
 use vaultaire_proto::command::{MoveBlobs, SendToTier, Target, VersionSelector, shard_of};
 use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
 use vaultaire_proto::row::custody::OriginTotals;
-use vaultaire_proto::row::{Bucket, CopyPolicy};
+use vaultaire_proto::row::{Bucket, CopyPolicy, Versioning};
 use vaultaire_proto::{
     BackendId, Consistency, GroupId, ObjectKey, Operation, Rejection, Response, VersionId,
 };
@@ -90,7 +91,7 @@ fn selection(request: &admin::SendToTierRequest) -> Result<Selection, Error> {
         "" => None,
         "null" => Some(VersionSelector::Null),
         text => {
-            let id = VersionId::parse(text).map_err(|_| usage("invalid version id"))?;
+            let id = VersionId::of_name(text).ok_or_else(|| usage("invalid version id"))?;
             Some(VersionSelector::Id(id))
         }
     };
@@ -201,29 +202,51 @@ impl TierTransfer {
         Ok(())
     }
 
-    /// Sends every object whose key has this prefix, a page at a time.
+    /// Sends every object whose key has this prefix, a page at a time. During the migration of a
+    /// versioned bucket, that includes the noncurrent versions that came from its source.
     async fn walk(
         &self,
         prefix: String,
         tally: &mut Tally,
         progress: &ProgressSender,
     ) -> Result<(), Error> {
-        let mut pages = ObjectPages::new(self.bucket.id, prefix);
-        while let Some(objects) = pages.next(self.ctx.proposer.catalog()).await? {
-            objects.iter().for_each(|object| tally.select(&object.key, &object.version));
+        let catalog = self.ctx.proposer.catalog();
+        let sends_imported =
+            self.bucket.rules.adoption.is_some() && self.bucket.versioning != Versioning::Off;
 
-            let sends = objects.into_iter().map(|object| async move {
-                let size_bytes = object.version.size_bytes;
-                Ok::<_, Error>((size_bytes, self.send(object.key, object.version).await?))
-            });
-            let sends: Vec<_> = sends.collect();
-            let mut sends = stream::iter(sends).buffer_unordered(IN_FLIGHT);
-            while let Some((size_bytes, sent)) = sends.try_next().await? {
-                tally.count(size_bytes, &sent);
+        if sends_imported {
+            let mut pages = ImportedPages::new(self.bucket.id, prefix.clone(), String::new());
+            while let Some(keys) = pages.next(catalog).await? {
+                let objects = keys.into_iter().flat_map(ImportedKey::into_objects).collect();
+                self.send_page(objects, tally).await?;
+                if progress.send(Ok(tally.counts)).await.is_err() {
+                    return Ok(());
+                }
             }
+        }
+
+        let mut pages = ObjectPages::new(self.bucket.id, prefix);
+        while let Some(mut objects) = pages.next(catalog).await? {
+            objects.retain(|object| !(sends_imported && object.version.id.is_imported()));
+            self.send_page(objects, tally).await?;
             if progress.send(Ok(tally.counts)).await.is_err() {
                 return Ok(());
             }
+        }
+        Ok(())
+    }
+
+    async fn send_page(&self, objects: Vec<ListedObject>, tally: &mut Tally) -> Result<(), Error> {
+        objects.iter().for_each(|object| tally.select(&object.key, &object.version));
+
+        let sends = objects.into_iter().map(|object| async move {
+            let size_bytes = object.version.size_bytes;
+            Ok::<_, Error>((size_bytes, self.send(object.key, object.version).await?))
+        });
+        let sends: Vec<_> = sends.collect();
+        let mut sends = stream::iter(sends).buffer_unordered(IN_FLIGHT);
+        while let Some((size_bytes, sent)) = sends.try_next().await? {
+            tally.count(size_bytes, &sent);
         }
         Ok(())
     }

@@ -100,7 +100,7 @@ pub async fn check_policy(ctx: &IdentityContext, text: &str) -> Result<(), Error
         .map_err(|error| Error::Usage(error.to_string()))
 }
 
-fn check_group(name: &str) -> Result<(), Error> {
+pub fn check_group(name: &str) -> Result<(), Error> {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-@+".contains(&byte);
     match !name.is_empty() && name.len() <= GROUP_LEN_MAX && name.bytes().all(plain) {
         true => Ok(()),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, sleep};
 use vaultaire_cluster::error::Error;
 use vaultaire_data::buckets::object_pages::ObjectPages;
@@ -22,16 +22,16 @@ use vaultaire_storage::origin::{OriginClient, deed};
 
 use super::cutover::{self, Permits};
 use super::steward::Progress;
-use super::{Estate, KEYS_AT_ONCE, STEP_MAX, unanswered};
+use super::{Estate, KEYS_AT_ONCE, STEP_MAX, unanswered, versions};
 
 /// Most forwarded writes have got their rows by then, and need not count as differences.
-const NOTED_AFTER: Duration = Duration::from_secs(2);
+pub(super) const NOTED_AFTER: Duration = Duration::from_secs(2);
 
 /// Listings cost money, so the pause doubles with each audit that finds a difference.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(6 * 60 * 60));
 
 /// So many keys are looked at singly in one step.
-const SUSPECTS_MAX: usize = 1000;
+pub(super) const SUSPECTS_MAX: usize = 1000;
 
 type Listed = (ObjectKey, Fingerprint);
 
@@ -58,6 +58,13 @@ pub async fn advance(estate: &Estate<'_>) -> Result<Progress, Error> {
         return Ok(Progress::Idle);
     }
     estate.check_deed().await?;
+    if estate.mode == AdoptionMode::Indexing {
+        estate.check_versioning().await?;
+    }
+    if estate.is_versioned() {
+        let change = versions::advance(estate, audit.clone()).boxed().await?;
+        return record(estate, change).await;
+    }
 
     let client = estate.bucket.client();
     let order = client.capabilities().sorted_listing;
@@ -76,7 +83,11 @@ pub async fn advance(estate: &Estate<'_>) -> Result<Progress, Error> {
         return estate.change(CustodyChange::BeginAudit).await.map(|()| Progress::Made);
     }
 
-    match change? {
+    record(estate, change?).await
+}
+
+async fn record(estate: &Estate<'_>, change: CustodyChange) -> Result<Progress, Error> {
+    match change {
         CustodyChange::Fence { audit } => cutover::begin(estate, audit).await,
         change => estate.change(change).await.map(|()| Progress::Made),
     }
@@ -146,12 +157,17 @@ async fn compare(
     if told.len() < differences.len() && estate.mode.is_owned() {
         return Ok(CustodyChange::Audited { audit: former, is_over: false });
     }
+    Ok(conclude(estate, audit, is_over))
+}
+
+/// What records a step of a comparison.
+pub(super) fn conclude(estate: &Estate<'_>, mut audit: Audit, is_over: bool) -> CustodyChange {
     audit.differences = audit.differences.max(u64::from(!audit.example.is_empty()));
 
     if is_over && audit.differences == 0 && estate.mode == AdoptionMode::Indexing {
-        return Ok(CustodyChange::Fence { audit });
+        return CustodyChange::Fence { audit };
     }
-    Ok(CustodyChange::Audited { audit, is_over })
+    CustodyChange::Audited { audit, is_over }
 }
 
 /// Walks the listing and the rows side by side. Returns the keys that are not plainly the same original in both, and
@@ -252,7 +268,7 @@ async fn tell(estate: &Estate<'_>, seen: &Sighting) -> Result<Option<()>, Error>
 }
 
 /// The outcomes that there are, in order.
-fn all<T, F: Future<Output = Result<Option<T>, Error>>>(
+pub(super) fn all<T, F: Future<Output = Result<Option<T>, Error>>>(
     work: impl Iterator<Item = F>,
 ) -> impl Future<Output = Result<Vec<T>, Error>> {
     let outcomes = stream::iter(Vec::from_iter(work)).buffered(KEYS_AT_ONCE);

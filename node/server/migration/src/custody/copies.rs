@@ -8,13 +8,15 @@ use futures::future::join_all;
 use tokio::time::Instant;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::data::source_buckets::failed;
-use vaultaire_proto::catalog::queries;
+use vaultaire_proto::catalog::imported::{ImportedKey, ImportedPages};
+use vaultaire_proto::catalog::{ListedObject, queries};
 use vaultaire_proto::row::custody::Deviation;
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::{GroupId, ObjectKey};
 use vaultaire_router::custody::evidence::{CopyCheck, DamagedCopy};
 use vaultaire_storage::backoff::Backoff;
 
+use super::audit::all;
 use super::steward::Progress;
 use super::{Estate, FRESH, KEYS_AT_ONCE, PAUSE};
 
@@ -40,6 +42,8 @@ pub struct FinalCheck {
     /// Of the bucket. Each `finish` has its own, and starts the pass again.
     generation: Option<u64>,
     cursors: Vec<(GroupId, String)>,
+    /// In a versioned bucket, the last key that was checked. None: no key is left.
+    versions_after: Option<String>,
 }
 
 impl KeptOriginals {
@@ -75,7 +79,9 @@ impl KeptOriginals {
 
 impl FinalCheck {
     pub fn is_complete(&self, estate: &Estate<'_>) -> bool {
-        self.generation == Some(estate.row().generation) && self.cursors.is_empty()
+        self.generation == Some(estate.row().generation)
+            && self.cursors.is_empty()
+            && self.versions_after.is_none()
     }
 
     /// Checks the next keys. After an error the same keys come again.
@@ -84,7 +90,13 @@ impl FinalCheck {
         if self.generation != Some(bucket.generation) {
             self.generation = Some(bucket.generation);
             self.cursors = estate.proposer.shards().map(|shard| (shard, String::new())).collect();
+            self.versions_after = estate.is_versioned().then(String::new);
         }
+        if let Some(after) = self.versions_after.clone() {
+            self.versions_after = check_versions(estate, after).await?;
+            return Ok(Progress::Made);
+        }
+
         let Some((shard, from)) = self.cursors.last_mut() else { return Ok(Progress::Made) };
 
         let catalog = estate.proposer.catalog();
@@ -105,6 +117,34 @@ impl FinalCheck {
     }
 }
 
+/// Checks the moved versions of the next keys, and returns the last of these keys.
+async fn check_versions(estate: &Estate<'_>, after: String) -> Result<Option<String>, Error> {
+    let mut pages = ImportedPages::new(estate.row().id, String::new(), after);
+    let keys = pages.next(estate.proposer.catalog()).await?.unwrap_or_default();
+    let last = keys.last().map(|imported| imported.key.to_string());
+
+    let objects: Vec<ListedObject> = keys.into_iter().flat_map(ImportedKey::into_objects).collect();
+    all(objects.into_iter().map(|object| async move {
+        let outcome = check_version(estate, &object).await;
+        outcome
+            .map(Some)
+            .map_err(|error| Error::Unmet(still_needed(&object.key, &error.to_string())))
+    }))
+    .await?;
+    Ok(last)
+}
+
+async fn check_version(estate: &Estate<'_>, object: &ListedObject) -> Result<(), Error> {
+    let ListedObject { key, version } = object;
+    if !estate.bucket.is_damaged(key, version).await.map_err(failed)? {
+        return Ok(());
+    }
+
+    estate.bucket.check_revertible(key, version).await.map_err(failed)?;
+    cancel_finish(estate).await?;
+    estate.bucket.revert_version(key, version).await.map_err(failed)
+}
+
 async fn check_kept(estate: &Estate<'_>, key: &ObjectKey) -> Result<(), Error> {
     match estate.bucket.check_copy(key).await.map_err(failed)? {
         CopyCheck::Damaged(damaged) => revert(estate, damaged).await,
@@ -118,15 +158,18 @@ pub async fn revert(estate: &Estate<'_>, damaged: DamagedCopy) -> Result<(), Err
     if estate.mode == AdoptionMode::Parting {
         // A bucket that stays in this mode keeps showing why it cannot finish.
         estate.bucket.find_original(&damaged).await.map_err(failed)?;
-
-        match estate.enter(Some(AdoptionMode::Owned)).await {
-            // Another key of the same batch was first. The shard checks the mode anyway.
-            Ok(()) | Err(Error::Rejected { .. }) => {}
-            Err(error) => return Err(error),
-        }
+        cancel_finish(estate).await?;
     }
 
     estate.bucket.revert(damaged).await.map_err(failed)
+}
+
+async fn cancel_finish(estate: &Estate<'_>) -> Result<(), Error> {
+    match estate.enter(Some(AdoptionMode::Owned)).await {
+        // Another key of the same batch was first. The shard checks the mode anyway.
+        Ok(()) | Err(Error::Rejected { .. }) => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 fn still_needed(key: &ObjectKey, reason: &str) -> String {

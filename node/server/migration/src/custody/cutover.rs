@@ -63,6 +63,12 @@ pub async fn finish(estate: &Estate<'_>, audit: &Audit) -> Result<Progress, Erro
 
     let permits = Permits::read(estate).await?;
     if permits.0.is_empty() {
+        // The last writes may have created versions that the rows cannot show.
+        if let Err(error) = estate.check_versioning().await {
+            record(estate, Audit { holds_writes: false, ..audit.clone() }).await?;
+            return Err(error);
+        }
+
         estate.change(CustodyChange::Audited { audit: audit.clone(), is_over: true }).await?;
         return Ok(Progress::Made);
     }

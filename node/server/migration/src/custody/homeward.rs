@@ -124,7 +124,11 @@ impl Round<'_> {
         }
         self.failure.take().map_or(Ok(()), Err)?;
         self.refused.check(&row.name)?;
-        Ok(self.held.take().or(self.open_upload().await?).map_or(Progress::Made, Progress::Held))
+        Ok(self
+            .held
+            .take()
+            .or(open_upload(self.estate).await?)
+            .map_or(Progress::Made, Progress::Held))
     }
 
     /// The next deviations of all shards. One that has no more loses its cursor.
@@ -216,18 +220,18 @@ impl Round<'_> {
             )
         }))
     }
+}
 
-    /// The store would not know an upload that was begun here. The mover ends those of moves.
-    async fn open_upload(&self) -> Result<Option<String>, Error> {
-        let list = ListUploads { bucket: self.estate.row().id, limit: 1, ..ListUploads::default() };
-        let page = queries::list_uploads(self.context.proposer.catalog(), FRESH, list).await?;
-        let Some(ListItem::Entry(upload)) = page.items.first() else { return Ok(None) };
-        Ok(Some(format!(
-            "the upload {} of {:?} is open; it must be completed, or aborted with `aws s3api abort-multipart-upload`",
-            upload.id,
-            upload.key.as_str()
-        )))
-    }
+/// The store would not know an upload that was begun here. The mover ends those of moves.
+pub async fn open_upload(estate: &Estate<'_>) -> Result<Option<String>, Error> {
+    let list = ListUploads { bucket: estate.row().id, limit: 1, ..ListUploads::default() };
+    let page = queries::list_uploads(estate.proposer.catalog(), FRESH, list).await?;
+    let Some(ListItem::Entry(upload)) = page.items.first() else { return Ok(None) };
+    Ok(Some(format!(
+        "the upload {} of {:?} is open; it must be completed, or aborted with `aws s3api abort-multipart-upload`",
+        upload.id,
+        upload.key.as_str()
+    )))
 }
 
 impl Refusals {

@@ -3,19 +3,25 @@
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::error::Error;
 use vaultaire_data::data::source_buckets::{failed, with_strays};
-use vaultaire_proto::TimeMs;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::{CustodyChange, Occasion};
 use vaultaire_proto::row::custody::{CustodyTerms, OriginTotals, Stray};
+use vaultaire_proto::row::history::SourceVersioning;
 use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::origin::AdoptionMode::{
     Clearing, Closing, Indexing, Owned, Parted, Parting, ReadOnly, Returning, Shared,
 };
+use vaultaire_proto::{ObjectKey, Operation, TimeMs};
 use vaultaire_router::custody::is_fenced;
 use vaultaire_storage::origin::deed::{self, Deed};
+use vaultaire_storage::origin::histories::HistoryListing;
 use vaultaire_storage::origin::refusal::OriginError;
+use vaultaire_storage::origin::{key_probe, protection};
 
-use super::{Estate, FRESH, KEYS_AT_ONCE, unanswered};
+use super::{Estate, FRESH, KEYS_AT_ONCE, rollback, unanswered};
+
+const VERSIONS_ARE_KEPT: &str = "a migration never deletes from a versioned source bucket; omit \
+    --keep-originals=false, and delete the source bucket yourself after `adopt finish`";
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OwnOptions {
@@ -39,6 +45,42 @@ impl Estate<'_> {
             ));
         }
 
+        let versions = if begins { self.source_versioning().await? } else { None };
+        let CustodyTerms { checks_writes, checks_deletions, .. } = if versions.is_some()
+            || self.is_versioned()
+        {
+            self.check_versions(options).await?;
+            // Nothing is written there, so no condition can be ignored.
+            CustodyTerms { checks_writes: true, checks_deletions: true, ..CustodyTerms::default() }
+        } else {
+            self.claim(options).await?
+        };
+
+        if let Some(accepts) = options.accepts_unverified {
+            self.accept_unverified(accepts).await?;
+        }
+        if let Some(keeps) = options.keeps_originals {
+            self.change(CustodyChange::KeepOriginals(keeps)).await?;
+        }
+        self.change(CustodyChange::Claimed { checks_writes, checks_deletions }).await?;
+        match self.mode {
+            ReadOnly | Shared | Clearing => return self.begin_indexing(options, versions).await,
+            Returning | Closing | Parting => self.enter(Some(Owned)).await?,
+            Indexing | Owned | Parted => {}
+        }
+        self.change(CustodyChange::BeginAudit).await
+    }
+
+    async fn claim(&self, options: OwnOptions) -> Result<CustodyTerms, Error> {
+        // A repeated command must not write to an origin that keeps its originals.
+        let terms = self.custody.terms;
+        if self.mode.tracks_origin()
+            && options.keeps_originals.unwrap_or(terms.keeps_originals)
+            && Deed::read(self.bucket.client()).await.map_err(unanswered)? == Some(self.deed())
+        {
+            return Ok(terms);
+        }
+
         let claimed = self.deed().claim(self.bucket.client()).await.map_err(|error| {
             let next = match error {
                 OriginError::Refused(_) => {
@@ -48,38 +90,67 @@ impl Estate<'_> {
             };
             Error::Unmet(format!("the source {error}; {next}"))
         })?;
-        let CustodyTerms { checks_writes, checks_deletions, .. } = claimed.ok_or_else(|| {
+        claimed.ok_or_else(|| {
             Error::Unmet(format!(
                 "another cluster owns the bucket; if that cluster is permanently lost, delete {} \
                  from the source bucket",
                 deed::KEY
             ))
-        })?;
-        if let Some(accepts) = options.accepts_unverified {
-            self.accept_unverified(accepts).await?;
-        }
-        if let Some(keeps) = options.keeps_originals {
-            self.change(CustodyChange::KeepOriginals(keeps)).await?;
-        }
-        self.change(CustodyChange::Claimed { checks_writes, checks_deletions }).await?;
-        match self.mode {
-            ReadOnly | Shared | Clearing => return self.begin_indexing(options).await,
-            Returning | Closing | Parting => self.enter(Some(Owned)).await?,
-            Indexing | Owned | Parted => {}
-        }
-        self.change(CustodyChange::BeginAudit).await
+        })
     }
 
-    async fn begin_indexing(&self, options: OwnOptions) -> Result<(), Error> {
+    async fn source_versioning(&self) -> Result<Option<SourceVersioning>, Error> {
+        protection::versioning(self.bucket.client()).await.map_err(|error| {
+            unreadable(&error, "s3:GetBucketVersioning and s3:GetBucketObjectLockConfiguration")
+        })
+    }
+
+    /// Fails early if the versions of the origin cannot be migrated.
+    async fn check_versions(&self, options: OwnOptions) -> Result<(), Error> {
+        if options.keeps_originals == Some(false) {
+            return Err(Error::Unmet(VERSIONS_ARE_KEPT.to_owned()));
+        }
+        if self.mode == Clearing {
+            return Err(Error::Unmet(
+                "the rollback is still removing the index; repeat the command when `vaultaire \
+                 adopt status` shows the mode shared"
+                    .to_owned(),
+            ));
+        }
+        if !is_fenced(self.proposer.catalog()).await? {
+            return Err(Error::Unmet(
+                "a versioned bucket can be migrated once all nodes are upgraded".to_owned(),
+            ));
+        }
+
+        let first_page = HistoryListing::new(self.bucket.client(), "").next_page().await;
+        first_page.map_err(|error| unreadable(&error, "s3:ListBucketVersions"))?;
+
+        // From then on, new versions get IDs that sort above the imported ones.
+        for shard in self.proposer.shards() {
+            self.proposer.commit_accepted("the index", shard, Operation::TrackMoveSources).await?;
+        }
+        Ok(())
+    }
+
+    async fn begin_indexing(
+        &self,
+        options: OwnOptions,
+        versions: Option<SourceVersioning>,
+    ) -> Result<(), Error> {
         let keys = if options.has_exact_keys {
             KeyRules::default()
+        } else if versions.is_some() {
+            key_probe::rules_by_upload(self.bucket.client()).await.map_err(|error| {
+                unreadable(&error, "s3:PutObject and s3:ListMultipartUploadParts, or --exact-keys")
+            })?
         } else {
             self.bucket.origin_key_rules().await.map_err(failed)?
         };
 
         if is_fenced(self.proposer.catalog()).await? {
             let generation = self.row().generation;
-            self.change(CustodyChange::BeginIndexing { generation, keys }).await?;
+            self.change(CustodyChange::BeginIndexing { generation, keys, versions }).await?;
             tracing::info!(bucket = %self.row().name, ?keys, "a migration has begun");
             return Ok(());
         }
@@ -95,6 +166,9 @@ impl Estate<'_> {
 
     pub async fn keep_originals(&self, keeps_originals: bool) -> Result<(), Error> {
         self.check_has_rows()?;
+        if self.is_versioned() && !keeps_originals {
+            return Err(Error::Unmet(VERSIONS_ARE_KEPT.to_owned()));
+        }
         self.change(CustodyChange::KeepOriginals(keeps_originals)).await
     }
 
@@ -103,6 +177,10 @@ impl Estate<'_> {
     }
 
     pub async fn go_home(&self) -> Result<(), Error> {
+        if self.is_versioned() && self.mode.is_owned() {
+            rollback::check_possible(self).await?;
+        }
+
         match self.mode {
             Indexing => self.enter(Some(Clearing)).await,
             Owned | Parting => self.enter(Some(Returning)).await,
@@ -131,6 +209,40 @@ impl Estate<'_> {
 
         self.change(CustodyChange::StoreGone(is_store_gone)).await?;
         if self.mode == Owned { self.enter(Some(Parting)).await } else { Ok(()) }
+    }
+
+    /// What finishing a versioned bucket cannot prove. Its origin cannot be emptied, so nothing else could.
+    pub fn unlisted_warning(&self) -> Option<String> {
+        (self.is_versioned() && !self.bucket.lists_completely()).then(|| {
+            "It is not proven that everything was migrated: the source may have versions that it \
+             does not list, such as those of `a/b` beside `a` at MinIO. They stay in the source \
+             bucket, which is unchanged."
+                .to_owned()
+        })
+    }
+
+    /// Indexes those of these objects that the origin has and does not list. Each may name a version.
+    /// Returns for each whether the migration accounts for it afterwards.
+    pub async fn look_up(
+        &self,
+        objects: &[(ObjectKey, Option<String>)],
+    ) -> Result<Vec<bool>, Error> {
+        if !matches!(self.mode, Owned | Parting) {
+            return Err(Error::Unmet(
+                "keys can be looked up only between the cutover and the end of a migration"
+                    .to_owned(),
+            ));
+        }
+
+        let lookups = Vec::from_iter(
+            objects.iter().map(|(key, version)| self.look_up_one(key, version.as_deref())),
+        );
+        stream::iter(lookups).buffered(KEYS_AT_ONCE).try_collect().await
+    }
+
+    async fn look_up_one(&self, key: &ObjectKey, version: Option<&str>) -> Result<bool, Error> {
+        let key = self.row().rules.keys.normalize(key);
+        self.bucket.look_up(&key, version).await.map_err(failed)
     }
 
     /// Lets the bucket finish although its origin may still have unlisted objects.
@@ -256,4 +368,12 @@ impl Estate<'_> {
             false => Ok(()),
         }
     }
+}
+
+fn unreadable(error: &OriginError, needed: &str) -> Error {
+    let next = match error {
+        OriginError::Refused(_) => format!("; to migrate the bucket, the key needs {needed}"),
+        _ => String::new(),
+    };
+    Error::Unmet(format!("the source {error}{next}"))
 }

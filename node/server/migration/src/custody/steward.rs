@@ -21,7 +21,8 @@ use vaultaire_storage::backoff::Backoff;
 
 use super::copies::FinalCheck;
 use super::remains::Deleter;
-use super::{Estate, PAUSE, audit, homeward, unanswered};
+use super::rollback::SourceCheck;
+use super::{Estate, PAUSE, audit, homeward, rollback, unanswered};
 
 /// Requests to a store cost money, so the pause doubles with each failure.
 const BACKOFF: Backoff = Backoff::new(PAUSE, Duration::from_secs(300));
@@ -35,6 +36,7 @@ const OBSTACLE_CHARS_MAX: usize = 2000;
 pub struct Steward {
     deleter: Deleter,
     final_check: FinalCheck,
+    source_check: SourceCheck,
     limits: Arc<MoveLimits>,
     failures: u32,
 }
@@ -53,6 +55,7 @@ impl Steward {
         Self {
             deleter: Deleter::new(&context.garbage),
             final_check: FinalCheck::default(),
+            source_check: SourceCheck::default(),
             limits,
             failures: 0,
         }
@@ -99,6 +102,9 @@ impl Steward {
             Indexing => audit::advance(estate).boxed().await,
             Owned => self.keep(context, estate).boxed().await,
             Parting => self.part(context, estate).boxed().await,
+            Returning | Closing if estate.is_versioned() => {
+                rollback::step(estate, &mut self.source_check).boxed().await
+            }
             Returning | Closing => {
                 homeward::step(context, estate, &mut self.deleter, &self.limits).boxed().await
             }
@@ -142,6 +148,7 @@ impl Steward {
         estate: &Estate<'_>,
     ) -> Result<Progress, Error> {
         let (totals, Custody { terms, audit, .. }) = (estate.totals().await?, &estate.custody);
+        let has_copies = totals.remnants > 0 || estate.is_versioned();
         let next = match estate.check_parting(&totals, terms.is_store_gone) {
             Err(_) => Owned,
             Ok(()) if terms.is_store_gone => Parted,
@@ -152,7 +159,7 @@ impl Steward {
                 }
                 return self.deleter.collect(context, estate).await;
             }
-            Ok(()) if totals.remnants > 0 && !self.final_check.is_complete(estate) => {
+            Ok(()) if has_copies && !self.final_check.is_complete(estate) => {
                 return self.final_check.advance(estate).await;
             }
             Ok(()) if audit.is_some() => return audit::advance(estate).await,
@@ -179,7 +186,12 @@ impl Steward {
             is_left |= more;
         }
         if !is_left {
-            if !estate.custody.terms.is_store_gone && self.failures < DEED_FAILURES_MAX {
+            // An origin that keeps its originals gets no request that changes it, unless it is used again.
+            let terms = estate.custody.terms;
+            let is_left_alone = terms.is_store_gone
+                || estate.is_versioned()
+                || terms.keeps_originals && estate.mode == Parted;
+            if !is_left_alone && self.failures < DEED_FAILURES_MAX {
                 estate.deed().remove(estate.bucket.client()).await.map_err(unanswered)?;
             }
             estate.enter((estate.mode == Clearing).then_some(Shared)).await?;

@@ -73,7 +73,8 @@ fn record(region: &str, event: &PendingEvent) -> Value {
         object["size"] = json!(event.size_bytes);
     }
     if !event.null {
-        object["versionId"] = json!(event.version.to_string());
+        let shown = event.alias.clone().unwrap_or_else(|| event.version.to_string());
+        object["versionId"] = json!(shown);
     }
     json!({
         "eventVersion": "2.1",
@@ -125,6 +126,7 @@ mod tests {
             key: ObjectKey::parse("a/red flower+1.jpg").unwrap(),
             version: VersionId { generation: 1, index: 2, sub: 0 },
             null: true,
+            alias: None,
             size_bytes: 3,
             etag: Some(ETag::whole([0xab; 16])),
             change: VersionId { generation: 1, index: 2, sub: 0 },

@@ -20,7 +20,6 @@ use vaultaire_proto::object::replication::ReplicationStatus;
 use vaultaire_proto::region::{self, FarBucket, RegionAnswer, RegionRequest};
 use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey, TimeMs, VersionId};
-use vaultaire_router::headers::version_text;
 use vaultaire_runtime::admin::{
     self, CompareRegionsResponse, DifferenceCause, DifferenceKind, ReplicaDifference,
 };
@@ -329,7 +328,7 @@ fn is_full(found: &CompareRegionsResponse) -> bool {
 fn difference(listed: &ListedVersion, kind: DifferenceKind) -> ReplicaDifference {
     ReplicaDifference {
         key: listed.key.to_string(),
-        version: version_text(listed.entry.null(), listed.entry.id()),
+        version: listed.entry.shown_id(),
         kind: kind.into(),
         is_archived: is_archived(&listed.entry),
         ..ReplicaDifference::default()

@@ -213,11 +213,13 @@ pub struct TieringSettings {
     pub bytes_per_second: u64,
     /// An object needs one command, and a large one another for every few hundred parts.
     pub commands_per_second: u64,
+    /// Whether an operator has set one of the two. The defaults do not slow down migrations.
+    pub limits_migrations: bool,
 }
 
 impl Default for TieringSettings {
     fn default() -> Self {
-        Self { bytes_per_second: 128 * MIB, commands_per_second: 500 }
+        Self { bytes_per_second: 128 * MIB, commands_per_second: 500, limits_migrations: false }
     }
 }
 
@@ -385,10 +387,10 @@ const SECRET_LEN: RangeInclusive<usize> = 8..=128;
 /// Refuses a key that a signature cannot name, or that is easily guessed.
 pub fn check_chosen(credentials: &Credentials) -> Result<(), Error> {
     let (access_key, secret) = (&credentials.access_key, credentials.secret_key.expose());
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-@+".contains(&byte);
     let why = if !ACCESS_KEY_LEN.contains(&access_key.len()) || !access_key.bytes().all(plain) {
         let (least, most) = ACCESS_KEY_LEN.into_inner();
-        format!("an access key may hold letters, digits and . _ - only, {least} to {most}")
+        format!("an access key may hold letters, digits and . _ - @ + only, {least} to {most}")
     } else if !SECRET_LEN.contains(&secret.len()) || secret.contains(char::is_control) {
         let (least, most) = SECRET_LEN.into_inner();
         format!("a secret is one line of {least} to {most} characters")

@@ -10,7 +10,8 @@ use crate::config::settings::TieringSettings;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TieringSection {
-    /// Bandwidth limit for copying between tiers. Default: `"128MiB"`.
+    /// Bandwidth limit for copying between tiers. Default: `"128MiB"`. Moves out of the source of a
+    /// migration are limited only if `[tiering]` sets one of its two limits.
     #[serde(default, deserialize_with = "gc::size")]
     pub bytes_per_second: Option<ByteSize>,
     /// Rate limit for the Raft commands of moves. An object needs one command; a large object needs
@@ -30,7 +31,13 @@ impl TieringSection {
                 return Err(Error::setting(format!("tiering.{key}"), why));
             }
         }
-        Ok(TieringSettings { bytes_per_second: bytes, commands_per_second: commands })
+
+        Ok(TieringSettings {
+            bytes_per_second: bytes,
+            commands_per_second: commands,
+            limits_migrations: self.bytes_per_second.is_some()
+                || self.commands_per_second.is_some(),
+        })
     }
 }
 
@@ -47,7 +54,12 @@ mod tests {
         assert_eq!(settle("").unwrap(), TieringSettings::default());
         let slow =
             settle("[tiering]\nbytes_per_second = \"1MiB\"\ncommands_per_second = 5").unwrap();
-        assert_eq!(slow, TieringSettings { bytes_per_second: 1 << 20, commands_per_second: 5 });
+        let expected = TieringSettings {
+            bytes_per_second: 1 << 20,
+            commands_per_second: 5,
+            limits_migrations: true,
+        };
+        assert_eq!(slow, expected);
         for text in ["bytes_per_second = \"0B\"", "commands_per_second = 0"] {
             let error = settle(&format!("[tiering]\n{text}")).unwrap_err().to_string();
             assert!(error.contains("vaultaire tier pause"), "{error}");

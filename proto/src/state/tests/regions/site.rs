@@ -220,6 +220,7 @@ impl Site {
                 None => VersionEntry::DeleteMarker(DeleteMarker {
                     id: row.version,
                     null: row.null,
+                    alias: None,
                     owner: USER,
                     modified: row.queued_at,
                     replication: ReplicationStatus::Unasked,

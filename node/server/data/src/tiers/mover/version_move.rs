@@ -231,7 +231,7 @@ impl ObjectMove<'_> {
         }
         let pace = &|size_bytes| {
             async move {
-                futures::join!(self.limits.bytes.take(size_bytes), self.limits.commands.take(1));
+                self.limits.take_for_migration(size_bytes).await;
                 queries::cluster_status(catalog, stale)
                     .await
                     .is_ok_and(|status| status.transitions_paused_at.is_none())

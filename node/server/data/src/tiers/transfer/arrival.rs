@@ -27,6 +27,8 @@ struct Redirected {
     example: Option<(ObjectKey, String)>,
     /// Whether an object was sent to the requested tier again, in a move that was not awaited.
     has_new_moves: bool,
+    /// How many selected versions still exist, wherever they are.
+    existing: usize,
 }
 
 impl TierTransfer {
@@ -39,6 +41,7 @@ impl TierTransfer {
         progress: &ProgressSender,
     ) -> Result<(), Error> {
         tally.selected.sort_unstable();
+        tally.selected.dedup();
 
         for _ in 0..ATTEMPTS_MAX {
             self.wait_for_ranges(selection, tally, progress).await?;
@@ -46,8 +49,10 @@ impl TierTransfer {
                 return Ok(());
             }
 
-            let Redirected { count, example, has_new_moves } =
+            let Redirected { count, example, has_new_moves, existing } =
                 self.find_redirected(selection, tally).await?;
+            tally.counts.deleted_objects = tally.selected.len().saturating_sub(existing) as u64;
+
             self.ensure_not_rolled_back().await?;
             if let Some((key, tier)) = example {
                 return Err(Error::Unmet(format!(
@@ -130,6 +135,8 @@ impl TierTransfer {
         found: &mut Redirected,
     ) {
         let is_selected = tally.selected.binary_search(&fingerprint(key, version.id)).is_ok();
+        found.existing += usize::from(is_selected);
+
         let Some(tiered) = version.tiered.as_ref().filter(|_| is_selected) else { return };
 
         if tiered.tier == self.tier {

@@ -39,6 +39,7 @@ fn version(tier: &str, age_days: u64) -> Version {
         modified,
         spared_bytes: 0,
         place_epoch: 1,
+        alias: None,
         attributes: Attributes::default(),
         body: Body::Manifest { parts: 2 },
         tiered: Some(TierAssignment { tier: tier.to_owned(), since: modified, transition: 1 }),

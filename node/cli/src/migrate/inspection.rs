@@ -1,0 +1,378 @@
+//! The plan for one bucket: its settings and contents at the source, its state in the cluster, and what
+//! cannot be migrated. A *blocker* stops the whole run before any change. A *note* does not.
+
+use reqwest::StatusCode;
+use tonic::Code;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::BucketName;
+use vaultaire_runtime::admin::{self, MigrationStage};
+use vaultaire_storage::origin::documents::texts;
+use vaultaire_storage::origin::survey::{self, Survey};
+use vaultaire_storage::provider::Provider;
+
+use super::inventory::{Depth, Finding, Inventory};
+use super::session::{self, Session};
+use super::source::{SourceBucket, failed};
+use super::{Args, identities};
+use crate::client::{Client, refused};
+
+/// The limits of the mode `own`, which would only show after the cutover has begun.
+const KEY_VERSIONS_MAX: u64 = 10_000;
+const SEAWEEDFS_VERSIONS_MAX: u64 = 1000;
+
+/// Settings that are not copied: the query parameter, the elements that show one, and the note.
+const NOT_COPIED: [(&str, &[&str], &str); 4] = [
+    (
+        "notification",
+        &[
+            "QueueConfiguration",
+            "TopicConfiguration",
+            "CloudFunctionConfiguration",
+            "EventBridgeConfiguration",
+        ],
+        "its notification rules are not migrated, because their targets are settings of the source \
+         server; after the cutover, add webhooks with `vaultaire webhook set`, and set the rules again",
+    ),
+    (
+        "replication",
+        &["Rule"],
+        "its replication rules and targets are not migrated, and receive no writes after the \
+         cutover; see `vaultaire bucket replicate`",
+    ),
+    (
+        "website",
+        &["IndexDocument", "RedirectAllRequestsTo"],
+        "its website settings are not migrated",
+    ),
+    ("logging", &["LoggingEnabled"], "its access logging settings are not migrated"),
+];
+
+pub struct BucketPlan {
+    pub source: SourceBucket,
+    pub state: admin::GetMigrationResponse,
+    /// As S3 has it. Empty: it was never enabled.
+    pub versioning: String,
+    pub has_object_lock: bool,
+    pub settings: admin::SourceSettings,
+    /// None: this run does not list the bucket in advance.
+    pub inventory: Option<Inventory>,
+    pub notes: Vec<String>,
+    pub blockers: Vec<String>,
+}
+
+/// What the inspections of all buckets share.
+pub struct Inspector<'a> {
+    pub session: &'a Session,
+    pub args: &'a Args,
+    pub cluster_id: &'a str,
+}
+
+impl Inspector<'_> {
+    pub async fn inspect(&self, name: &str, quota: Option<u64>) -> Result<BucketPlan, Error> {
+        BucketName::parse(name).map_err(|invalid| Error::Usage(invalid.to_string()))?;
+        self.session.retry(async |client: Client| self.attempt(&client, name, quota).await).await
+    }
+
+    async fn attempt(
+        &self,
+        client: &Client,
+        name: &str,
+        quota: Option<u64>,
+    ) -> Result<BucketPlan, Error> {
+        let source = self.session.source.bucket(name).await?;
+        let state = session::state(client, &source).await?;
+        let survey = survey::of(&source.client).await.map_err(failed)?;
+
+        let mut plan = BucketPlan::read(source, state).await?;
+        plan.settings.size_bytes_max = quota;
+        plan.add_policy(self.args).await?;
+        plan.note_other_settings().await?;
+        plan.check_state(&survey, self.cluster_id);
+        plan.check_settings(client, &survey, self.args).await?;
+
+        // A listing takes long, and a later run learns the size from the cluster.
+        if self.args.dry_run || plan.state.stage() == MigrationStage::Absent {
+            let depth = if self.args.dry_run { Depth::Headers } else { Depth::Listing };
+            let inventory = Inventory::take(self.session, &plan.source, &plan.versioning, depth);
+            let inventory = inventory.await?;
+            plan.check_objects(&inventory);
+            plan.inventory = Some(inventory);
+        }
+        Ok(plan)
+    }
+}
+
+impl BucketPlan {
+    async fn read(source: SourceBucket, state: admin::GetMigrationResponse) -> Result<Self, Error> {
+        let versioning = required(&source, "versioning").await?;
+        let lock = required(&source, "object-lock").await?;
+        let encryption = required(&source, "encryption").await?;
+        let settings = admin::SourceSettings {
+            tagging_xml: required(&source, "tagging").await?,
+            cors_xml: required(&source, "cors").await?,
+            lifecycle_xml: required(&source, "lifecycle").await?,
+            encrypts: !found(&encryption, &["Rule"])?.is_empty(),
+            ..admin::SourceSettings::default()
+        };
+
+        let mut notes = Vec::new();
+        if encryption.contains("aws:kms") {
+            notes.push("the cluster's own key replaces its default KMS key".to_owned());
+        }
+
+        Ok(Self {
+            source,
+            state,
+            versioning: found(&versioning, &["Status"])?.concat(),
+            has_object_lock: found(&lock, &["ObjectLockEnabled"])? == ["Enabled"],
+            settings,
+            inventory: None,
+            notes,
+            blockers: Vec::new(),
+        })
+    }
+
+    async fn add_policy(&mut self, args: &Args) -> Result<(), Error> {
+        if args.skip_policy.contains(&self.source.name) {
+            self.notes.push("its policy is not migrated, as --skip-policy says".to_owned());
+            return Ok(());
+        }
+
+        let policy = required(&self.source, "policy").await?;
+        if policy.is_empty() {
+            return Ok(());
+        }
+
+        // Only MinIO applies a bucket policy to anonymous requests alone.
+        if self.provider() != Provider::Minio && !args.has_minio_files() {
+            let block = required(&self.source, "publicAccessBlock").await?;
+            self.settings.restricts_public_access =
+                found(&block, &["RestrictPublicBuckets"])? == ["true"];
+            self.settings.policy = policy;
+            return Ok(());
+        }
+
+        match identities::translate_bucket_policy(&self.source.name, &policy) {
+            Ok(translated) => {
+                self.settings.policy = translated.policy.unwrap_or_default();
+                self.notes.extend(translated.notes);
+            }
+            Err(why) => self.block_policy(&why),
+        }
+        Ok(())
+    }
+
+    fn block_policy(&mut self, why: &str) {
+        // A later run only compares the policy.
+        if self.state.is_imported {
+            self.notes.push(format!("its policy at the source is not copied: {why}"));
+            return;
+        }
+
+        let name = &self.source.name;
+        self.blockers.push(format!(
+            "{why}; change the policy at the source, or pass --skip-policy {name} and set one in \
+             the cluster"
+        ));
+    }
+
+    async fn note_other_settings(&mut self) -> Result<(), Error> {
+        for (name, elements, note) in NOT_COPIED {
+            let Some(document) = self.optional(name).await? else { continue };
+            for &element in elements {
+                if !found(&document, &[element])?.is_empty() {
+                    self.notes.push(note.to_owned());
+                    break;
+                }
+            }
+        }
+
+        let acl = self.optional("acl").await?.unwrap_or_default();
+        if found(&acl, &["AccessControlList", "Grant"])?.len() > 1 {
+            self.notes.push("its ACL is not migrated; grant that access with a policy".to_owned());
+        }
+
+        let uploads = self.optional("uploads").await?.unwrap_or_default();
+        let count = found(&uploads, &["Upload"])?.len();
+        if count > 0 {
+            self.notes.push(format!(
+                "at least {count} incomplete multipart upload(s) are not migrated; an upload that \
+                 has not ended at the cutover must be started again"
+            ));
+        }
+        Ok(())
+    }
+
+    /// A setting that is only reported. None: the source refuses to show it.
+    async fn optional(&mut self, name: &str) -> Result<Option<String>, Error> {
+        let refusals =
+            [StatusCode::BAD_REQUEST, StatusCode::FORBIDDEN, StatusCode::METHOD_NOT_ALLOWED];
+        let answer = self.source.setting(name).await;
+
+        match answer {
+            Err(error) if refusals.iter().any(|status| error.has_status(*status)) => {
+                self.notes.push(format!("`?{name}` cannot be read, and is not migrated"));
+                Ok(None)
+            }
+            answer => answer.map(Some).map_err(failed),
+        }
+    }
+
+    fn check_state(&mut self, survey: &Survey, cluster_id: &str) {
+        let name = &self.source.name;
+        let stage = self.state.stage();
+        if stage == MigrationStage::NameTaken {
+            self.blockers.push(format!(
+                "the cluster has another bucket of this name; delete that bucket, or leave this \
+                 one out with --bucket and migrate it with `vaultaire adopt s3://{name} --as NAME`"
+            ));
+        }
+        if stage == MigrationStage::RollingBack {
+            self.blockers.push(format!(
+                "its migration is being rolled back; wait until `vaultaire adopt status {name}` \
+                 shows the mode shared"
+            ));
+        }
+
+        if survey.backend.is_some() {
+            let why = "it is the backend of a Vaultaire cluster; leave it out with --bucket";
+            self.blockers.push(why.to_owned());
+        }
+
+        let is_foreign = survey.deed.as_ref().is_some_and(|deed| deed.cluster != cluster_id);
+        if is_foreign && !self.is_finished() {
+            self.blockers.push(
+                "another cluster has migrated it, and may have newer objects; if that cluster is \
+                 no longer used, delete .vaultaire/origin.json from the source bucket"
+                    .to_owned(),
+            );
+        }
+    }
+
+    async fn check_settings(
+        &mut self,
+        client: &Client,
+        survey: &Survey,
+        args: &Args,
+    ) -> Result<(), Error> {
+        let checked = match client.try_call(&self.validation()).await {
+            Ok(response) => response.into_inner(),
+            Err(status) if status.code() == Code::InvalidArgument => {
+                self.block_policy(status.message());
+                self.settings.policy.clear();
+                client.call(self.validation()).await?
+            }
+            Err(status) => return Err(refused(status)),
+        };
+        self.notes.extend(checked.notes);
+
+        let expires = !checked.expiring_rules.is_empty() || survey.has_expiry != Some(false);
+        if expires && !self.is_finished() {
+            let text = expiry_advice(&checked.expiring_rules, &self.state);
+            let list = if args.cut_over { &mut self.blockers } else { &mut self.notes };
+            list.push(text);
+        }
+        Ok(())
+    }
+
+    fn check_objects(&mut self, inventory: &Inventory) {
+        let findings = [
+            (&inventory.archived, "are archived, and move only after you restore them"),
+            (
+                &inventory.unreadable,
+                "use SSE-C or may not be read by this key, and cannot move; after the cutover, \
+                 their clients must copy them onto themselves through the cluster, or delete them",
+            ),
+        ];
+        for (Finding { count, example }, why) in findings {
+            if *count > 0 {
+                self.notes.push(format!("{count} object(s), such as {example:?}, {why}"));
+            }
+        }
+
+        if inventory.key_versions_max > KEY_VERSIONS_MAX {
+            self.blockers.push(format!(
+                "a key has more than {KEY_VERSIONS_MAX} versions; delete some, or leave the bucket \
+                 out with --bucket"
+            ));
+        }
+
+        let is_limited = self.provider() == Provider::SeaweedFs && !self.versioning.is_empty();
+        if is_limited && inventory.totals.versions > SEAWEEDFS_VERSIONS_MAX {
+            self.blockers.push(format!(
+                "SeaweedFS does not list more than {SEAWEEDFS_VERSIONS_MAX} versions reliably; \
+                 leave the bucket out with --bucket"
+            ));
+        }
+    }
+
+    pub fn provider(&self) -> Provider {
+        self.source.client.capabilities().provider
+    }
+
+    /// Whether it was a regular bucket of the cluster when the run began.
+    pub fn is_finished(&self) -> bool {
+        matches!(self.state.stage(), MigrationStage::Detached | MigrationStage::Complete)
+    }
+
+    pub fn needs_encryption(&self) -> bool {
+        self.settings.encrypts || self.inventory.as_ref().is_some_and(|found| found.has_encrypted)
+    }
+
+    /// The data that is still to move, as far as this run knows it.
+    pub fn remaining_bytes(&self) -> u64 {
+        match (&self.state.custody, &self.inventory) {
+            _ if self.is_finished() => 0,
+            (Some(custody), _) if self.state.stage() != MigrationStage::Indexing => {
+                custody.original_bytes
+            }
+            (_, Some(inventory)) => inventory.totals.size_bytes,
+            (_, None) => 0,
+        }
+    }
+
+    fn validation(&self) -> admin::ImportBucketRequest {
+        admin::ImportBucketRequest { validate_only: true, ..self.import() }
+    }
+
+    /// The request that copies the settings that are due.
+    pub fn import(&self) -> admin::ImportBucketRequest {
+        admin::ImportBucketRequest {
+            name: self.source.resource(),
+            url: self.source.url(),
+            settings: Some(self.settings.clone()),
+            ..admin::ImportBucketRequest::default()
+        }
+    }
+}
+
+/// A setting that must be known. A refusal does not show that the bucket has none.
+async fn required(source: &SourceBucket, name: &str) -> Result<String, Error> {
+    source.setting(name).await.map_err(|error| {
+        Error::Unmet(format!("its setting `?{name}` cannot be read: the source {error}"))
+    })
+}
+
+fn found(document: &str, path: &[&str]) -> Result<Vec<String>, Error> {
+    if document.is_empty() {
+        return Ok(Vec::new());
+    }
+    texts(document.as_bytes(), path).map_err(failed)
+}
+
+/// The source would delete objects after the cutover, and this command changes no setting there.
+fn expiry_advice(rules: &[String], state: &admin::GetMigrationResponse) -> String {
+    if rules.is_empty() {
+        return "it has lifecycle rules that may delete objects and cannot be migrated; before \
+                --cut-over, disable them at the source"
+            .to_owned();
+    }
+
+    let first =
+        if state.is_imported { "" } else { "run the command without --cut-over, and then " };
+    format!(
+        "the lifecycle rules {rules:?} delete objects, and must be off during the move: {first}\
+         disable them at the source before --cut-over (MinIO: `mc ilm rule edit --disable --id ID \
+         ALIAS/BUCKET`). Do not remove them: the cluster enables its copy when the bucket is complete"
+    )
+}

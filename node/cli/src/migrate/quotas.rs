@@ -1,0 +1,78 @@
+//! Reads the quotas in MinIO's bucket export. All other settings come from the S3 API, which is current.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::Deserialize;
+use vaultaire_cluster::error::Error;
+
+use super::archive::Archive;
+
+/// MinIO exports at least one of these for every bucket.
+const BUCKET_FILES: [&str; 3] = ["quota.json", "notification.xml", "bucket-targets.json"];
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct QuotaFile {
+    /// Older clients set this field, and newer ones `size`.
+    quota: u64,
+    size: u64,
+    quotatype: String,
+}
+
+/// The limit in bytes of each bucket that has one.
+pub fn read(path: &Path) -> Result<BTreeMap<String, u64>, Error> {
+    let archive = Archive::open(path)?;
+    let malformed = |why: String| {
+        Error::Usage(format!(
+            "{}: {why}; create the file with `mc admin cluster bucket export`",
+            path.display()
+        ))
+    };
+
+    let mut quotas = BTreeMap::new();
+    let mut is_export = false;
+    for name in archive.names() {
+        let mut components = name.rsplit('/');
+        let (Some(file), Some(bucket)) = (components.next(), components.next()) else { continue };
+        is_export |= BUCKET_FILES.contains(&file);
+
+        if file == "quota.json" {
+            let limit = limit_of(archive.get(name).unwrap_or_default());
+            let limit = limit.map_err(|why| malformed(format!("{name:?} is malformed: {why}")))?;
+            quotas.extend(limit.map(|limit| (bucket.to_owned(), limit)));
+        }
+    }
+
+    if !is_export {
+        return Err(malformed("it has no settings of buckets".to_owned()));
+    }
+    Ok(quotas)
+}
+
+fn limit_of(json: &[u8]) -> Result<Option<u64>, String> {
+    let file: QuotaFile = serde_json::from_slice(json).map_err(|error| error.to_string())?;
+    let limit = if file.size > 0 { file.size } else { file.quota };
+
+    match file.quotatype.as_str() {
+        _ if limit == 0 => Ok(None),
+        "hard" | "" => Ok(Some(limit)),
+        other => Err(format!("quotas of type {other:?} are not supported")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quota_is_in_either_field() {
+        let old = br#"{"quota":1024,"size":0,"rate":0,"requests":0,"quotatype":"hard"}"#;
+        assert_eq!(limit_of(old), Ok(Some(1024)));
+        assert_eq!(limit_of(br#"{"quota":0,"size":7,"quotatype":"hard"}"#), Ok(Some(7)));
+        assert_eq!(limit_of(br#"{"quota":0,"size":0}"#), Ok(None));
+
+        assert!(limit_of(br#"{"quota":5,"quotatype":"fifo"}"#).is_err());
+        assert!(limit_of(br#"{"quota":"#).is_err());
+    }
+}

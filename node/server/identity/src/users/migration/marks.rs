@@ -1,0 +1,88 @@
+//! How a migration recognizes what it has written. The `Id` of a policy names the migration's owner and
+//! has a digest of the policy, so a later change by an operator shows. The description of a key names
+//! the owner too. Marks are part of the entries, so backups, exports and sites keep them.
+
+use ring::digest;
+use serde_json::{Value, json};
+use vaultaire_proto::policy::NO_RIGHTS;
+
+const SOURCE_PREFIX: &str = "migration-source:";
+const SUSPENDED: &str = "suspended";
+const DIGEST_BYTES: usize = 12;
+
+/// The server whose identities are in a group, as that group's policy records it.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Source {
+    pub name: String,
+    /// When the newest imported export was made. 0: unknown.
+    pub exported_ms: u64,
+}
+
+impl Source {
+    pub fn of(policy: &str) -> Option<Self> {
+        let id = id_of(policy)?;
+        let (time, name) = id.strip_prefix(SOURCE_PREFIX)?.split_once(':')?;
+        Some(Self { name: name.to_owned(), exported_ms: time.parse().ok()? })
+    }
+
+    /// A policy without effect that records this source.
+    pub(super) fn policy(&self) -> String {
+        let id = format!("{SOURCE_PREFIX}{}:{}", self.exported_ms, self.name);
+        document(&id, &member(NO_RIGHTS, "Statement"))
+    }
+}
+
+/// The policy with its mark. The digest also covers `groups`, the migrated groups of a user.
+pub(super) fn marked(owner: &str, policy: &str, groups: &[String]) -> String {
+    let statements = member(policy, "Statement");
+    let content = json!([statements, groups]).to_string();
+    let hash = digest::digest(&digest::SHA256, content.as_bytes());
+
+    let id = format!("{}{}", prefix(owner), hex::encode(&hash.as_ref()[..DIGEST_BYTES]));
+    document(&id, &statements)
+}
+
+/// The policy of a user while several of its permissions change. It denies every request.
+pub(super) fn suspension(owner: &str) -> String {
+    let deny = json!([{ "Effect": "Deny", "Action": "s3:*", "Resource": "*" }]);
+    document(&format!("{}{SUSPENDED}", prefix(owner)), &deny)
+}
+
+pub(super) fn is_marked(owner: &str, policy: &str) -> bool {
+    id_of(policy).is_some_and(|id| id.starts_with(&prefix(owner)))
+}
+
+/// Whether the policy and the groups are as a migration has left them.
+pub(super) fn is_intact(owner: &str, policy: &str, groups: &[String]) -> bool {
+    policy == suspension(owner) || have_same_mark(policy, &marked(owner, policy, groups))
+}
+
+pub(super) fn have_same_mark(one: &str, other: &str) -> bool {
+    id_of(one) == id_of(other)
+}
+
+pub(super) fn of_key(owner: &str) -> String {
+    format!("Migrated with the buckets of {owner}")
+}
+
+pub(super) fn of_root_key(owner: &str) -> String {
+    format!("Root key, migrated with the buckets of {owner}")
+}
+
+fn prefix(owner: &str) -> String {
+    format!("migration:{owner}:")
+}
+
+fn id_of(policy: &str) -> Option<String> {
+    member(policy, "Id").as_str().map(str::to_owned)
+}
+
+/// Null if the text is no document, or lacks the member.
+fn member(policy: &str, name: &str) -> Value {
+    let parsed: Value = serde_json::from_str(policy).unwrap_or_default();
+    parsed.get(name).cloned().unwrap_or_default()
+}
+
+fn document(id: &str, statements: &Value) -> String {
+    json!({ "Version": "2012-10-17", "Id": id, "Statement": statements }).to_string()
+}

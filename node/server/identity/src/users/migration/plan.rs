@@ -1,0 +1,504 @@
+//! Decides how to bring the cluster's identities in line with those of a migrated server. It is pure.
+//!
+//! After every step, a key has its former permissions, its new ones, or none. Revocations come first
+//! and new keys last. A user whose change takes several steps is suspended by a Deny in between.
+//!
+//! A plan deletes nothing. So every recorded deletion is an operator's, and is not undone by default.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use vaultaire_proto::policy::Policy;
+use vaultaire_proto::row::identity::Entity;
+use vaultaire_runtime::admin::{MigrateIdentitiesRequest, MigratedKey, MigratedUser, UserGroup};
+
+use super::marks::{self, Source};
+use crate::users::export::{KeyRights, Rights, Times, UserRights};
+use crate::users::lifecycle::names_user;
+
+const OVERWRITE: &str = "--overwrite-identities";
+
+#[derive(Default)]
+pub struct Plan {
+    pub steps: Vec<Step>,
+    pub notes: Vec<String>,
+    /// If there are any, no step may be carried out.
+    pub blockers: Vec<String>,
+}
+
+/// One command. Keys have their secrets, so there is no `Debug`.
+#[derive(Clone)]
+pub enum Step {
+    RecordExport { name: String, policy: String },
+    CreateGroup { name: String, policy: String },
+    GroupPolicy { name: String, policy: String },
+    CreateUser { name: String, policy: String, groups: Vec<String> },
+    Suspend { name: String, policy: String },
+    UserPolicy { name: String, policy: String },
+    UserGroups { name: String, groups: Vec<String> },
+    UserStatus { name: String, is_disabled: bool },
+    CreateKey(MigratedKey),
+    ReplaceKey(MigratedKey),
+    KeyStatus { access_key: String, is_inactive: bool },
+}
+
+/// The steps of a plan are carried out in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    Record,
+    Revoke,
+    Change,
+    Resume,
+    Grant,
+}
+
+struct Planner<'a> {
+    request: &'a MigrateIdentitiesRequest,
+    here: &'a Rights,
+    steps: Vec<(Phase, Step)>,
+    notes: Vec<String>,
+    blockers: Vec<String>,
+    /// Those whose policy the plan replaces.
+    changed_groups: BTreeSet<String>,
+    /// Those that an operator has deleted, and that stay deleted.
+    deleted_groups: BTreeSet<String>,
+    /// The former and the new users of the keys that the plan replaces.
+    users_of_replaced_keys: BTreeSet<String>,
+}
+
+impl Plan {
+    pub fn new(request: &MigrateIdentitiesRequest, here: &Rights) -> Self {
+        let mut planner = Planner {
+            request,
+            here,
+            steps: Vec::new(),
+            notes: Vec::new(),
+            blockers: Vec::new(),
+            changed_groups: BTreeSet::new(),
+            deleted_groups: BTreeSet::new(),
+            users_of_replaced_keys: BTreeSet::new(),
+        };
+
+        planner.source();
+        // The identities of another source would all look like collisions or removals.
+        if !planner.blockers.is_empty() {
+            return Self { blockers: planner.blockers, ..Self::default() };
+        }
+
+        planner.removals();
+        request.groups.iter().for_each(|group| planner.group(group));
+        request.keys.iter().for_each(|key| planner.key(key));
+        request.users.iter().for_each(|user| planner.user(user));
+
+        planner.steps.sort_by_key(|(phase, _)| *phase);
+        let steps = planner.steps.into_iter().map(|(_, step)| step).collect();
+        Self { steps, notes: planner.notes, blockers: planner.blockers }
+    }
+}
+
+impl Step {
+    pub fn entity(&self) -> Entity {
+        match self {
+            Self::RecordExport { name, .. }
+            | Self::CreateGroup { name, .. }
+            | Self::GroupPolicy { name, .. } => Entity::Group(name.clone()),
+            Self::CreateUser { name, .. }
+            | Self::Suspend { name, .. }
+            | Self::UserPolicy { name, .. }
+            | Self::UserGroups { name, .. }
+            | Self::UserStatus { name, .. } => Entity::User(name.clone()),
+            Self::CreateKey(key) | Self::ReplaceKey(key) => Entity::Key(key.access_key.clone()),
+            Self::KeyStatus { access_key, .. } => Entity::Key(access_key.clone()),
+        }
+    }
+
+    pub fn creates(&self) -> bool {
+        matches!(self, Self::CreateGroup { .. } | Self::CreateUser { .. } | Self::CreateKey(_))
+    }
+
+    /// None: it changes no permission.
+    pub fn description(&self) -> Option<String> {
+        Some(match self {
+            Self::RecordExport { .. } => return None,
+            Self::CreateGroup { name, .. } => format!("create group {name}"),
+            Self::GroupPolicy { name, .. } => format!("set the policy of group {name}"),
+            Self::CreateUser { name, .. } => format!("create user {name}"),
+            Self::Suspend { name, .. } => {
+                format!("deny the requests of user {name} while its permissions change")
+            }
+            Self::UserPolicy { name, .. } => format!("set the policy of user {name}"),
+            Self::UserGroups { name, .. } => format!("set the groups of user {name}"),
+            Self::UserStatus { name, is_disabled: true } => format!("disable user {name}"),
+            Self::UserStatus { name, is_disabled: false } => format!("enable user {name}"),
+            Self::CreateKey(key) => format!("create access key {}", key.access_key),
+            Self::ReplaceKey(key) => format!("update access key {}", key.access_key),
+            Self::KeyStatus { access_key, is_inactive: true } => {
+                format!("deactivate access key {access_key}")
+            }
+            Self::KeyStatus { access_key, is_inactive: false } => {
+                format!("activate access key {access_key}")
+            }
+        })
+    }
+}
+
+impl Planner<'_> {
+    /// Plans the group of all migrated users, whose policy records their source.
+    fn source(&mut self) {
+        let (request, here) = (self.request, self.here);
+        let name = request.owner.clone();
+        let exported_ms = request.exported_ms.min(here.taken_at_ms);
+        let mut source = Source { name: request.source.clone(), exported_ms };
+
+        if request.groups.iter().any(|group| group.name == name) {
+            self.blockers.push(format!("the source has a group {name}; choose another --owner"));
+            return;
+        }
+        let Some(current) = here.groups.get(&name) else {
+            self.steps.push((Phase::Record, Step::CreateGroup { name, policy: source.policy() }));
+            return;
+        };
+
+        let has_marked_owner =
+            here.users.get(&name).is_some_and(|user| marks::is_marked(&name, &user.policy));
+        match Source::of(current) {
+            Some(former) if former.name != source.name => self.blockers.push(format!(
+                "user {name} owns the buckets migrated from {:?}; choose another --owner",
+                former.name
+            )),
+            Some(former) if exported_ms == 0 => source = former,
+            Some(former) if exported_ms < former.exported_ms && !request.overwrite => {
+                self.blockers.push(
+                    "a newer export has been imported, and this one could restore revoked access; export the identities again".to_owned(),
+                );
+            }
+            Some(_) => {}
+            None if has_marked_owner && request.overwrite => {}
+            None if has_marked_owner => self.conflict(&format!("group {name}")),
+            None => {
+                self.blockers.push(format!("group {name} already exists; choose another --owner"));
+            }
+        }
+
+        let policy = source.policy();
+        if policy != *current {
+            self.steps.push((Phase::Record, Step::RecordExport { name, policy }));
+        }
+    }
+
+    /// Disables what the source no longer has.
+    fn removals(&mut self) {
+        let (request, here) = (self.request, self.here);
+        let users: BTreeSet<&String> = request.users.iter().map(|user| &user.name).collect();
+        for (name, user) in &here.users {
+            if !user.is_disabled && !users.contains(name) && self.is_migrated_user(name) {
+                let step = Step::UserStatus { name: name.clone(), is_disabled: true };
+                self.steps.push((Phase::Revoke, step));
+            }
+        }
+
+        let keys: BTreeSet<&String> = request.keys.iter().map(|key| &key.access_key).collect();
+        let mark = marks::of_key(&request.owner);
+        for (id, key) in &here.keys {
+            if key.description != mark || key.is_inactive || keys.contains(id) {
+                continue;
+            }
+
+            if key.user == request.owner && request.skipped_keys.contains(id) {
+                self.blockers.push(format!(
+                    "access key {id} was imported as a service account of the root user; pass --root-user, or deactivate the key"
+                ));
+            } else {
+                let step = Step::KeyStatus { access_key: id.clone(), is_inactive: true };
+                self.steps.push((Phase::Revoke, step));
+            }
+        }
+    }
+
+    fn group(&mut self, wanted: &UserGroup) {
+        let (request, here) = (self.request, self.here);
+        let name = wanted.name.clone();
+        let subject = format!("group {name}");
+        let policy = marks::marked(&request.owner, &wanted.policy, &[]);
+        self.check_policy(&subject, &policy);
+
+        let Some(current) = here.groups.get(&name) else {
+            if self.stays_deleted(&here.history.groups, &name) {
+                self.keep(&subject, "deleted");
+                self.deleted_groups.insert(name);
+            } else {
+                self.steps.push((Phase::Change, Step::CreateGroup { name, policy }));
+            }
+            return;
+        };
+        if *current == policy {
+            return;
+        }
+
+        if !self.is_migrated_group(&name) {
+            self.collision(&subject);
+        } else if request.overwrite || marks::is_intact(&request.owner, current, &[]) {
+            self.changed_groups.insert(name.clone());
+            self.steps.push((Phase::Change, Step::GroupPolicy { name, policy }));
+        } else if marks::have_same_mark(current, &policy) {
+            self.keep(&subject, "changed");
+        } else {
+            self.conflict(&subject);
+        }
+    }
+
+    fn key(&mut self, wanted: &MigratedKey) {
+        let (request, here) = (self.request, self.here);
+        let subject = format!("access key {}", wanted.access_key);
+        if !wanted.policy.is_empty() {
+            self.check_policy(&subject, &wanted.policy);
+        }
+
+        let has_no_user = !here.users.contains_key(&wanted.user)
+            && self.stays_deleted(&here.history.users, &wanted.user);
+        let Some(current) = here.keys.get(&wanted.access_key) else {
+            if has_no_user || self.stays_deleted(&here.history.keys, &wanted.access_key) {
+                self.keep(&subject, "deleted");
+            } else {
+                self.steps.push((Phase::Grant, Step::CreateKey(wanted.clone())));
+            }
+            return;
+        };
+
+        let descriptions = [marks::of_key(&request.owner), marks::of_root_key(&request.owner)];
+        if !descriptions.contains(&current.description) {
+            self.collision(&subject);
+        } else if has_no_user {
+            self.conflict(&format!("user {}", wanted.user));
+        } else {
+            self.update_key(&subject, wanted, current);
+        }
+    }
+
+    fn update_key(&mut self, subject: &str, wanted: &MigratedKey, current: &KeyRights) {
+        let is_same = current.user == wanted.user
+            && current.secret_key == wanted.secret_key
+            && current.policy == wanted.policy
+            && current.expires_ms.unwrap_or_default() == wanted.expires_ms;
+        if !is_same {
+            self.users_of_replaced_keys.extend([current.user.clone(), wanted.user.clone()]);
+            self.steps.push((Phase::Resume, Step::ReplaceKey(wanted.clone())));
+        }
+
+        let access_key = wanted.access_key.clone();
+        let status = Step::KeyStatus { access_key, is_inactive: wanted.is_inactive };
+        match (current.is_inactive, wanted.is_inactive) {
+            (false, true) => self.steps.push((Phase::Revoke, status)),
+            (true, false) if self.request.overwrite => self.steps.push((Phase::Grant, status)),
+            (true, false) => self.keep(subject, "deactivated"),
+            (false, false) | (true, true) => {}
+        }
+    }
+
+    fn user(&mut self, wanted: &MigratedUser) {
+        let (request, here) = (self.request, self.here);
+        let subject = format!("user {}", wanted.name);
+        let groups = sorted(wanted.groups.iter().chain([&request.owner]));
+        let policy = marks::marked(&request.owner, &wanted.policy, &groups);
+        self.check_policy(&subject, &policy);
+
+        let Some(current) = here.users.get(&wanted.name) else {
+            self.create_user(wanted, policy, groups);
+            return;
+        };
+
+        if !self.is_migrated_user(&wanted.name) {
+            if wanted.name != request.owner {
+                self.collision(&subject);
+                return;
+            }
+            if !self.can_become_owner(current) {
+                self.blockers.push(format!(
+                    "{subject} already has permissions or buckets of its own; choose another --owner"
+                ));
+                return;
+            }
+            self.notes.push(format!(
+                "{subject} becomes restricted, and the policies of the imported users apply to all buckets that it owns or creates"
+            ));
+        }
+        self.update_user(&wanted.name, current, policy, groups);
+
+        let status =
+            Step::UserStatus { name: wanted.name.clone(), is_disabled: wanted.is_disabled };
+        match (current.is_disabled, wanted.is_disabled) {
+            (false, true) => self.steps.push((Phase::Revoke, status)),
+            (true, false) if request.overwrite => self.steps.push((Phase::Grant, status)),
+            (true, false) => self.keep(&subject, "disabled"),
+            (false, false) | (true, true) => {}
+        }
+    }
+
+    fn create_user(&mut self, wanted: &MigratedUser, policy: String, groups: Vec<String>) {
+        let (request, here) = (self.request, self.here);
+        let name = &wanted.name;
+        let subject = format!("user {name}");
+        if self.stays_deleted(&here.history.users, name) {
+            if *name == request.owner {
+                self.blockers.push(format!("{subject} was deleted; choose another --owner"));
+            } else {
+                self.keep(&subject, "deleted");
+            }
+            return;
+        }
+
+        for (bucket, rights) in &here.buckets {
+            if !rights.policy.is_empty() && names_user(&rights.policy, bucket, name) {
+                self.blockers.push(format!(
+                    "the policy of bucket {bucket} names {subject}, who would gain that access; remove the name from it"
+                ));
+            }
+        }
+        self.require_groups(&groups);
+
+        self.steps.push((Phase::Change, Step::CreateUser { name: name.clone(), policy, groups }));
+        if wanted.is_disabled {
+            let step = Step::UserStatus { name: name.clone(), is_disabled: true };
+            self.steps.push((Phase::Change, step));
+        }
+    }
+
+    /// Plans the policy and the migrated groups. The user stays in groups of the cluster's own.
+    fn update_user(
+        &mut self,
+        name: &str,
+        current: &UserRights,
+        policy: String,
+        groups: Vec<String>,
+    ) {
+        let request = self.request;
+        let subject = format!("user {name}");
+        let (migrated, others): (Vec<String>, Vec<String>) =
+            current.groups.iter().cloned().partition(|group| self.is_migrated_group(group));
+
+        let of_groups = migrated.iter().filter(|group| self.changed_groups.contains(*group));
+        let indirect_changes =
+            of_groups.count() + usize::from(self.users_of_replaced_keys.contains(name));
+
+        let is_changed_here = self.is_migrated_user(name)
+            && !marks::is_intact(&request.owner, &current.policy, &migrated);
+        if is_changed_here && !request.overwrite {
+            if marks::have_same_mark(&current.policy, &policy) && indirect_changes <= 1 {
+                self.keep(&subject, "changed");
+            } else {
+                self.conflict(&subject);
+            }
+            return;
+        }
+
+        let suspension = marks::suspension(&request.owner);
+        let changes_policy = current.policy != policy;
+        let changes_groups = migrated != groups;
+        let must_suspend = changes_groups || indirect_changes + usize::from(changes_policy) > 1;
+        if must_suspend && current.policy != suspension {
+            let step = Step::Suspend { name: name.to_owned(), policy: suspension };
+            self.steps.push((Phase::Revoke, step));
+        }
+
+        if changes_groups {
+            self.require_groups(&groups);
+            let groups = sorted(groups.iter().chain(&others));
+            self.steps.push((Phase::Change, Step::UserGroups { name: name.to_owned(), groups }));
+        }
+
+        // Keys are planned before users, so this follows the replacement of the user's keys.
+        if must_suspend || changes_policy {
+            self.steps.push((Phase::Resume, Step::UserPolicy { name: name.to_owned(), policy }));
+        }
+    }
+
+    /// Without one of its groups, a user could escape a Deny.
+    fn require_groups(&mut self, groups: &[String]) {
+        for name in groups {
+            if self.deleted_groups.remove(name) {
+                self.conflict(&format!("group {name}"));
+            }
+        }
+    }
+
+    /// A user whose policy an operator has replaced is recognized by the key that has its name.
+    fn is_migrated_user(&self, name: &str) -> bool {
+        let owner = &self.request.owner;
+        let Some(user) = self.here.users.get(name) else { return false };
+        let is_own_key =
+            |key: &KeyRights| key.user == name && key.description == marks::of_key(owner);
+
+        marks::is_marked(owner, &user.policy)
+            || self.here.keys.get(name).is_some_and(is_own_key)
+            || (name == owner && user.groups.contains(owner))
+    }
+
+    /// A group whose policy an operator has replaced is recognized by its members.
+    fn is_migrated_group(&self, name: &str) -> bool {
+        let (request, here) = (self.request, self.here);
+        let is_marked = |policy: &String| marks::is_marked(&request.owner, policy);
+        if name == request.owner || here.groups.get(name).is_some_and(is_marked) {
+            return true;
+        }
+
+        let members: Vec<&String> = here
+            .users
+            .iter()
+            .filter(|(_, user)| user.groups.iter().any(|group| group == name))
+            .map(|(member, _)| member)
+            .collect();
+        request.groups.iter().any(|group| group.name == name)
+            && !members.is_empty()
+            && members.iter().all(|member| self.is_migrated_user(member))
+    }
+
+    /// The migrated users gain access to the owner's buckets, and the owner's keys to all migrated ones.
+    fn can_become_owner(&self, user: &UserRights) -> bool {
+        let (request, here) = (self.request, self.here);
+        let has_keys = here.keys.values().any(|key| key.user == request.owner);
+        let has_other_buckets = here
+            .buckets
+            .iter()
+            .any(|(name, bucket)| bucket.owner == request.owner && !request.buckets.contains(name));
+
+        let is_plain = user.policy.is_empty() && user.groups.is_empty() && user.sso.is_none();
+        let has_limited_keys = user.is_restricted && has_keys;
+        is_plain && !has_limited_keys && !has_other_buckets
+    }
+
+    /// For an entry that does not exist.
+    fn stays_deleted(&self, history: &BTreeMap<String, Times>, name: &str) -> bool {
+        !self.request.overwrite && history.get(name).is_some_and(|times| times.deleted_ms > 0)
+    }
+
+    fn check_policy(&mut self, subject: &str, policy: &str) {
+        if let Err(error) = Policy::parse_of_user(policy).and_then(|read| read.check_new(true)) {
+            self.blockers.push(format!("the policy of {subject} cannot be imported: {error}"));
+        }
+    }
+
+    fn keep(&mut self, subject: &str, state: &str) {
+        self.notes.push(format!(
+            "{subject} is {state} in the cluster and stays so, unless you pass {OVERWRITE}"
+        ));
+    }
+
+    fn conflict(&mut self, subject: &str) {
+        self.blockers.push(format!(
+            "{subject} was changed in the cluster, and the export would undo that; pass {OVERWRITE} to do so, or omit --iam-export"
+        ));
+    }
+
+    fn collision(&mut self, subject: &str) {
+        self.blockers.push(format!(
+            "{subject} already exists in the cluster, and is not from this source; remove or rename one of the two"
+        ));
+    }
+}
+
+fn sorted<'a>(names: impl Iterator<Item = &'a String>) -> Vec<String> {
+    let unique: BTreeSet<String> = names.cloned().collect();
+    unique.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,243 @@
+//! Carries out plans on a model of the cluster, and interrupts them after every step.
+
+use serde_json::json;
+use vaultaire_proto::policy::{Decision, Facts, NO_RIGHTS, Principal, Request};
+
+use super::*;
+use crate::users::export::BucketRights;
+
+const OWNER: &str = "owner";
+const BUCKETS: [&str; 4] = ["a", "b", "c", "d"];
+
+/// A policy about the objects of buckets whose names are single letters.
+fn policy(allowed: &str, denied: &str) -> String {
+    let statement = |effect: &str, bucket: char| {
+        let resource = format!("arn:aws:s3:::{bucket}/*");
+        json!({ "Effect": effect, "Action": "s3:GetObject", "Resource": resource })
+    };
+    let allows = allowed.chars().map(|bucket| statement("Allow", bucket));
+    let denies = denied.chars().map(|bucket| statement("Deny", bucket));
+    json!({ "Statement": allows.chain(denies).collect::<Vec<_>>() }).to_string()
+}
+
+fn user(name: &str, policy: String, groups: &[&str]) -> MigratedUser {
+    let groups = groups.iter().map(|group| (*group).to_owned()).collect();
+    MigratedUser { name: name.to_owned(), policy, groups, is_disabled: false }
+}
+
+fn key(access_key: &str, user: &str, policy: String) -> MigratedKey {
+    MigratedKey {
+        access_key: access_key.to_owned(),
+        secret_key: "a secret".to_owned(),
+        user: user.to_owned(),
+        policy,
+        ..MigratedKey::default()
+    }
+}
+
+fn first_export() -> MigrateIdentitiesRequest {
+    MigrateIdentitiesRequest {
+        source: "minio:9000".to_owned(),
+        owner: OWNER.to_owned(),
+        exported_ms: 10,
+        users: vec![
+            user(OWNER, NO_RIGHTS.to_owned(), &[]),
+            user("ann", policy("ab", ""), &["guarded"]),
+            user("bob", policy("a", ""), &["guarded"]),
+            user("eve", policy("a", ""), &[]),
+        ],
+        groups: vec![UserGroup { name: "guarded".to_owned(), policy: policy("", "bc") }],
+        keys: vec![
+            key("ann", "ann", String::new()),
+            key("bob", "bob", String::new()),
+            key("eve", "eve", String::new()),
+            key("job", "bob", policy("ad", "")),
+        ],
+        ..MigrateIdentitiesRequest::default()
+    }
+}
+
+/// Denies move between policies, so that most orders of the changes would open a bucket for a moment.
+fn second_export() -> MigrateIdentitiesRequest {
+    let mut export = MigrateIdentitiesRequest { exported_ms: 20, ..first_export() };
+    export.groups[0].policy = policy("c", "");
+    export.users[1] = user("ann", policy("a", ""), &[]);
+    export.users[2] = user("bob", policy("d", "c"), &["guarded"]);
+    export.users.remove(3);
+    export.keys[3].policy = policy("c", "");
+    export.keys.remove(2);
+    export
+}
+
+fn empty() -> Rights {
+    Rights { taken_at_ms: 100, ..Rights::default() }
+}
+
+fn carry_out(here: &mut Rights, step: Step) {
+    match step {
+        Step::RecordExport { name, policy }
+        | Step::CreateGroup { name, policy }
+        | Step::GroupPolicy { name, policy } => {
+            here.groups.insert(name, policy);
+        }
+        Step::CreateUser { name, policy, groups } => {
+            assert!(groups.iter().all(|group| here.groups.contains_key(group)));
+            here.users.insert(name, UserRights { policy, groups, ..UserRights::default() });
+        }
+        Step::Suspend { name, policy } | Step::UserPolicy { name, policy } => {
+            here.users.get_mut(&name).unwrap().policy = policy;
+        }
+        Step::UserGroups { name, groups } => here.users.get_mut(&name).unwrap().groups = groups,
+        Step::UserStatus { name, is_disabled } => {
+            here.users.get_mut(&name).unwrap().is_disabled = is_disabled;
+        }
+        Step::CreateKey(key) | Step::ReplaceKey(key) => {
+            let former = here.keys.get(&key.access_key);
+            let rights = KeyRights {
+                is_inactive: former.map_or(key.is_inactive, |former| former.is_inactive),
+                user: key.user,
+                secret_key: key.secret_key,
+                policy: key.policy,
+                description: marks::of_key(OWNER),
+                ..KeyRights::default()
+            };
+            here.keys.insert(key.access_key, rights);
+        }
+        Step::KeyStatus { access_key, is_inactive } => {
+            here.keys.get_mut(&access_key).unwrap().is_inactive = is_inactive;
+        }
+    }
+}
+
+fn imported(export: &MigrateIdentitiesRequest, mut here: Rights) -> Rights {
+    let plan = Plan::new(export, &here);
+    assert!(plan.blockers.is_empty(), "{:?}", plan.blockers);
+    plan.steps.into_iter().for_each(|step| carry_out(&mut here, step));
+
+    assert!(Plan::new(export, &here).steps.is_empty());
+    here
+}
+
+/// The buckets that a key may read.
+fn readable(here: &Rights, access_key: &str) -> String {
+    let Some(key) = here.keys.get(access_key) else { return String::new() };
+    let user = &here.users[&key.user];
+    if key.is_inactive || user.is_disabled {
+        return String::new();
+    }
+
+    let mut own = vec![&user.policy];
+    own.extend(user.groups.iter().map(|group| &here.groups[group]));
+    let mut buckets = BUCKETS.to_vec();
+    buckets.retain(|bucket| {
+        allow(&own, bucket) && (key.policy.is_empty() || allow(&[&key.policy], bucket))
+    });
+    buckets.concat()
+}
+
+fn allow(policies: &[&String], bucket: &str) -> bool {
+    let resource = format!("arn:aws:s3:::{bucket}/k");
+    let facts = Facts::new();
+    let principal = Principal::Anonymous;
+    let request = Request { principal, action: "s3:GetObject", resource: &resource, facts: &facts };
+
+    let mut is_allowed = false;
+    for text in policies {
+        let policy = Policy::parse_of_user(text).unwrap();
+        match policy.decide(&request) {
+            Decision::Denied(_) => return false,
+            Decision::Allowed(_) => is_allowed = true,
+            Decision::Silent => {}
+        }
+    }
+    is_allowed
+}
+
+fn access(here: &Rights) -> [String; 4] {
+    ["ann", "bob", "eve", "job"].map(|access_key| readable(here, access_key))
+}
+
+#[track_caller]
+fn assert_blocked(export: &MigrateIdentitiesRequest, here: &Rights, words: &str) {
+    let blockers = Plan::new(export, here).blockers;
+    assert!(blockers.iter().any(|blocker| blocker.contains(words)), "{blockers:?}");
+}
+
+#[test]
+fn an_interrupted_import_grants_nothing_else_and_is_finished_by_the_next() {
+    let mut here = empty();
+    for (export, expected) in
+        [(first_export(), ["a", "a", "a", "a"]), (second_export(), ["a", "d", "", ""])]
+    {
+        let before = access(&here);
+        for step in Plan::new(&export, &here).steps {
+            carry_out(&mut here, step);
+
+            for (index, now) in access(&here).iter().enumerate() {
+                assert!(now.is_empty() || *now == before[index] || now == expected[index], "{now}");
+            }
+            assert_eq!(access(&imported(&export, here.clone())), expected);
+        }
+        assert_eq!(access(&here), expected);
+    }
+}
+
+#[test]
+fn what_an_operator_has_revoked_stays_revoked() {
+    let mut here = imported(&first_export(), empty());
+    here.users.get_mut("ann").unwrap().is_disabled = true;
+    here.users.get_mut("eve").unwrap().groups.clear();
+    here.keys.get_mut("bob").unwrap().is_inactive = true;
+    here.keys.remove("job");
+    here.history.keys.insert("job".to_owned(), Times { deleted_ms: 50, ..Times::default() });
+
+    let plan = Plan::new(&first_export(), &here);
+    assert_eq!((plan.steps.len(), plan.notes.len(), plan.blockers.len()), (0, 4, 0));
+
+    let overwriting = MigrateIdentitiesRequest { overwrite: true, ..first_export() };
+    assert_eq!(access(&imported(&overwriting, here)), ["a", "a", "a", "a"]);
+}
+
+#[test]
+fn a_policy_that_an_operator_has_replaced_stops_the_import() {
+    let mut here = imported(&first_export(), empty());
+    here.users.get_mut("ann").unwrap().policy = NO_RIGHTS.to_owned();
+    here.groups.insert("guarded".to_owned(), policy("", "abcd"));
+
+    assert_blocked(&second_export(), &here, "user ann was changed");
+    assert_blocked(&second_export(), &here, "group guarded was changed");
+}
+
+#[test]
+fn an_older_export_and_another_source_are_refused() {
+    let here = imported(&second_export(), empty());
+    assert_blocked(&first_export(), &here, "a newer export");
+
+    let other = MigrateIdentitiesRequest { source: "other:9000".to_owned(), ..second_export() };
+    assert_blocked(&other, &here, "migrated from \"minio:9000\"");
+}
+
+#[test]
+fn identities_of_the_cluster_are_never_taken_over() {
+    let export = MigrateIdentitiesRequest { overwrite: true, ..first_export() };
+    let mut here = empty();
+    here.users.insert("ann".to_owned(), UserRights::default());
+    here.groups.insert("guarded".to_owned(), String::new());
+    here.keys.insert("job".to_owned(), KeyRights::default());
+
+    for subject in ["user ann", "group guarded", "access key job"] {
+        assert_blocked(&export, &here, &format!("{subject} already exists"));
+    }
+}
+
+#[test]
+fn an_existing_owner_must_own_only_buckets_of_the_source() {
+    let mut here = empty();
+    here.users.insert(OWNER.to_owned(), UserRights::default());
+    let bucket = BucketRights { owner: OWNER.to_owned(), ..BucketRights::default() };
+    here.buckets.insert("a".to_owned(), bucket);
+    assert_blocked(&first_export(), &here, "buckets of its own");
+
+    let export = MigrateIdentitiesRequest { buckets: vec!["a".to_owned()], ..first_export() };
+    assert_eq!(imported(&export, here).users[OWNER].groups, [OWNER]);
+}

@@ -1,0 +1,91 @@
+//! The rollback of a versioned bucket. No store accepts a version with its id and date, so nothing is written
+//! back, and the rollback is possible only while clients have changed nothing since the cutover.
+
+use vaultaire_cluster::error::Error;
+use vaultaire_data::data::source_buckets::failed;
+use vaultaire_proto::catalog::ListedObject;
+use vaultaire_proto::catalog::imported::{ImportedKey, ImportedPages};
+use vaultaire_proto::row::origin::AdoptionMode::{Clearing, Closing, Owned, Returning};
+
+use super::audit::all;
+use super::steward::Progress;
+use super::{Estate, homeward};
+
+/// Checks that the origin still has each moved version, because a rollback deletes the copy here.
+#[derive(Debug, Default)]
+pub struct SourceCheck {
+    /// Of the bucket. Each rollback has its own, and starts the pass again.
+    generation: Option<u64>,
+    /// The last key that was checked. None: no key is left.
+    after: Option<String>,
+}
+
+impl SourceCheck {
+    /// Checks the next keys, and returns whether all are checked. After an error the same keys come again.
+    async fn advance(&mut self, estate: &Estate<'_>) -> Result<bool, Error> {
+        let bucket = estate.row();
+        if self.generation != Some(bucket.generation) {
+            self.generation = Some(bucket.generation);
+            self.after = Some(String::new());
+        }
+        let Some(after) = self.after.clone() else { return Ok(true) };
+
+        let mut pages = ImportedPages::new(bucket.id, String::new(), after);
+        let keys = pages.next(estate.proposer.catalog()).await?.unwrap_or_default();
+        let last = keys.last().map(|imported| imported.key.to_string());
+
+        let mut moved = Vec::from_iter(keys.into_iter().flat_map(ImportedKey::into_objects));
+        moved.retain(|object| !object.version.is_original());
+        all(moved.into_iter().map(|object| check_original(estate, object))).await?;
+
+        self.after = last;
+        Ok(self.after.is_none())
+    }
+}
+
+async fn check_original(estate: &Estate<'_>, moved: ListedObject) -> Result<Option<()>, Error> {
+    let ListedObject { key, version } = moved;
+    if estate.bucket.has_original_of(&key, &version).await.map_err(failed)? {
+        return Ok(None);
+    }
+
+    Err(Error::Unmet(format!(
+        "the source bucket no longer has the version {} of {:?}, so a rollback would lose it; \
+         continue the migration with `vaultaire adopt {} --mode own`",
+        version.shown_id(),
+        key.as_str(),
+        estate.row().name
+    )))
+}
+
+pub async fn check_possible(estate: &Estate<'_>) -> Result<(), Error> {
+    if estate.totals().await?.first_change.is_none() {
+        return Ok(());
+    }
+
+    Err(Error::Unmet(format!(
+        "bucket {} is versioned and clients have changed it since the cutover; versions cannot be \
+         written back with their IDs and dates, so its migration can only be finished",
+        estate.row().name
+    )))
+}
+
+/// No shard accepts a write while the bucket is closing, so what is found in that mode stays true.
+pub async fn step(estate: &Estate<'_>, source: &mut SourceCheck) -> Result<Progress, Error> {
+    if estate.totals().await?.first_change.is_some() {
+        tracing::warn!(bucket = %estate.row().name, "a rollback was cancelled: a client has changed the versioned bucket");
+        return estate.enter(Some(Owned)).await.map(|()| Progress::Made);
+    }
+
+    if estate.mode == Returning && !source.advance(estate).await? {
+        return Ok(Progress::Made);
+    }
+
+    let next = match (homeward::open_upload(estate).await?, estate.mode == Closing) {
+        (Some(obstacle), false) => return Ok(Progress::Held(obstacle)),
+        (Some(_), true) => Returning,
+        (None, false) => Closing,
+        (None, true) => Clearing,
+    };
+    estate.enter(Some(next)).await.map(|()| Progress::Made)
+}

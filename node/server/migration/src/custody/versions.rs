@@ -1,0 +1,205 @@
+//! The audit of a versioned bucket. As in `audit`, the first pass makes the rows and each later one compares
+//! them with a listing, but here the unit is the whole history of a key.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use futures::future::try_join_all;
+use tokio::time::{Instant, sleep};
+use vaultaire_cluster::error::Error;
+use vaultaire_data::data::source_buckets::failed;
+use vaultaire_proto::catalog::imported::{ImportedKey, ImportedPages};
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::custody::{CustodyChange, Occasion};
+use vaultaire_proto::command::shard_of;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::custody::Audit;
+use vaultaire_proto::row::history::{self, History};
+use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::{GroupId, ObjectKey, Operation, Rejection};
+use vaultaire_router::custody::versions::VersionsSighting;
+use vaultaire_storage::origin::histories::HistoryListing;
+
+use super::audit::{NOTED_AFTER, SUSPECTS_MAX, all, conclude};
+use super::cutover::Permits;
+use super::{Estate, FRESH, STEP_MAX, unanswered};
+
+/// A key whose rows differ from the origin before the cutover.
+struct Mismatch {
+    key: ObjectKey,
+    /// Of the rows. The histories are not kept, since each can be long.
+    digest: u64,
+}
+
+/// Continues an audit for a while, and returns what records that.
+pub async fn advance(estate: &Estate<'_>, audit: Audit) -> Result<CustodyChange, Error> {
+    let after = audit.after.clone();
+    let listing = HistoryListing::new(estate.bucket.client(), &after);
+    if audit.attempt == 0 {
+        return index(estate, listing, audit).await;
+    }
+
+    let former = audit.clone();
+    let mut audit = audit;
+    let (suspects, is_over) = merge(estate, listing, &mut audit).await?;
+
+    let is_indexing = estate.mode == AdoptionMode::Indexing;
+    let differences = if is_indexing {
+        confirm_all(estate, suspects).await?
+    } else {
+        all(suspects.into_iter().map(|key| report(estate, key))).await?
+    };
+
+    if let Some(first) = differences.first() {
+        // As in `audit`, the first difference is recorded before the rows are corrected.
+        if is_indexing && former.example.is_empty() {
+            let audit = Audit { example: first.to_string(), ..former };
+            return Ok(CustodyChange::Audited { audit, is_over: false });
+        }
+        audit.example = first.to_string();
+        audit.differences += differences.len() as u64;
+    }
+
+    if is_indexing {
+        all(differences.into_iter().map(|key| follow(estate, key))).await?;
+    }
+    Ok(conclude(estate, audit, is_over))
+}
+
+async fn index(
+    estate: &Estate<'_>,
+    mut listing: HistoryListing<'_>,
+    mut audit: Audit,
+) -> Result<CustodyChange, Error> {
+    let mut next = next_page(&mut listing).await?;
+    let until = Instant::now() + STEP_MAX;
+
+    while let Some(page) = next.take_if(|_| Instant::now() < until) {
+        if let Some(last) = page.last() {
+            last.key.as_str().clone_into(&mut audit.after);
+        }
+        audit.objects += page.iter().map(|history| history.versions.len() as u64).sum::<u64>();
+        (next, ()) = futures::try_join!(next_page(&mut listing), add(estate, page))?;
+    }
+    Ok(CustodyChange::Audited { audit, is_over: next.is_none() })
+}
+
+async fn next_page(listing: &mut HistoryListing<'_>) -> Result<Option<Vec<History>>, Error> {
+    listing.next_page().await.map_err(unanswered)
+}
+
+async fn add(estate: &Estate<'_>, page: Vec<History>) -> Result<(), Error> {
+    let Bucket { id: bucket, owner, rules, .. } = *estate.row();
+    let has_locks = rules.lock.is_some();
+
+    let mut by_shard: BTreeMap<GroupId, Vec<History>> = BTreeMap::new();
+    for history in page {
+        by_shard.entry(shard(estate, &history.key)).or_default().push(history);
+    }
+
+    let commits = by_shard.into_iter().map(|(shard, histories)| {
+        let operation = Operation::AddHistories { bucket, owner, has_locks, histories };
+        estate.proposer.commit_accepted("the index", shard, operation)
+    });
+    try_join_all(commits).await.map(drop)
+}
+
+/// Walks the listing and the rows side by side. Returns the keys whose histories differ, and whether both
+/// have ended.
+async fn merge(
+    estate: &Estate<'_>,
+    mut listing: HistoryListing<'_>,
+    audit: &mut Audit,
+) -> Result<(Vec<ObjectKey>, bool), Error> {
+    let mut rows = ImportedPages::new(estate.row().id, String::new(), audit.after.clone());
+    let mut there: VecDeque<History> = VecDeque::new();
+    let mut here: VecDeque<ImportedKey> = VecDeque::new();
+    let mut suspects = Vec::new();
+
+    let mut until: Option<Instant> = None;
+    while suspects.len() < SUSPECTS_MAX && until.is_none_or(|until| Instant::now() < until) {
+        if there.is_empty() {
+            there.extend(next_page(&mut listing).await?.unwrap_or_default());
+        }
+        if here.is_empty() {
+            here.extend(rows.next(estate.proposer.catalog()).await?.unwrap_or_default());
+        }
+        until.get_or_insert_with(|| Instant::now() + STEP_MAX);
+
+        let fronts = [there.front().map(|one| &one.key), here.front().map(|one| &one.key)];
+        let Some(key) = fronts.into_iter().flatten().min().cloned() else {
+            return Ok((suspects, true));
+        };
+        let listed =
+            there.pop_front_if(|one| one.key == key).map(|one| one.versions).unwrap_or_default();
+        let entries =
+            here.pop_front_if(|one| one.key == key).map(|one| one.entries).unwrap_or_default();
+
+        key.as_str().clone_into(&mut audit.after);
+        audit.objects += listed.len() as u64;
+        if !history::is_same(&listed, &history::of_entries(&entries)) {
+            suspects.push(key);
+        }
+    }
+    Ok((suspects, false))
+}
+
+/// The keys that were changed directly at the origin. The rows follow forwarded writes by themselves.
+async fn confirm_all(
+    estate: &Estate<'_>,
+    suspects: Vec<ObjectKey>,
+) -> Result<Vec<ObjectKey>, Error> {
+    let mismatches = all(suspects.into_iter().map(|key| examine(estate, key))).await?;
+    if mismatches.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    sleep(NOTED_AFTER).await;
+    let written = Permits::read(estate).await?.keys();
+    all(mismatches.into_iter().map(|first| confirm(estate, first, &written))).await
+}
+
+async fn examine(estate: &Estate<'_>, key: ObjectKey) -> Result<Option<Mismatch>, Error> {
+    let seen = look(estate, &key).await?;
+    Ok((!seen.is_unchanged()).then(|| Mismatch { key, digest: history::digest(&seen.known) }))
+}
+
+/// `written` has the keys with a permit.
+async fn confirm(
+    estate: &Estate<'_>,
+    first: Mismatch,
+    written: &BTreeSet<ObjectKey>,
+) -> Result<Option<ObjectKey>, Error> {
+    let is_forwarded = written.contains(&first.key);
+    if is_forwarded && estate.bucket.follow_write(&first.key).await.map_err(failed)? {
+        return Ok(None);
+    }
+
+    let second = examine(estate, first.key).await?;
+    Ok(second.filter(|second| second.digest == first.digest).map(|second| second.key))
+}
+
+async fn follow(estate: &Estate<'_>, key: ObjectKey) -> Result<Option<()>, Error> {
+    Ok(estate.bucket.follow_versions(&key, None).await.map_err(failed)?.then_some(()))
+}
+
+/// After the cutover, only the shard knows which versions clients have removed. Returns the key of a stray.
+async fn report(estate: &Estate<'_>, key: ObjectKey) -> Result<Option<ObjectKey>, Error> {
+    if !estate.bucket.sight(&key, Occasion::Doubt).await.map_err(failed)? {
+        let subject = format!("{:?}", key.as_str());
+        return Err(Error::Rejected { subject, rejection: Rejection::Superseded });
+    }
+
+    let catalog = estate.proposer.catalog();
+    let from = key.to_string();
+    let strays =
+        queries::strays(catalog, FRESH, shard(estate, &key), estate.row().id, from, 1).await?;
+    Ok(strays.into_iter().map(|stray| stray.key).find(|stray| *stray == key))
+}
+
+async fn look(estate: &Estate<'_>, key: &ObjectKey) -> Result<VersionsSighting, Error> {
+    estate.bucket.look_at_versions(key, None).await.map_err(failed)
+}
+
+fn shard(estate: &Estate<'_>, key: &ObjectKey) -> GroupId {
+    shard_of(estate.row().id, key, estate.proposer.catalog().cluster().shards)
+}

@@ -1,0 +1,155 @@
+//! The calls of `vaultaire migrate`, which directs adoption and moves for all buckets of a server.
+//! The command keeps no state of its own: it derives each next step from `GetMigration`.
+
+mod settings;
+mod differences;
+
+use vaultaire_cluster::error::Error;
+use vaultaire_data::buckets;
+use vaultaire_planning::learning::adopted::Adopted;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::changes::BucketChange;
+use vaultaire_proto::row::import::{ImportRecord, ImportedSettings};
+use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::row::{Bucket, BucketExtras, BucketPhase};
+use vaultaire_proto::{BucketId, BucketName, Consistency, Operation, TimeMs};
+use vaultaire_runtime::admin::MigrationStage;
+use vaultaire_runtime::grpc::handler::{Effect, reads};
+use vaultaire_runtime::grpc::names;
+use vaultaire_runtime::{admin, handlers};
+
+use self::settings::Translation;
+use crate::adoption::{AdoptionContext, owning};
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+handlers! {
+    context: AdoptionContext;
+    GetMigrationRequest => get, reads;
+    ImportBucketRequest => import,
+        |request| Effect::on(&request.name).unless(request.validate_only);
+}
+
+async fn get(
+    ctx: &AdoptionContext,
+    request: admin::GetMigrationRequest,
+) -> Result<admin::GetMigrationResponse, Error> {
+    let name = names::new_bucket(&request.name)?;
+    let mut response = admin::GetMigrationResponse::default();
+    let Some((row, extras)) = find(ctx, &name).await? else {
+        response.set_stage(MigrationStage::Absent);
+        return Ok(response);
+    };
+    if !is_from(&extras, &source_of(&request.url, &name)) {
+        response.set_stage(MigrationStage::NameTaken);
+        return Ok(response);
+    }
+
+    response.is_imported = extras.import.is_some();
+    let record = extras.import.unwrap_or_default();
+    response.set_stage(stage_of(row.rules.adoption, &record));
+    response.owner = buckets::owner(&ctx.proposer, row.owner).await?;
+    response.check = record.compared.map(|time| admin::SourceCheck {
+        compared_ms: time.0,
+        has_searched_drives: record.has_searched_drives,
+    });
+
+    if let Some(origin) = extras.origin {
+        let adopted = Adopted { row, origin };
+        (response.custody, response.problems) = owning::status(ctx, &adopted, None).await?;
+    }
+    Ok(response)
+}
+
+async fn find(
+    ctx: &AdoptionContext,
+    name: &BucketName,
+) -> Result<Option<(Bucket, BucketExtras)>, Error> {
+    let catalog = ctx.proposer.catalog();
+    let row = queries::bucket(catalog, FRESH, name.clone()).await?;
+    let Some(row) = row.filter(|row| row.phase != BucketPhase::Deleted) else { return Ok(None) };
+
+    let extras = queries::bucket_extras(catalog, FRESH, row.id).await?;
+    Ok(Some((row, extras)))
+}
+
+fn source_of(url: &str, name: &BucketName) -> String {
+    format!("{url}/{name}")
+}
+
+fn is_from(extras: &BucketExtras, source: &str) -> bool {
+    match (&extras.origin, &extras.import) {
+        (Some(origin), _) => format!("{}/{}", origin.url, origin.name) == source,
+        (None, Some(record)) => record.source == source,
+        (None, None) => false,
+    }
+}
+
+fn stage_of(mode: Option<AdoptionMode>, record: &ImportRecord) -> MigrationStage {
+    match mode {
+        Some(AdoptionMode::ReadOnly) => MigrationStage::ReadOnly,
+        Some(AdoptionMode::Shared) => MigrationStage::Shared,
+        Some(AdoptionMode::Indexing) => MigrationStage::Indexing,
+        Some(AdoptionMode::Owned) => MigrationStage::Moving,
+        Some(AdoptionMode::Returning | AdoptionMode::Closing | AdoptionMode::Clearing) => {
+            MigrationStage::RollingBack
+        }
+        Some(AdoptionMode::Parting | AdoptionMode::Parted) => MigrationStage::Verifying,
+        None if record.is_complete => MigrationStage::Complete,
+        None => MigrationStage::Detached,
+    }
+}
+
+async fn import(
+    ctx: &AdoptionContext,
+    request: admin::ImportBucketRequest,
+) -> Result<admin::ImportBucketResponse, Error> {
+    ctx.control.ensure_groups()?;
+    ensure_supported(ctx).await?;
+
+    let name = names::new_bucket(&request.name)?;
+    let source = source_of(&request.url, &name);
+    let found = find(ctx, &name).await?.filter(|(_, extras)| is_from(extras, &source));
+    let former = found.as_ref().and_then(|(_, extras)| extras.import.clone());
+    let mut record = former.clone().unwrap_or_default();
+
+    let asked = request.settings.unwrap_or_default();
+    let Translation { settings, mut notes, expiring_rules } =
+        Translation::new(&name, &asked, &record.enabled_rules)?;
+    if let Some((_, extras)) = &found {
+        notes.extend(differences::notes(extras, &settings));
+    }
+
+    let response = admin::ImportBucketResponse { notes, expiring_rules };
+    if request.validate_only || record.is_complete {
+        return Ok(response);
+    }
+    let Some((row, _)) = found else {
+        return Err(Error::Unmet(format!("bucket {name} is not adopted from {source}")));
+    };
+
+    record.source = source;
+    record.is_complete = row.rules.adoption.is_none();
+    record.enabled_rules.extend(response.expiring_rules.iter().cloned());
+    record.enabled_rules.sort_unstable();
+    record.enabled_rules.dedup();
+    if let Some(check) = request.check.filter(|_| !record.is_complete) {
+        record.compared = Some(TimeMs(check.compared_ms));
+        record.has_searched_drives = check.has_searched_drives;
+    }
+
+    if former.as_ref() != Some(&record) {
+        buckets::change(&ctx.control, &row, BucketChange::Import { record, settings }).await?;
+    }
+    Ok(response)
+}
+
+/// Also for a validation, so that a dry run names an unfinished upgrade.
+async fn ensure_supported(ctx: &AdoptionContext) -> Result<(), Error> {
+    let change = BucketChange::Import {
+        record: ImportRecord::default(),
+        settings: ImportedSettings::default(),
+    };
+    let operation = Operation::ChangeBucket { bucket: BucketId::default(), change };
+    ctx.control.ensure_supported(&operation).await
+}

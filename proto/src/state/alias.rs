@@ -1,0 +1,45 @@
+//! The index from aliases to version ids. It has a row for each version that has an alias, so
+//! `version::find` serves every command and query that names one.
+
+use crate::id::{BucketId, VersionId};
+use crate::name::ObjectKey;
+use crate::object::VersionEntry;
+use crate::state::{key, rows};
+use crate::tables::{Reader, Tables};
+
+/// The id of the version whose alias has the id `alias`.
+pub(crate) fn resolve(
+    reader: &dyn Reader,
+    bucket: BucketId,
+    key: &ObjectKey,
+    alias: VersionId,
+) -> Option<VersionId> {
+    rows::get(reader, &key::version_alias(bucket, key, alias))
+}
+
+pub(crate) fn add(
+    tables: &mut dyn Tables,
+    bucket: BucketId,
+    key: &ObjectKey,
+    entry: &VersionEntry,
+) {
+    if let Some(alias) = entry.alias().and_then(VersionId::of_name) {
+        rows::put(tables, key::version_alias(bucket, key, alias), &entry.id());
+    }
+}
+
+pub(crate) fn remove(
+    tables: &mut dyn Tables,
+    bucket: BucketId,
+    key: &ObjectKey,
+    entry: &VersionEntry,
+) {
+    let Some(alias) = entry.alias().and_then(VersionId::of_name) else { return };
+    let row_key = key::version_alias(bucket, key, alias);
+
+    // Two regions that migrated the same source may have given one alias to two versions.
+    let indexed: Option<VersionId> = rows::get(&*tables, &row_key);
+    if indexed == Some(entry.id()) {
+        tables.delete(&row_key);
+    }
+}

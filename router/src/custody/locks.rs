@@ -1,0 +1,79 @@
+//! Reads the retention and the legal hold of an original at its origin.
+//!
+//! Listings do not have locks, and indexing makes no request for each version. So a shard treats an original
+//! as locked until its move, or a request that depends on its locks, has read them. They cannot have changed
+//! by then, because the cutover waits for all forwarded changes.
+
+use http::HeaderMap;
+use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::command::custody::{OriginalChange, VersionsChange};
+use vaultaire_proto::object::guards::Retention;
+use vaultaire_proto::object::{Version, VersionEntry};
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::{ObjectKey, Operation, Response};
+use vaultaire_storage::origin::refusal::OriginError;
+use vaultaire_storage::origin::tags::Original;
+
+use crate::adopted::owned::changing;
+use crate::call::Context;
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::{commit, http_date, object_lock, request_id};
+
+/// Afterwards the row of the selected version has its locks, if it is an original.
+pub async fn load(
+    ctx: &Context,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    selector: Option<VersionSelector>,
+) -> Result<(), Error> {
+    if bucket.rules.lock.is_none() {
+        return Ok(());
+    }
+    let found = super::entry(ctx, bucket.id, key, selector).await?.and_then(VersionEntry::object);
+    let Some(original) = found.filter(Version::has_unread_locks) else { return Ok(()) };
+
+    let origin = ctx.origins.of(ctx, bucket).await?;
+    let object =
+        Original { client: &origin.client, key: key.as_str(), version: original.source_id() };
+    let (retention, legal_hold) = read(object, &HeaderMap::new()).await.map_err(|error| {
+        tracing::warn!(bucket = %bucket.name, %key, %error, "the locks of a version cannot be read in the source bucket");
+        let message = "The locks of this version cannot be read in the source bucket, so it stays \
+            protected; try again.";
+        Error::with(Code::ServiceUnavailable, message)
+    })?;
+
+    let locks = VersionsChange::SetLocks { version: original.id, retention, legal_hold };
+    let operation = Operation::ChangeOriginal {
+        bucket: bucket.id,
+        owner: bucket.owner,
+        key: key.clone(),
+        change: OriginalChange::Versions(locks),
+    };
+    match commit::commit(ctx, ctx.shard(bucket, key), request_id::fresh(), operation).await? {
+        Response::Done => Ok(()),
+        _ => Err(changing()),
+    }
+}
+
+/// Takes from the headers of a GET what they have. A missing header proves nothing, since stores omit
+/// those that the key may not read.
+pub(super) async fn read(
+    object: Original<'_>,
+    headers: &HeaderMap,
+) -> Result<(Option<Retention>, bool), OriginError> {
+    let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+    let mode = text(object_lock::MODE).and_then(|mode| object_lock::parse_mode(mode).ok());
+    let until = text(object_lock::UNTIL).and_then(http_date::parse_any);
+    let hold = text(object_lock::HOLD).and_then(|status| object_lock::parse_hold(status).ok());
+
+    let retention = match mode.zip(until) {
+        Some((mode, until)) => Some(Retention { mode, until }),
+        None => object.retention().await?,
+    };
+    let legal_hold = match hold {
+        Some(is_on) => is_on,
+        None => object.legal_hold().await?,
+    };
+    Ok((retention, legal_hold))
+}

@@ -1,0 +1,396 @@
+"""`vaultaire migrate` against a real MinIO and a real SeaweedFS."""
+
+import base64
+import datetime
+import json
+import os
+import pathlib
+import subprocess
+import tempfile
+import time
+
+import minio_identities
+import servers
+import tools
+from case import client, equal, eventually, refused
+from cluster import BUCKET, COMMAND_MAX_S
+from harness import MIB, check, payload
+from locations import Bucket
+from transport import self_signed
+from trial import NODE_VARIABLES
+from writers import Record, history, writing
+
+OBJECTS = 150
+# Moves then last long enough to be interrupted.
+SLOW_MOVES = "[tiering]\ncommands_per_second = 40\n"
+TAGS = [{"Key": "team", "Value": "blue"}]
+SECRET_TEXT = b"a text that no disk of the cluster may show"
+
+
+class Operator:
+    """A node, and the `migrate` command for one source."""
+
+    def __init__(self, case, endpoint, *options):
+        self.case = case
+        self.here = case.region("here", variables=NODE_VARIABLES)
+        secret_file = self.here.file("source-secret", endpoint.secret_key)
+        self.line = ["migrate", endpoint.url, "--access-key", endpoint.access_key, "--secret-key-file", secret_file]
+        self.line += ["--ca-file", endpoint.ca_file] if endpoint.ca_file else []
+        self.line += options
+
+    def run(self, *options):
+        return self.here.cli(*self.line, *options)
+
+    def fails(self, *options, outcome):
+        ended = self.here.attempt(*self.line, *options)
+        equal(ended.returncode, 1, f"the exit code of {options}: {ended.stderr}")
+        report = json.loads(ended.stdout)
+        equal(report["outcome"], outcome, f"the outcome of {options}: {ended.stdout}")
+        return report
+
+    def start(self, *options):
+        return RunningCommand(self, options)
+
+    def cluster_state(self):
+        listings = [self.here.cli(subject, "list") for subject in ("bucket", "user", "group")]
+        return [*listings, self.here.cli("adopt", "status")]
+
+
+class RunningCommand:
+    def __init__(self, operator, options):
+        here = operator.here
+        folder = pathlib.Path(tempfile.mkdtemp(dir=here.folder))
+        self.stdout, self.stderr = folder / "stdout.log", folder / "stderr.log"
+
+        line = [here.binary, "--json", *operator.line, *options, "--data-dir", here.data_dir]
+        with self.stdout.open("w") as stdout, self.stderr.open("w") as stderr:
+            self.process = subprocess.Popen(line, stdin=subprocess.DEVNULL, stdout=stdout, stderr=stderr)
+        operator.case.callback(self.kill)
+
+    def wait_for(self, *prefixes):
+        """Returns while the command is running, once it has shown a line with one of these beginnings."""
+
+        def has_shown():
+            check(self.process.poll() is None, f"the command ended before {prefixes}: {self.output()}")
+            return any(line.startswith(prefixes) for line in self.stderr.read_text().splitlines())
+
+        eventually(has_shown, f"the progress {prefixes}")
+
+    def wait_for_cutover(self, name):
+        self.wait_for(*(f"{name}: {activity}" for activity in ("moving", "searching", "verifying", "complete")))
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    def report(self):
+        equal(self.process.wait(COMMAND_MAX_S), 0, f"the exit code: {self.output()}")
+        return json.loads(self.stdout.read_text())
+
+    def output(self):
+        return self.stderr.read_text() + self.stdout.read_text()
+
+
+def by_name(report):
+    return {bucket["name"]: bucket for bucket in report["buckets"]}
+
+
+def says(lines, *words):
+    check(any(all(word in line for word in words) for line in lines), f"no line has {words}: {lines}")
+
+
+def new_bucket(s3, name, objects=1, **options):
+    s3.create_bucket(Bucket=name, **options)
+    record = Record(name)
+
+    # A new SeaweedFS fails some concurrent writes.
+    for number in range(objects):
+        record.put(s3, f"old/{number:04}", payload(100 + number, name))
+    return record
+
+
+def set_versioning(s3, name, status):
+    s3.put_bucket_versioning(Bucket=name, VersioningConfiguration={"Status": status})
+
+
+def set_expiry(s3, name, status):
+    rule = {"ID": "scratch", "Status": status, "Filter": {"Prefix": "tmp/"}, "Expiration": {"Days": 30}}
+    s3.put_bucket_lifecycle_configuration(Bucket=name, LifecycleConfiguration={"Rules": [rule]})
+
+
+def add_plain(s3):
+    record = new_bucket(s3, "plain", OBJECTS)
+    record.current["old/parts"] = payload(6 * MIB, "parts")
+    Bucket(s3, "plain").write_parts("old/parts", record.current["old/parts"])
+
+    record.put(s3, "old/tagged", b"tagged", Tagging="team=blue", Metadata={"camera": "one"})
+    s3.put_bucket_tagging(Bucket="plain", Tagging={"TagSet": TAGS})
+    return record
+
+
+def add_history(s3, name):
+    record = new_bucket(s3, name)
+    set_versioning(s3, name, "Enabled")
+    for number in range(3):
+        record.put(s3, "old/edited", f"edit {number}".encode())
+
+    record.put(s3, "old/deleted", b"behind a delete marker")
+    record.delete(s3, "old/deleted")
+    return record
+
+
+def add_minio_buckets(s3, until):
+    """Returns the records, and the ID of a locked version."""
+    plain = add_plain(s3)
+    plain.put(s3, "photo/thumb", b"hidden")
+    plain.put(s3, "photo", b"hides the thumbnail")
+    check("photo/thumb" not in Bucket(s3, "plain").sizes(), "MinIO lists the hidden object")
+    set_expiry(s3, "plain", "Enabled")
+
+    suspended = add_history(s3, "suspended")
+    set_versioning(s3, "suspended", "Suspended")
+    suspended.put(s3, "old/edited", b"the null version")
+
+    locked = new_bucket(s3, "locked", ObjectLockEnabledForBucket=True)
+    lock = {"ObjectLockMode": "COMPLIANCE", "ObjectLockRetainUntilDate": until, "ObjectLockLegalHoldStatus": "ON"}
+    version_id = locked.put(s3, "old/contract", b"contract", **lock)["VersionId"]
+
+    encrypted = new_bucket(s3, "encrypted")
+    rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
+    s3.put_bucket_encryption(Bucket="encrypted", ServerSideEncryptionConfiguration={"Rules": [rule]})
+    encrypted.put(s3, "old/secret", SECRET_TEXT)
+
+    return [plain, add_history(s3, "versioned"), suspended, locked, encrypted], version_id
+
+
+def mc(people, *arguments):
+    """Runs MinIO's client, whose alias is `store`."""
+    endpoint = people.endpoint
+    program = os.path.join(tools.vault_and_mc(tempfile.gettempdir()), "bin", "mc")
+    alias = endpoint.url.replace("://", f"://{endpoint.access_key}:{endpoint.secret_key}@")
+    variables = {"HOME": people.folder, "PATH": os.environ["PATH"], "MC_HOST_store": alias, "MC_UPDATE": "off"}
+
+    ended = subprocess.run([program, *arguments], env=variables, capture_output=True, text=True, check=False)
+    check(ended.returncode == 0, f"mc {arguments}: {ended.stderr}")
+
+
+def snapshot(s3, names):
+    return {name: history(s3, name) for name in names}
+
+
+def old_entries(histories):
+    return {name: [one for one in entries if one["Key"].startswith("old/")] for name, entries in histories.items()}
+
+
+def replace_minio(case):
+    """Three commands replace a MinIO under load, although the node, MinIO and the command are killed."""
+    certificates = os.path.dirname(self_signed(case, "certificates"))
+    kms_key = f"own-key:{base64.b64encode(os.urandom(32)).decode()}"
+    minio = servers.minio_server(case, certificates=certificates, MINIO_KMS_SECRET_KEY=kms_key)
+    source = minio.s3
+
+    until = datetime.datetime.now(datetime.UTC).replace(microsecond=0) + datetime.timedelta(days=1)
+    records, locked_version = add_minio_buckets(source, until)
+    people = minio_identities.populate(case, minio.endpoint)
+    mc(people, "quota", "set", "store/plain", "--size", "1GiB")
+    access = people.matrix(minio.endpoint)
+
+    names = [record.name for record in records]
+    before = snapshot(source, names)
+    options = ["--iam-export", people.export(), "--bucket-export", people.export_buckets()]
+    options += ["--source-drive", os.path.join(case.folder, "minio")]
+    options += ["--export-keys", os.path.join(case.folder, "keys.json")]
+    operator = Operator(case, minio.endpoint, *options)
+    here = operator.here
+    here.configure("", SLOW_MOVES)
+
+    plan = operator.run("--dry-run")
+    equal(sorted(by_name(plan)), sorted([*names, *minio_identities.BUCKETS]), "the buckets of the plan")
+    equal([plan["identities"][kind] for kind in ("users", "service_accounts")], [7, 3], "the identities of the plan")
+    equal(by_name(plan)["versioned"]["listed"]["versions"], 5, "the versions of the plan")
+    says(by_name(plan)["plain"]["notes"], "photo/thumb")
+    says(by_name(plan)["plain"]["notes"], "scratch", "disable")
+
+    served = operator.run()
+    equal(served["outcome"], "serving", "the second command")
+    mc(people, "ilm", "rule", "edit", "--disable", "--id", "scratch", "store/plain")
+
+    # The applications keep their key. They repeat requests themselves, so that their record has every attempt.
+    cluster = people.client(here.endpoint, "administrator", attempts=1)
+    with writing(cluster, records):
+        command = operator.start("--cut-over")
+        command.wait_for(*(f"{name}: indexing" for name in names))
+        here.kill()
+        here.start()
+
+        command.wait_for("plain: moving")
+        minio.process.kill()
+        minio.process.wait()
+        time.sleep(1)
+        minio = minio.start()
+
+        for name in names:
+            command.wait_for_cutover(name)
+        command.kill()
+
+        at_cutover = snapshot(source, names)
+        report = operator.start("--cut-over").report()
+
+    equal(report["outcome"], "complete", "the third command")
+    equal({bucket["completeness"] for bucket in report["buckets"]}, {"drives-searched"}, "the proof")
+    shown = json.dumps([plan, served, report]) + command.output()
+    check(not any(secret in shown for secret in people.secrets), "a report shows a secret")
+
+    equal(snapshot(source, names), at_cutover, "the source after the cutover")
+    equal(old_entries(at_cutover), old_entries(before), "the objects that the source had before")
+    minio.process.kill()
+    minio.process.wait()
+
+    for record in records:
+        record.check(cluster)
+    equal(old_entries(snapshot(cluster, names)), old_entries(before), "version IDs, dates and ETags")
+    check_settings(here, cluster)
+    check_lock(cluster, locked_version, until)
+    minio_identities.same_access(access, people.matrix(here.endpoint))
+
+
+def check_settings(here, s3):
+    equal(s3.get_bucket_tagging(Bucket="plain")["TagSet"], TAGS, "the bucket's tags")
+    equal(Bucket(s3, "plain").tags("old/tagged"), {"team": "blue"}, "an object's tags")
+    equal(here.cli("bucket", "quota", "plain")["size_bytes_max"], 1024 * MIB, "the quota")
+
+    [rule] = s3.get_bucket_lifecycle_configuration(Bucket="plain")["Rules"]
+    equal((rule["Status"], rule["Expiration"]), ("Enabled", {"Days": 30}), "the lifecycle rule")
+
+    states = [s3.get_bucket_versioning(Bucket=name).get("Status") for name in ("plain", "versioned", "suspended")]
+    equal(states, [None, "Enabled", "Suspended"], "the versioning states")
+
+    block = s3.get_public_access_block(Bucket=minio_identities.DOCS)["PublicAccessBlockConfiguration"]
+    equal(sorted(name for name, is_on in block.items() if is_on), ["BlockPublicAcls", "IgnorePublicAcls"], "the block")
+
+    equal(Bucket(s3, "encrypted").head("old/secret")["ServerSideEncryption"], "AES256", "the encryption")
+    files = [path for path in pathlib.Path(here.folder, "disk-1").rglob("*") if path.is_file()]
+    check(files and not any(SECRET_TEXT in path.read_bytes() for path in files), "a disk has the plain text")
+
+
+def check_lock(s3, version_id, until):
+    version = {"Bucket": "locked", "Key": "old/contract", "VersionId": version_id}
+    retention = s3.get_object_retention(**version)["Retention"]
+    equal(retention, {"Mode": "COMPLIANCE", "RetainUntilDate": until}, "the retention")
+    equal(s3.get_object_legal_hold(**version)["LegalHold"], {"Status": "ON"}, "the legal hold")
+
+    with refused("AccessDenied"):
+        s3.delete_object(**version)
+
+
+def replace_seaweedfs(case):
+    """Three commands move the objects of a SeaweedFS under load, although the node and the command are killed."""
+    store = servers.seaweedfs(case)
+    source = client(store.endpoint)
+    records = [add_plain(store.s3), new_bucket(store.s3, "folders")]
+    for key in ("docs.html", "docs/a", "docs/deep/b"):
+        records[1].put(store.s3, key, key.encode())
+
+    cors = [{"AllowedMethods": ["GET"], "AllowedOrigins": ["https://app.example.com"], "MaxAgeSeconds": 60}]
+    source.put_bucket_cors(Bucket="folders", CORSConfiguration={"CORSRules": cors})
+
+    def source_state():
+        pages = [page for record in records for page in Bucket(source, record.name).pages("list_objects_v2")]
+        return [(entry["Key"], entry["ETag"], entry["LastModified"]) for page in pages for entry in page["Contents"]]
+
+    operator = Operator(case, store.endpoint, "--accept-unlisted")
+    here = operator.here
+    here.configure("", SLOW_MOVES)
+    equal(by_name(operator.run("--dry-run"))["plain"]["listed"]["objects"], len(records[0].current), "the plan")
+    operator.run()
+
+    with writing(here.s3, records):
+        command = operator.start("--cut-over")
+        for record in records:
+            command.wait_for_cutover(record.name)
+        at_cutover = source_state()
+
+        command.kill()
+        here.kill()
+        here.start()
+        report = operator.start("--cut-over").report()
+
+    equal({bucket["completeness"] for bucket in report["buckets"]}, {"not-proven"}, "what listings prove")
+    equal(source_state(), at_cutover, "the source after the cutover")
+    store.process.kill()
+    store.process.wait()
+
+    for record in records:
+        record.check(here.s3)
+    equal(here.s3.get_bucket_cors(Bucket="folders")["CORSRules"], cors, "the CORS rules")
+
+
+def migrate_refusals(case):
+    """A dry run and a blocked run change nothing. What is left behind fails the command, and its advice works."""
+    source = servers.minio_server(case)
+    s3 = source.s3
+    photos = new_bucket(s3, "photos", 3)
+    photos.put(s3, "photo/thumb", b"hidden")
+    photos.put(s3, "photo", b"hides the thumbnail")
+    s3.put_bucket_tagging(Bucket="photos", Tagging={"TagSet": TAGS})
+    set_expiry(s3, "photos", "Enabled")
+    s3.create_multipart_upload(Bucket="photos", Key="unfinished")
+    new_bucket(s3, BUCKET)
+
+    operator = Operator(case, source.endpoint)
+    check_blockers(operator, s3)
+
+    operator.line += ["--bucket", "photos"]
+    operator.run()
+    operator.here.s3.delete_bucket_tagging(Bucket="photos")
+    set_expiry(s3, "photos", "Disabled")
+    check_problems(operator, s3, photos, os.path.join(case.folder, "minio"))
+
+
+def check_blockers(operator, s3):
+    here = operator.here
+    before = (operator.cluster_state(), snapshot(s3, ["photos", BUCKET]))
+
+    plan = operator.run("--dry-run", "--bucket", "photos")
+    says(plan["notes"], "--source-drive", "--accept-unlisted")
+    says(by_name(plan)["photos"]["notes"], "incomplete multipart")
+    check(plan["estimate"]["seconds"] and plan["estimate"]["transfer_nano_usd"] is None, f"the estimate: {plan}")
+
+    says(by_name(operator.fails(outcome="blocked"))[BUCKET]["blockers"], "another bucket")
+    report = operator.fails("--cut-over", "--bucket", "photos", outcome="blocked")
+    says(by_name(report)["photos"]["blockers"], "scratch", "disable")
+
+    damaged = here.file("damaged.zip", "PK, and nothing else")
+    for option in ("--iam-export", "--bucket-export"):
+        here.refuses(*operator.line, "--bucket", "photos", option, damaged, saying=["damaged.zip"], code=2)
+    here.refuses(*operator.line, "--source-drive", here.folder, saying=["not a drive of MinIO"], code=2)
+    here.refuses(*operator.line, "--bucket", "absent", saying=["no bucket"], code=2)
+
+    equal((operator.cluster_state(), snapshot(s3, ["photos", BUCKET])), before, "the cluster and the source")
+
+
+def check_problems(operator, s3, photos, drive):
+    here = operator.here
+
+    def problem(*options):
+        return [by_name(operator.fails("--cut-over", *options, outcome="incomplete"))["photos"]["problem"]]
+
+    says(problem(), "cannot prove", "--source-drive")
+
+    operator.line += ["--source-drive", drive]
+    photos.put(s3, "direct", b"written after the cutover")
+    says(problem(), "directly", "adopt resolve photos --keep source")
+    here.cli("adopt", "resolve", "photos", "--keep", "source")
+    equal(operator.run("--cut-over")["outcome"], "complete", "after the conflict was resolved")
+
+    here.s3.delete_bucket_lifecycle(Bucket="photos")
+    s3.put_object(Bucket="photos", Key="late", Body=b"written after the end")
+    says(problem(), "late", "copy")
+    photos.put(here.s3, "late", b"written after the end")
+    equal(operator.run("--cut-over")["outcome"], "complete", "after the object was copied")
+
+    photos.check(here.s3)
+    with refused("NoSuchTagSet"):
+        here.s3.get_bucket_tagging(Bucket="photos")
+    with refused("NoSuchLifecycleConfiguration"):
+        here.s3.get_bucket_lifecycle_configuration(Bucket="photos")
