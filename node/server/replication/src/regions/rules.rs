@@ -323,6 +323,8 @@ async fn stop(
     let abandoned = stopped.map(|link| link.waiting + link.parked + link.held).sum();
     let left = if rules.is_empty() { Replication::default() } else { Replication { role, rules } };
     buckets::change(&ctx.control, &bucket, BucketChange::Replication(left)).await?;
+    status::purge_removed_links(ctx, bucket.id).await?;
+
     Ok(admin::StopReplicationResponse { abandoned })
 }
 

@@ -231,16 +231,42 @@ async fn requeue(
             queries::links(ctx.proposer.catalog(), FRESH, shard, Some(bucket.id)).await?.links
         {
             count += link.backlog(lane).count;
-            // Each page takes a row at least. What is parked anew meanwhile may stay.
-            for _ in 0..=link.backlog(lane).count {
-                let page = Operation::ChangeLink { bucket: bucket.id, link: link.id, change };
-                match ctx.proposer.commit(shard, page).await? {
-                    Response::Pruned { more: true } => {}
-                    Response::Pruned { more: false } => break,
-                    other => return Err(unexpected(&request.bucket, "change of a link", other)),
-                }
-            }
+            change_rows(ctx, shard, &link, change, link.backlog(lane).count).await?;
         }
     }
     Ok(admin::RequeueReplicasResponse { count })
+}
+
+/// Deletes the queues of a bucket's removed links. The sender would do so later, but a new rule for
+/// the same destination would meanwhile send the rows that the operator has abandoned.
+pub async fn purge_removed_links(ctx: &ReplicationContext, bucket: BucketId) -> Result<(), Error> {
+    for shard in ctx.proposer.shards() {
+        let links = queries::links(ctx.proposer.catalog(), FRESH, shard, Some(bucket)).await?.links;
+
+        for LinkProgress { link, .. } in links.iter().filter(|one| one.link.needs_purge()) {
+            let rows = link.new.count + link.existing.count + link.parked.count + link.held.count;
+            change_rows(ctx, shard, link, LinkChange::Purge, rows).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Applies a change to `rows` rows of a link. Each page takes at least one row, so rows that are
+/// added meanwhile may stay.
+async fn change_rows(
+    ctx: &ReplicationContext,
+    shard: GroupId,
+    link: &Link,
+    change: LinkChange,
+    rows: u64,
+) -> Result<(), Error> {
+    for _ in 0..=rows {
+        let page = Operation::ChangeLink { bucket: link.bucket, link: link.id, change };
+        match ctx.proposer.commit(shard, page).await? {
+            Response::Pruned { more: true } => {}
+            Response::Pruned { more: false } => break,
+            other => return Err(unexpected(&link.remote, "change of a link", other)),
+        }
+    }
+    Ok(())
 }
