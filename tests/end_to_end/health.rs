@@ -59,6 +59,14 @@ async fn a_full_disk_is_no_problem_of_clients_while_others_have_room() {
         put(&cluster, number % 3 + 1, &key(number), body.clone()).await;
     }
     let name = format!("hot@{small}");
+    // Placement avoids a disk on which an object would leave little room. Only smaller objects
+    // then bring the disk below the limit.
+    let mut count = 60;
+    while problem(&cluster, small, &name).is_empty() {
+        assert!(count < 600, "the small disk does not fill");
+        put(&cluster, small, &key(count), vec![7; OBJECT_BYTES >> (1 + count % 6)]).await;
+        count += 1;
+    }
     told("a full disk", || {
         let said = [problem(&cluster, 1, &name), problem(&cluster, small, &name)];
         check(said.iter().all(|said| said.contains("are free")), said.join("; "))
@@ -73,7 +81,7 @@ async fn a_full_disk_is_no_problem_of_clients_while_others_have_room() {
     }
 
     let client = cluster.client(1);
-    for number in 0..60 {
+    for number in 0..count {
         let deleted = client.delete_object().bucket("data").key(key(number)).send().await;
         deleted.expect("deletions always work");
     }
