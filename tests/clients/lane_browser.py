@@ -6,6 +6,7 @@ import json
 import os
 import queue
 import shutil
+import signal
 import subprocess
 import threading
 import time
@@ -129,6 +130,13 @@ def flags(lane):
     sandbox = ["--no-sandbox"] if hasattr(os, "geteuid") and os.geteuid() == 0 else []
     # The server's certificate is its own.
     return [*FLAGS, *profile, *sandbox, *(["--ignore-certificate-errors"] if lane.endpoint.is_tls else [])]
+
+
+def rendered(lane, address):
+    """Returns the page after its scripts have run. Chromium sometimes crashes on a busy machine, and is then started once more."""
+    command = shutil.which("chromium"), *flags(lane), "--dump-dom", address
+    first = lane.command(*command, ok=(0, -signal.SIGSEGV))
+    return (first.stdout if first.returncode == 0 else lane.output(*command)).decode()
 
 
 @contextlib.contextmanager

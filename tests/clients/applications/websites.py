@@ -2,12 +2,11 @@
 
 import http.client
 import json
-import shutil
 
 from case import equal, put
 from cluster import BUCKET
 from harness import check
-from lane_browser import flags
+from lane_browser import rendered
 
 DOMAIN = "web.localhost"
 PAGES = {
@@ -72,7 +71,7 @@ def website(case):
         equal(visit(path, **headers), expected, f"{path} {headers}")
     lane = case.lane(here)
     for path, title in (("/manual", "lost"), ("/manual/", "docs with script")):
-        page = lane.output(shutil.which("chromium"), *flags(lane), "--dump-dom", f"http://{host}{path}").decode()
+        page = rendered(lane, f"http://{host}{path}")
         check(f"<title>{title}</title>" in page, f"the browser shows {page} for {path}")
     allow("s3:*")
     equal([visit("/index.html", method)[0] for method in ("PUT", "POST", "DELETE", "HEAD")], [405, 405, 405, 200], "other methods")
