@@ -242,6 +242,8 @@ pub struct ShardBucket {
     pub shared: Option<SharedBucket>,
     /// Whether all its versions have timed IDs, which sort correctly in other regions.
     pub has_only_timed_ids: bool,
+    /// Whether one of its versions has or had an alias, from a migration or as a replica.
+    pub has_aliases: bool,
     /// Only a mode that has rows.
     pub adoption: Option<AdoptionMode>,
 }

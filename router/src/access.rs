@@ -29,7 +29,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::principal::Principal;
-use crate::{acl, alias, limits, query};
+use crate::{acl, alias, limits};
 
 /// What a request needs permission for: actions on its bucket, or on one of the bucket's objects.
 #[derive(Clone, Copy, Debug)]
@@ -335,9 +335,11 @@ pub async fn hide_absence(
     error: Error,
 ) -> Error {
     if error.is(Code::NoSuchVersion)
-        && let Some(text) = wanted.version.filter(|text| alias::must_exist(bucket, text))
+        && let Some(key) = wanted.key
+        && let Err(invalid) =
+            Box::pin(alias::check(ctx, bucket, key.as_str(), wanted.version)).await
     {
-        return query::invalid_version(text);
+        return invalid;
     }
 
     let call = wanted.call;

@@ -204,6 +204,7 @@ fn needs_permit_now(call: &Call) -> Result<bool, Error> {
     Ok(match call.operation {
         Operation::PutObject => !upload::is_long(call)?,
         Operation::DeleteObject
+        | Operation::CreateMultipartUpload
         | Operation::CompleteMultipartUpload
         | Operation::PutObjectTagging
         | Operation::DeleteObjectTagging

@@ -25,7 +25,7 @@ use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::custody::{self, Deviation, Fingerprint};
 use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::origin::AdoptionMode;
-use vaultaire_proto::row::{Bucket, Versioning};
+use vaultaire_proto::row::{Bucket, BucketExtras, Versioning};
 use vaultaire_proto::{
     BucketId, Catalog, CatalogError, Consistency, ETag, ObjectKey, Operation, Rejection, Response,
 };
@@ -232,6 +232,13 @@ pub(crate) async fn head(
     key: &ObjectKey,
 ) -> Result<Option<Version>, Error> {
     Ok(entry(ctx, bucket, key, None).await?.and_then(VersionEntry::object))
+}
+
+/// Whether no request may change the origin after the cutover. That holds for versioned buckets and for those
+/// of `vaultaire migrate`. `--keep-originals` alone only prevents the deletion of objects.
+pub fn keeps_origin_unchanged(bucket: &Bucket, extras: &BucketExtras) -> bool {
+    bucket.versioning != Versioning::Off
+        || extras.custody.terms.keeps_originals && extras.import.is_some()
 }
 
 /// The selected entry of a key or its newest one, without the parts of a large object.

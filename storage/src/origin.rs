@@ -7,6 +7,7 @@ pub mod survey;
 pub mod listing;
 pub mod sorted;
 pub mod histories;
+pub mod uploads;
 pub mod protection;
 pub mod lifecycle;
 pub mod tags;

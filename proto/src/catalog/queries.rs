@@ -313,6 +313,7 @@ pub async fn origin_totals(
             versions: all.versions + one.versions,
             delete_markers: all.delete_markers + one.delete_markers,
             first_change: all.first_change.into_iter().chain(one.first_change).min(),
+            cutover: all.cutover.max(one.cutover),
         };
     }
     Ok(all)

@@ -42,7 +42,7 @@ record!(WritePermit, "write permit", { id, keys }, renamed { began: began_ms, du
 record!(
     OriginTotals, "totals of an origin",
     { originals, original_bytes, deviations, remnants, strays, refusals, refusal, versions, delete_markers },
-    renamed { first_change: first_change_ms }
+    renamed { first_change: first_change_ms, cutover: cutover_ms }
 );
 record!(SourceVersioning, "versioning of a source", { versioning, lock });
 record!(SourceVersion, "version at a source", { id, etag, size_bytes, storage_class }, renamed { modified: modified_ms });

@@ -51,7 +51,10 @@ record!(
 record!(ArchiveRules, "rules for archives", { restores, days, speed, wait_s });
 record!(
     ShardBucket, "bucket row of a shard",
-    { generation, phase, versioning, objects, size_bytes, spared_bytes, share, shared, has_only_timed_ids, adoption }
+    {
+        generation, phase, versioning, objects, size_bytes, spared_bytes, share, shared, has_only_timed_ids,
+        has_aliases, adoption,
+    }
 );
 record!(
     BackendRow => wire::Backend, "backend row", { id, name, kind, generation, state, settled, node, keeps_garbage, disk }

@@ -167,4 +167,6 @@ pub struct OriginTotals {
     pub delete_markers: u64,
     /// When a client first changed a versioned bucket after its cutover.
     pub first_change: Option<TimeMs>,
+    /// When the rows of a versioned bucket became authoritative.
+    pub cutover: Option<TimeMs>,
 }

@@ -4,6 +4,7 @@
 use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::VersionEntry;
+use crate::row::ShardBucket;
 use crate::state::{key, rows};
 use crate::tables::{Reader, Tables};
 
@@ -17,6 +18,12 @@ pub(crate) fn resolve(
     rows::get(reader, &key::version_alias(bucket, key, alias))
 }
 
+/// Whether a version of the bucket has or had an alias in this shard.
+pub(crate) fn has_any(reader: &dyn Reader, bucket: BucketId) -> bool {
+    let row: Option<ShardBucket> = rows::get(reader, &key::shard_bucket(bucket));
+    row.is_some_and(|row| row.has_aliases)
+}
+
 pub(crate) fn add(
     tables: &mut dyn Tables,
     bucket: BucketId,
@@ -25,6 +32,9 @@ pub(crate) fn add(
 ) {
     if let Some(alias) = entry.alias().and_then(VersionId::of_name) {
         rows::put(tables, key::version_alias(bucket, key, alias), &entry.id());
+        rows::update::<ShardBucket>(tables, key::shard_bucket(bucket), |row| {
+            row.has_aliases = true
+        });
     }
 }
 

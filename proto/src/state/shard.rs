@@ -4,10 +4,11 @@
 use crate::command::ConfigureBucket;
 use crate::id::{BackendId, BucketId};
 use crate::response::Response;
-use crate::row::{BackendState, BucketPhase, ShardBackend, ShardBucket};
+use crate::row::origin::AdoptionMode;
+use crate::row::{BackendState, BucketPhase, ShardBackend, ShardBucket, Versioning};
 use crate::state::context::Context;
 use crate::state::key::Prefix;
-use crate::state::{epoch, key, link, rows};
+use crate::state::{deviation, epoch, key, link, rows};
 use crate::tables::{Reader, scan};
 
 /// Stores a bucket's configuration, and reports whether this shard has nothing in the bucket.
@@ -25,9 +26,18 @@ pub(crate) fn configure_bucket(context: &mut Context<'_>, configure: &ConfigureB
             share: former.and_then(|row| row.share),
             shared: former.and_then(|row| row.shared),
             has_only_timed_ids: former.is_some_and(|row| row.has_only_timed_ids),
+            has_aliases: former.is_some_and(|row| row.has_aliases),
             adoption: configure.adoption,
         };
         rows::put(context.tables, row_key, &row);
+
+        let is_cutover = former.is_some_and(|row| row.adoption == Some(AdoptionMode::Indexing))
+            && row.adoption == Some(AdoptionMode::Owned);
+        if is_cutover && row.versioning != Versioning::Off {
+            let now = context.now;
+            deviation::count(context, configure.bucket, |all| all.cutover = Some(now));
+        }
+
         if row.phase == BucketPhase::Deleted {
             context.tables.delete(&key::shard_events(configure.bucket));
             link::forget_bucket(context, configure.bucket);

@@ -137,10 +137,10 @@ async fn is_for_origin(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<bo
         }
     }
 
-    // Nothing is written to an origin that keeps its originals.
     let extras =
         queries::bucket_extras(&*ctx.catalog, Consistency::Linearizable, bucket.id).await?;
-    if extras.custody.terms.keeps_originals || custody::deviation(ctx, bucket, key).await?.is_some()
+    if custody::keeps_origin_unchanged(bucket, &extras)
+        || custody::deviation(ctx, bucket, key).await?.is_some()
     {
         return Ok(false);
     }

@@ -29,7 +29,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             "A version-id marker cannot be specified without a key marker.",
         ));
     }
-    alias::check(ctx, &bucket, &key_marker, marker_text).await?;
+    Box::pin(alias::check_marker(ctx, &bucket, &key_marker, marker_text)).await?;
 
     let list = ListVersions {
         bucket: bucket.id,

@@ -5,8 +5,8 @@ import threading
 
 import estate
 import stores
-from case import PATIENCE_S, client, equal, refused
-from estate import bodies, fill_small, move_line, own, until_custody, until_problem
+from case import PATIENCE_S, client, equal, keys, refused
+from estate import DEED, bodies, fill_small, move_line, own, until_custody, until_problem
 from harness import check
 from mishaps import strays
 from stores import HERE, THERE
@@ -97,3 +97,4 @@ def before_finish(case):
     here.cli("adopt", HERE, "--keep-originals")
     estate.until(here, lambda status: not status, "an ordinary bucket")
     check(bodies(here, HERE) == {"form": b"x", "text": text}, "the objects differ")
+    check(DEED not in keys(store, THERE), "the ownership marker has stayed")

@@ -181,9 +181,10 @@ def switching(case):
         clients = [pool.submit(work, name) for name in "ab"]
         try:
             begun = here.s3.create_multipart_upload(**place)["UploadId"]
-            own(here)
+            own(here, "--keep-originals")
             etag = here.s3.upload_part(**place, UploadId=begun, PartNumber=1, Body=b"slow")["ETag"]
             here.s3.complete_multipart_upload(**place, UploadId=begun, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})
+            here.cli("adopt", HERE, "--keep-originals=false")
             here.cli(*move_line())
             begun = here.s3.create_multipart_upload(**place)["UploadId"]
             here.cli("adopt", HERE, "--mode", "shared")

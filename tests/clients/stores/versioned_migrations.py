@@ -85,6 +85,11 @@ def minio_versions(case):
             listed.set()
             written.wait(20)
 
+    # MinIO lists the uploads of other buckets too.
+    store.new_bucket("unrelated").s3.create_multipart_upload(Bucket="unrelated", Key="abandoned")
+    upload = bucket.address("slow")
+    upload["UploadId"] = here.s3.create_multipart_upload(**upload)["UploadId"]
+
     witness.after = hold_listing
     here.cli("adopt", HERE, "--mode", "own")
     eventually(listed.is_set, "the first listing")
@@ -94,12 +99,22 @@ def minio_versions(case):
     here.s3.delete_object(**version(bucket, "erased", erased))
     written.set()
 
+    until_problem(here, "the cutover waits", upload["UploadId"])
+    etag = here.s3.upload_part(**upload, PartNumber=1, Body=b"slow")["ETag"]
+    here.s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})
+
     until_custody(here, stage="owned", audit=None, is_versioned=True, keeps_originals=True)
     witness.seen.clear()
     at_source = history(source)
     equal([entry for entry in history(bucket) if entry[0] != "photo/other"], at_source, "the history")
     equal(read(bucket, "doc", "null"), b"null", "the null version before its move")
     equal(read(bucket, "photo/thumb", hidden[0]), b"old", "an unlisted version")
+
+    direct = source.write("photo/direct", b"direct")["VersionId"]
+    with refused("NoSuchKey"):
+        here.s3.get_object(**bucket.address("photo/direct"))
+    until_custody(here, strays=1)
+    here.cli("adopt", "resolve", HERE, "--keep", "source")
 
     newest = bucket.write("doc", b"written here")["VersionId"]
     here.refuses("adopt", HERE, "--mode", "shared", saying=["changed it since the cutover"])
@@ -113,6 +128,7 @@ def minio_versions(case):
         ("doc", forwarded): b"forwarded",
         ("photo/other", forwarded_hidden): b"other",
         ("photo/thumb", hidden[1]): b"new",
+        ("photo/direct", direct): b"direct",
     }
     equal({name: read(bucket, *name) for name in expected}, expected, "the versions")
     equal(bucket.head("doc")["VersionId"], newest, "the current version")
@@ -126,6 +142,13 @@ def minio_versions(case):
     replica = Bucket(there.s3, HERE)
     eventually(lambda: history(replica) == history(bucket), "the same history in another region")
     equal(read(replica, "doc", oldest), b"oldest", "a replica by its source's ID")
+
+    for _ in range(2):
+        there.s3.delete_object(**version(replica, "doc", oldest))
+    with refused("NoSuchVersion"):
+        read(replica, "doc", oldest)
+    with refused("InvalidArgument"):
+        there.s3.list_object_versions(Bucket=HERE, KeyMarker="doc", VersionIdMarker="8" * 32)
 
 
 def minio_locks(case):

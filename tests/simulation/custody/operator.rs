@@ -35,8 +35,7 @@ async fn order(world: &World, dice: &Dice) -> Result<&'static str, Error> {
     resolve(world, &estate).await?;
     match (estate.mode, dice.below(20)) {
         (AdoptionMode::Shared, _) => {
-            // It ends the uploads that a cutover overtakes, which only a rough run tolerates.
-            let keeps_originals = Some(dice.permille(200) && world.is_rough);
+            let keeps_originals = Some(dice.permille(200));
             estate
                 .own(OwnOptions { keeps_originals, ..OwnOptions::default() })
                 .await

@@ -3,14 +3,16 @@
 //!
 //! In reading order: `orders` (what operators ask for), `remaining` (lists what is left to do), `steward` (what
 //! follows in each mode), `audit` (makes the rows, and compares them with the origin), `cutover` (makes the rows the
-//! truth), `copies` (verifies what has moved), `remains` (deletes there), `homeward` (writes back). Originals move to
-//! tiers by the `tiers::mover`. For a versioned bucket, `versions` has the audit and `rollback` the way back.
+//! truth), `uploads` (delays that for multipart uploads), `copies` (verifies what has moved), `remains` (deletes
+//! there), `homeward` (writes back). Originals move to tiers by the `tiers::mover`. For a versioned bucket, `versions`
+//! has the audit and `rollback` the way back.
 
 pub mod orders;
 pub mod remaining;
 mod steward;
 mod audit;
 mod cutover;
+mod uploads;
 mod copies;
 mod remains;
 mod homeward;
@@ -35,7 +37,7 @@ use vaultaire_proto::row::history::SourceVersioning;
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, Rejection};
-use vaultaire_router::custody::{Custodian, OwnedBucket};
+use vaultaire_router::custody::{Custodian, OwnedBucket, keeps_origin_unchanged};
 use vaultaire_runtime::workers::WorkerContext;
 use vaultaire_storage::origin::deed::{self, Deed};
 use vaultaire_storage::origin::protection;
@@ -67,6 +69,7 @@ pub struct Estate<'a> {
     bucket: OwnedBucket,
     pub mode: AdoptionMode,
     pub custody: Custody,
+    keeps_origin_unchanged: bool,
 }
 
 impl Stewards {
@@ -132,8 +135,13 @@ impl<'a> Estate<'a> {
         let row = Some(settle_bucket(catalog, row).await?).filter(|row| row.settled);
         let row = row.ok_or_else(|| refused(Rejection::OperationAborted))?;
         let mode = row.rules.adoption.ok_or_else(|| refused(Rejection::NotAdopted))?;
-        let custody = queries::bucket_extras(catalog, FRESH, id).await?.custody;
-        Ok(Self { proposer, bucket: custodian.open(row).await.map_err(failed)?, mode, custody })
+
+        let extras = queries::bucket_extras(catalog, FRESH, id).await?;
+        let keeps_origin_unchanged = keeps_origin_unchanged(&row, &extras);
+        let custody = extras.custody;
+
+        let bucket = custodian.open(row).await.map_err(failed)?;
+        Ok(Self { proposer, bucket, mode, custody, keeps_origin_unchanged })
     }
 
     pub fn row(&self) -> &Bucket {

@@ -341,6 +341,7 @@ fn shard_rows(golden: &mut Golden) {
         share: None,
         shared: None,
         has_only_timed_ids: false,
+        has_aliases: false,
         adoption: None,
     };
     golden.check("shard_bucket", &shard_bucket);

@@ -222,6 +222,7 @@ fn rows(golden: &mut Golden) {
         share: None,
         shared: Some(SharedBucket { had_versions: true, latest: NOW, crossed: 3 }),
         has_only_timed_ids: false,
+        has_aliases: false,
         adoption: None,
     };
     golden.check("shard_bucket.shared", &shard_bucket);

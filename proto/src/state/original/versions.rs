@@ -77,11 +77,23 @@ impl KeyRows<'_> {
         match occasion {
             Occasion::Doubt | Occasion::Forwarded { .. } => self.report(context, &difference),
             Occasion::Unlisted if difference.unknown.is_empty() => {}
+            Occasion::Unlisted
+                if is_stray || self.is_changed_directly(context, found, &difference) =>
+            {
+                self.report(context, &difference);
+            }
             Occasion::StoreWins | Occasion::ClusterWins if !is_stray => {}
             Occasion::Unlisted | Occasion::StoreWins | Occasion::ClusterWins if is_finishing => {
                 return Err(Rejection::NotDue);
             }
-            Occasion::Unlisted => self.add_unlisted(context, import, found, &difference.unknown),
+            Occasion::Unlisted => {
+                // Writes after the cutover follow the decision about the current version.
+                let is_kept =
+                    found.first().and_then(|current| self.entry(context, current)).is_some();
+                let mut unlisted = difference.unknown;
+                unlisted.retain(|unknown| is_kept || !self.is_after_cutover(context, unknown));
+                self.add_unlisted(context, import, found, &unlisted);
+            }
             Occasion::StoreWins => self.keep_source(context, import, found, &difference)?,
             Occasion::ClusterWins => {
                 self.drop_missing(context, &difference);
@@ -111,6 +123,27 @@ impl KeyRows<'_> {
         });
 
         Difference { unknown, missing }
+    }
+
+    /// Whether the current version of a key that the source does not list is an out-of-band write. The first
+    /// lookup of a key imports its current version, so another one later is a change, whatever its date.
+    fn is_changed_directly(
+        &self,
+        context: &Context<'_>,
+        found: &[SourceVersion],
+        difference: &Difference<'_>,
+    ) -> bool {
+        let Some(current) = found.first() else { return false };
+        let was_imported = !import::entries(context.tables, self.bucket, self.key).is_empty();
+
+        difference.unknown.first() == Some(&current)
+            && (was_imported || self.is_after_cutover(context, current))
+    }
+
+    /// False for a delete marker, because a HEAD may not return its date.
+    fn is_after_cutover(&self, context: &Context<'_>, listed: &SourceVersion) -> bool {
+        let cutover = deviation::totals(context.tables, self.bucket).cutover;
+        listed.fingerprint().zip(cutover).is_some_and(|(object, time)| !object.is_older_than(time))
     }
 
     /// The entry that has the id of a version at the source.

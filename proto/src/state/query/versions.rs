@@ -108,7 +108,9 @@ fn older_than(
     // listed again, since showing a version twice is better than never.
     let marked = match marker {
         VersionSelector::Id(id) => {
-            let is_alias = !id.is_of_version() && id != VersionId::default();
+            let is_alias = !id.is_of_version()
+                && id != VersionId::default()
+                && alias::has_any(shard, list.bucket);
             alias::resolve(shard, list.bucket, key, id).or((!is_alias).then_some(id))
         }
         VersionSelector::Null => null.as_ref().map(VersionEntry::id),

@@ -179,13 +179,48 @@ fn a_deleted_version_is_no_stray_and_does_not_return() {
 
 #[test]
 fn an_unlisted_version_sorts_below_what_clients_wrote() {
-    let mut shard = owned("", false);
+    let mut shard = indexed("", false);
+    shard.now = MODIFIED.plus_ms(1000);
+    enter(&mut shard, AdoptionMode::Owned);
     shard.put(KEY);
     shard.now = shard.now.plus_ms(5);
 
     compare(&mut shard, "b", Occasion::Unlisted);
     compare(&mut shard, "ba", Occasion::Unlisted);
     assert_eq!(shown(&shard), "+ba");
+}
+
+#[test]
+fn an_unlisted_version_that_is_newer_than_the_cutover_is_a_stray() {
+    for (decision, expected) in [(Occasion::StoreWins, "ba"), (Occasion::ClusterWins, "")] {
+        let mut shard = owned("", false);
+        shard.now = shard.now.plus_ms(5);
+        compare(&mut shard, "b", Occasion::Unlisted);
+        assert_eq!((shown(&shard).as_str(), strays(&shard)), ("", 1));
+
+        compare(&mut shard, "b", decision);
+        compare(&mut shard, "ba", Occasion::Unlisted);
+        assert_eq!((shown(&shard).as_str(), strays(&shard)), (expected, 0));
+    }
+}
+
+#[test]
+fn a_new_delete_marker_of_an_unlisted_key_is_a_stray() {
+    let mut shard = owned("a", false);
+    compare(&mut shard, "Ma", Occasion::Unlisted);
+    assert_eq!((shown(&shard).as_str(), strays(&shard)), ("a", 1));
+}
+
+#[test]
+fn an_unknown_marker_lists_its_key_again_only_where_it_can_be_a_deleted_alias() {
+    let mut migrated = owned("cba", false);
+    delete(&mut migrated, 'c');
+    assert_eq!(shown_after(&migrated, Some('c')), "ba");
+
+    let mut ordinary = Shard::new(Versioning::Enabled);
+    ordinary.done(Operation::TrackMoveSources);
+    ordinary.put(KEY);
+    assert_eq!(shown_after(&ordinary, Some('c')), "");
 }
 
 #[test]

@@ -5,11 +5,12 @@ use futures::StreamExt;
 use tokio::sync::mpsc;
 use vaultaire_cluster::catalog::commands::rejected;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::{ObjectKey, Rejection};
+use vaultaire_proto::catalog::{ListItem, ListVersions, queries};
+use vaultaire_proto::{Consistency, ObjectKey, Rejection};
 use vaultaire_router::reader::OpenObject;
 use vaultaire_runtime::admin::{
-    ListObjectsRequest, ListObjectsResponse, ObjectHeader, ObjectSummary, ReadObjectRequest,
-    ReadObjectResponse,
+    ListKeyVersionsRequest, ListKeyVersionsResponse, ListObjectsRequest, ListObjectsResponse,
+    ObjectHeader, ObjectSummary, ReadObjectRequest, ReadObjectResponse,
 };
 use vaultaire_runtime::grpc::handler::reads;
 use vaultaire_runtime::grpc::method::Answers;
@@ -26,6 +27,7 @@ const CHUNK_BYTES_MAX: usize = 1024 * 1024;
 handlers! {
     context: BucketsContext;
     ListObjectsRequest => list, reads;
+    ListKeyVersionsRequest => list_versions, reads;
     ReadObjectRequest => read, reads;
 }
 
@@ -53,6 +55,33 @@ async fn list(
         next_page_token: pages.continues_after().unwrap_or_default().to_owned(),
         objects: objects.into_iter().map(summary).collect(),
     })
+}
+
+async fn list_versions(
+    ctx: &BucketsContext,
+    request: ListKeyVersionsRequest,
+) -> Result<ListKeyVersionsResponse, Error> {
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
+    let list = ListVersions {
+        bucket: bucket.id,
+        prefix: request.key.clone(),
+        limit: queries::PAGE,
+        ..ListVersions::default()
+    };
+    let page =
+        queries::list_versions(ctx.proposer.catalog(), Consistency::Linearizable, list).await?;
+
+    // A key sorts before all others that begin with it.
+    let versions = page.items.into_iter().filter_map(|item| match item {
+        ListItem::Entry(row) if row.key.as_str() == request.key => row.entry.object(),
+        ListItem::Entry(_) | ListItem::Prefix(_) => None,
+    });
+    let summaries = versions.map(|version| ObjectSummary {
+        key: request.key.clone(),
+        size_bytes: version.size_bytes,
+        modified_at_ms: version.modified.0,
+    });
+    Ok(ListKeyVersionsResponse { versions: summaries.collect() })
 }
 
 async fn open(ctx: &BucketsContext, request: &ReadObjectRequest) -> Result<OpenObject, Error> {

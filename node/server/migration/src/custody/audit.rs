@@ -22,6 +22,7 @@ use vaultaire_storage::origin::{OriginClient, deed};
 
 use super::cutover::{self, Permits};
 use super::steward::Progress;
+use super::uploads::UploadWait;
 use super::{Estate, KEYS_AT_ONCE, STEP_MAX, unanswered, versions};
 
 /// Most forwarded writes have got their rows by then, and need not count as differences.
@@ -43,10 +44,10 @@ struct Pages<'a> {
 }
 
 /// Goes on for a while with the audit that is under way.
-pub async fn advance(estate: &Estate<'_>) -> Result<Progress, Error> {
+pub async fn advance(estate: &Estate<'_>, uploads: &mut UploadWait) -> Result<Progress, Error> {
     let Some(audit) = &estate.custody.audit else { return Ok(Progress::Idle) };
     if audit.holds_writes {
-        return cutover::finish(estate, audit).await;
+        return cutover::finish(estate, audit, uploads).await;
     }
     if estate.mode == AdoptionMode::Indexing {
         Permits::read(estate).await?.expire(estate).await?;
@@ -63,7 +64,7 @@ pub async fn advance(estate: &Estate<'_>) -> Result<Progress, Error> {
     }
     if estate.is_versioned() {
         let change = versions::advance(estate, audit.clone()).boxed().await?;
-        return record(estate, change).await;
+        return record(estate, change, uploads).await;
     }
 
     let client = estate.bucket.client();
@@ -83,12 +84,16 @@ pub async fn advance(estate: &Estate<'_>) -> Result<Progress, Error> {
         return estate.change(CustodyChange::BeginAudit).await.map(|()| Progress::Made);
     }
 
-    record(estate, change?).await
+    record(estate, change?, uploads).await
 }
 
-async fn record(estate: &Estate<'_>, change: CustodyChange) -> Result<Progress, Error> {
+async fn record(
+    estate: &Estate<'_>,
+    change: CustodyChange,
+    uploads: &mut UploadWait,
+) -> Result<Progress, Error> {
     match change {
-        CustodyChange::Fence { audit } => cutover::begin(estate, audit).await,
+        CustodyChange::Fence { audit } => cutover::begin(estate, audit, uploads).await,
         change => estate.change(change).await.map(|()| Progress::Made),
     }
 }

@@ -19,6 +19,7 @@ use vaultaire_proto::{GroupId, ObjectKey, Operation};
 use vaultaire_router::custody::is_fenced;
 
 use super::steward::Progress;
+use super::uploads::UploadWait;
 use super::{Estate, FRESH, KEYS_AT_ONCE};
 
 const PAGE: usize = 256;
@@ -35,7 +36,11 @@ const UNFENCED_WAIT: Duration = Duration::from_secs(2);
 pub struct Permits(Vec<(GroupId, WritePermit)>);
 
 /// Holds writes after an audit that has found no difference.
-pub async fn begin(estate: &Estate<'_>, audit: Audit) -> Result<Progress, Error> {
+pub async fn begin(
+    estate: &Estate<'_>,
+    audit: Audit,
+    uploads: &mut UploadWait,
+) -> Result<Progress, Error> {
     if !is_fenced(estate.proposer.catalog()).await? {
         record(estate, Audit { holds_writes: true, ..audit }).await?;
         return Ok(Progress::Made);
@@ -46,12 +51,21 @@ pub async fn begin(estate: &Estate<'_>, audit: Audit) -> Result<Progress, Error>
         return Ok(Progress::Held(obstacle));
     }
 
+    if let Some(obstacle) = uploads.obstacle(estate, &audit).await {
+        record(estate, audit).await?;
+        return Ok(Progress::Held(obstacle));
+    }
+
     estate.change(CustodyChange::Fence { audit }).await?;
     Ok(Progress::Made)
 }
 
 /// Ends the hold: by owning the bucket, or by admitting writes again.
-pub async fn finish(estate: &Estate<'_>, audit: &Audit) -> Result<Progress, Error> {
+pub async fn finish(
+    estate: &Estate<'_>,
+    audit: &Audit,
+    uploads: &mut UploadWait,
+) -> Result<Progress, Error> {
     // The hold may be newer than the generation that is known to be settled.
     let row = queries::bucket_by_id(estate.proposer.catalog(), FRESH, estate.row().id).await?;
     if row.is_none_or(|row| row.generation != estate.row().generation) {
@@ -67,6 +81,12 @@ pub async fn finish(estate: &Estate<'_>, audit: &Audit) -> Result<Progress, Erro
         if let Err(error) = estate.check_versioning().await {
             record(estate, Audit { holds_writes: false, ..audit.clone() }).await?;
             return Err(error);
+        }
+
+        // An upload may have begun just before the fence.
+        if let Some(obstacle) = uploads.obstacle(estate, audit).await {
+            record(estate, Audit { holds_writes: false, ..audit.clone() }).await?;
+            return Ok(Progress::Held(obstacle));
         }
 
         estate.change(CustodyChange::Audited { audit: audit.clone(), is_over: true }).await?;

@@ -72,13 +72,13 @@ impl Estate<'_> {
     }
 
     async fn claim(&self, options: OwnOptions) -> Result<CustodyTerms, Error> {
-        // A repeated command must not write to an origin that keeps its originals.
-        let terms = self.custody.terms;
+        // A repeated command must not write to an origin that stays unchanged.
         if self.mode.tracks_origin()
-            && options.keeps_originals.unwrap_or(terms.keeps_originals)
+            && self.keeps_origin_unchanged
+            && options.keeps_originals != Some(false)
             && Deed::read(self.bucket.client()).await.map_err(unanswered)? == Some(self.deed())
         {
-            return Ok(terms);
+            return Ok(self.custody.terms);
         }
 
         let claimed = self.deed().claim(self.bucket.client()).await.map_err(|error| {

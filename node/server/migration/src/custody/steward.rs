@@ -22,6 +22,7 @@ use vaultaire_storage::backoff::Backoff;
 use super::copies::FinalCheck;
 use super::remains::Deleter;
 use super::rollback::SourceCheck;
+use super::uploads::UploadWait;
 use super::{Estate, PAUSE, audit, homeward, rollback, unanswered};
 
 /// Requests to a store cost money, so the pause doubles with each failure.
@@ -37,6 +38,7 @@ pub struct Steward {
     deleter: Deleter,
     final_check: FinalCheck,
     source_check: SourceCheck,
+    upload_wait: UploadWait,
     limits: Arc<MoveLimits>,
     failures: u32,
 }
@@ -56,6 +58,7 @@ impl Steward {
             deleter: Deleter::new(&context.garbage),
             final_check: FinalCheck::default(),
             source_check: SourceCheck::default(),
+            upload_wait: UploadWait::default(),
             limits,
             failures: 0,
         }
@@ -99,7 +102,7 @@ impl Steward {
     ) -> Result<Progress, Error> {
         let outcome = match estate.mode {
             ReadOnly | Shared => Ok(Progress::Idle),
-            Indexing => audit::advance(estate).boxed().await,
+            Indexing => audit::advance(estate, &mut self.upload_wait).boxed().await,
             Owned => self.keep(context, estate).boxed().await,
             Parting => self.part(context, estate).boxed().await,
             Returning | Closing if estate.is_versioned() => {
@@ -133,7 +136,7 @@ impl Steward {
         {
             estate.change(CustodyChange::BeginAudit).await?;
         }
-        let audited = audit::advance(estate).await?;
+        let audited = audit::advance(estate, &mut self.upload_wait).await?;
         let collected = match estate.totals().await?.strays {
             0 => self.deleter.collect(context, estate).await?,
             strays => Progress::Held(with_strays(estate.row(), strays)),
@@ -162,7 +165,9 @@ impl Steward {
             Ok(()) if has_copies && !self.final_check.is_complete(estate) => {
                 return self.final_check.advance(estate).await;
             }
-            Ok(()) if audit.is_some() => return audit::advance(estate).await,
+            Ok(()) if audit.is_some() => {
+                return audit::advance(estate, &mut self.upload_wait).await;
+            }
             // The operator may have chosen to keep the originals after `finish`.
             Ok(()) => match estate.doubt_completeness(&totals).await? {
                 Some(doubt) => return Ok(Progress::Held(doubt)),
@@ -186,11 +191,10 @@ impl Steward {
             is_left |= more;
         }
         if !is_left {
-            // An origin that keeps its originals gets no request that changes it, unless it is used again.
-            let terms = estate.custody.terms;
-            let is_left_alone = terms.is_store_gone
+            // An origin that must stay unchanged keeps its deed, unless it is used again.
+            let is_left_alone = estate.custody.terms.is_store_gone
                 || estate.is_versioned()
-                || terms.keeps_originals && estate.mode == Parted;
+                || estate.keeps_origin_unchanged && estate.mode == Parted;
             if !is_left_alone && self.failures < DEED_FAILURES_MAX {
                 estate.deed().remove(estate.bucket.client()).await.map_err(unanswered)?;
             }
