@@ -8,6 +8,7 @@ mod source;
 mod session;
 mod archive;
 mod identities;
+mod policy;
 mod quotas;
 mod drives;
 mod inventory;
@@ -55,7 +56,7 @@ pub struct Args {
     /// The file from `mc admin cluster bucket export`, for the quotas of MinIO's buckets.
     #[arg(long, value_name = "FILE")]
     bucket_export: Option<PathBuf>,
-    /// Do not copy the policy of this bucket. Repeatable.
+    /// Do not copy the policy of this bucket, and keep the one that you set in the cluster. Repeatable.
     #[arg(long, value_name = "BUCKET")]
     skip_policy: Vec<String>,
     /// The owner of the buckets [default: a new user with --iam-export, else as for `adopt`].
@@ -120,6 +121,11 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     }
 
     report.add_results(cutover::run(&session, &args, &plan).await);
+
+    // The source may have changed while the objects moved.
+    report.add_problems(plan.outdated_identities(&session, &args).await);
+    report.add_problems(plan.new_buckets(&session, &args).await);
+
     let outcome = if report.has_problems() { Outcome::Incomplete } else { Outcome::Complete };
     report.print(outcome, output)
 }

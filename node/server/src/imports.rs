@@ -116,35 +116,45 @@ async fn import(
     let asked = request.settings.unwrap_or_default();
     let Translation { settings, mut notes, expiring_rules } =
         Translation::new(&name, &asked, &record.enabled_rules)?;
+    let mut conflict = None;
     if let Some((_, extras)) = &found {
         notes.extend(differences::notes(extras, &settings));
+        conflict = differences::policy_conflict(&name, extras, &settings, asked.skips_policy);
     }
 
-    let response = admin::ImportBucketResponse { notes, expiring_rules };
-    if request.validate_only || record.is_complete {
+    let response = admin::ImportBucketResponse { notes, expiring_rules, conflict };
+    if request.validate_only {
         return Ok(response);
     }
-    let Some((row, _)) = found else {
+    if let Some(conflict) = response.conflict.clone() {
+        return Err(Error::Unmet(conflict));
+    }
+    let Some((row, extras)) = found else {
         return Err(Error::Unmet(format!("bucket {name} is not adopted from {source}")));
     };
 
-    record.source = source;
-    record.is_complete = row.rules.adoption.is_none();
-    record.enabled_rules.extend(response.expiring_rules.iter().cloned());
-    record.enabled_rules.sort_unstable();
-    record.enabled_rules.dedup();
-    if let Some(check) = request.check.filter(|_| !record.is_complete) {
-        record.compared = Some(TimeMs(check.compared_ms));
-        record.has_searched_drives = check.has_searched_drives;
+    if !record.is_complete {
+        record.source = source;
+        record.is_complete = row.rules.adoption.is_none();
+        record.enabled_rules.extend(response.expiring_rules.iter().cloned());
+        record.enabled_rules.sort_unstable();
+        record.enabled_rules.dedup();
     }
 
-    if former.as_ref() != Some(&record) {
+    let is_due = former.as_ref() != Some(&record)
+        || request.check.is_some()
+        || differences::changes_access(&extras, &settings);
+    if is_due {
+        // Without a new check, the bucket keeps whichever it has when the command applies.
+        record.compared = request.check.map(|check| TimeMs(check.compared_ms));
+        record.has_searched_drives = request.check.is_some_and(|check| check.has_searched_drives);
         buckets::change(&ctx.control, &row, BucketChange::Import { record, settings }).await?;
     }
     Ok(response)
 }
 
-/// Also for a validation, so that a dry run names an unfinished upgrade.
+/// Also for a validation, so that a dry run names an unfinished upgrade. If all nodes are upgraded,
+/// this records their command level, as the leader does by itself within seconds.
 async fn ensure_supported(ctx: &AdoptionContext) -> Result<(), Error> {
     let change = BucketChange::Import {
         record: ImportRecord::default(),

@@ -1,10 +1,17 @@
 //! What `vaultaire migrate` records about a bucket, and the settings that it copies from the source.
 //! The record outlasts the adoption. The state of the objects is in `custody`.
 
+use md5::{Digest, Md5};
+use serde_json::{Map, Value};
+
 use crate::row::lifecycle::LifecycleRule;
 use crate::row::quota::Quota;
 use crate::row::{CorsRule, PublicAccessBlock};
 use crate::time::TimeMs;
+
+/// An imported policy begins with this text. A digest of its other elements follows.
+const MARK_START: &str = r#"{"Id":"migrated-"#;
+const MARK_END: &str = r#"","#;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ImportRecord {
@@ -23,9 +30,10 @@ pub struct ImportRecord {
 /// An empty value is a setting that the source does not have.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ImportedSettings {
-    /// These four apply with the first record.
+    /// These two apply whenever the bucket [follows](ImportedSettings::replaces_policy) the source.
     pub policy: String,
     pub public_access: Option<PublicAccessBlock>,
+    /// These two apply with the first record.
     pub tags: Vec<(String, String)>,
     pub cors: Vec<CorsRule>,
     /// These three apply when the record becomes complete, since an adopted bucket cannot have them.
@@ -34,7 +42,27 @@ pub struct ImportedSettings {
     pub quota: Quota,
 }
 
+impl ImportRecord {
+    /// A check holds only for the finish that directly follows it.
+    pub fn forget_check(&mut self) {
+        self.compared = None;
+        self.has_searched_drives = false;
+    }
+}
+
 impl ImportedSettings {
+    /// Whether the source's policy takes the place of the bucket's. After the first import, a
+    /// bucket may have no policy because a user has deleted it.
+    pub fn replaces_policy(&self, current: &str, is_first_import: bool) -> bool {
+        let follows = is_imported_policy(current) || is_first_import && current.is_empty();
+        follows && self.policy != current
+    }
+
+    /// Whether the source keeps its public policy from taking effect.
+    pub fn restricts_public_access(&self) -> bool {
+        self.public_access.is_some_and(|block| block.restrict_buckets)
+    }
+
     /// The length of all texts together.
     pub fn text_bytes(&self) -> usize {
         let tags: usize = self.tags.iter().map(|(name, value)| name.len() + value.len()).sum();
@@ -42,4 +70,25 @@ impl ImportedSettings {
         let lifecycle: usize = self.lifecycle.iter().map(LifecycleRule::text_bytes).sum();
         self.policy.len() + tags + cors + lifecycle
     }
+}
+
+/// The policy with a digest of its content as its `Id`, so that a change by a user shows. None: it
+/// is not a JSON object.
+pub fn marked_policy(policy: &str) -> Option<String> {
+    let mut elements: Map<String, Value> = serde_json::from_str(policy).ok()?;
+    elements.remove("Id");
+
+    let text = Value::Object(elements).to_string();
+    let rest = text.strip_prefix('{')?;
+    Some(format!("{MARK_START}{}{MARK_END}{rest}", digest(rest)))
+}
+
+/// Whether the text is exactly as [`marked_policy`] has returned it.
+pub fn is_imported_policy(policy: &str) -> bool {
+    let parts = policy.strip_prefix(MARK_START).and_then(|text| text.split_once(MARK_END));
+    parts.is_some_and(|(mark, rest)| mark == digest(rest))
+}
+
+fn digest(text: &str) -> String {
+    hex::encode(Md5::digest(text.as_bytes()))
 }

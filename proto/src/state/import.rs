@@ -1,12 +1,12 @@
-//! Gives a migrated bucket the settings of its source. Each setting is imported at most once, in the
-//! command that records the import, and never replaces one that the bucket has. A repeated
-//! migration therefore undoes no change of a user, including a deletion.
+//! Gives a migrated bucket the settings of its source. The policy follows the source until a user changes
+//! it. Every other setting is imported at most once, and never replaces one that the bucket has, so a
+//! repeated migration does not undo its change or deletion.
 
 use crate::rejection::Rejection;
-use crate::response::Response;
 use crate::row::identity::Entity;
-use crate::row::import::{ImportRecord, ImportedSettings};
+use crate::row::import::{ImportRecord, ImportedSettings, is_imported_policy};
 use crate::row::lifecycle::LifecycleState;
+use crate::row::origin::AdoptionMode;
 use crate::row::quota::Quota;
 use crate::row::{Bucket, BucketExtras};
 use crate::state::bucket;
@@ -24,38 +24,61 @@ pub(super) fn apply(
     match &extras.import {
         None if !is_adopted => return Err(Rejection::NotAdopted),
         Some(former) if former.source != record.source => return Err(Rejection::Malformed),
-        Some(former) if former.is_complete => return Ok(Response::Bucket(row)),
         None | Some(_) => {}
     }
     if record.is_complete && is_adopted {
         return Err(Rejection::Adopted);
     }
 
+    follow_policy(context, &mut row, &mut extras, settings);
     if extras.import.is_none() {
-        add_first_settings(context, &mut row, &mut extras, settings);
+        add_first_settings(&mut extras, settings);
     }
-    if record.is_complete {
-        add_last_settings(&mut row, &mut extras, settings);
+
+    let former = extras.import.clone().unwrap_or_default();
+    if !former.is_complete {
+        if record.is_complete {
+            add_last_settings(&mut row, &mut extras, settings);
+        }
+
+        // A check is made before a finish. Any other command may carry one that is no longer valid.
+        let is_checked =
+            record.compared.is_some() && row.rules.adoption == Some(AdoptionMode::Owned);
+        let check = if is_checked { record } else { &former };
+        extras.import = Some(ImportRecord {
+            compared: check.compared,
+            has_searched_drives: check.has_searched_drives,
+            ..record.clone()
+        });
     }
-    extras.import = Some(record.clone());
 
     bucket::change_extras(context, row.id, |stored| *stored = extras);
     Ok(bucket::put_changed(context, row))
 }
 
-fn add_first_settings(
+fn follow_policy(
     context: &mut Context<'_>,
     row: &mut Bucket,
     extras: &mut BucketExtras,
     settings: &ImportedSettings,
 ) {
-    if extras.policy.is_empty() && !settings.policy.is_empty() {
-        revision::note(context, Entity::BucketPolicy(row.name.to_string()), Event::Changed);
+    if settings.replaces_policy(&extras.policy, extras.import.is_none()) {
+        let event = if settings.policy.is_empty() { Event::Deleted } else { Event::Changed };
+        revision::note(context, Entity::BucketPolicy(row.name.to_string()), event);
         extras.policy.clone_from(&settings.policy);
         extras.public_access = extras.public_access.or(settings.public_access);
-        row.has_policy = true;
+        row.has_policy = !settings.policy.is_empty();
     }
 
+    // A block that the bucket has is only ever made stricter.
+    if is_imported_policy(&extras.policy) && settings.restricts_public_access() {
+        let block = extras.public_access.get_or_insert_default();
+        block.restrict_buckets = true;
+        block.is_removed = false;
+    }
+}
+
+fn add_first_settings(extras: &mut BucketExtras, settings: &ImportedSettings) {
     if extras.tags.is_empty() {
         extras.tags.clone_from(&settings.tags);
     }
@@ -87,11 +110,14 @@ mod tests {
     use crate::command::changes::BucketChange;
     use crate::id::BucketId;
     use crate::name::BucketName;
+    use crate::response::Response;
     use crate::row::PublicAccessBlock;
+    use crate::row::import::marked_policy;
     use crate::row::lifecycle::LifecycleRule;
-    use crate::row::origin::{AdoptionMode, OriginBucket};
+    use crate::row::origin::OriginBucket;
     use crate::state::tests::control::Control;
     use crate::state::{key, rows, user};
+    use crate::time::TimeMs;
 
     fn settled(control: &mut Control, operation: Operation) -> Response {
         let response = control.run(operation);
@@ -118,9 +144,9 @@ mod tests {
     }
 
     /// Skips the steps of a migration, which need shards.
-    fn end_adoption(control: &mut Control, bucket: BucketId) {
+    fn set_mode(control: &mut Control, bucket: BucketId, mode: Option<AdoptionMode>) {
         let mut row: Bucket = rows::get(&control.tables, &key::bucket(bucket)).unwrap();
-        row.rules.adoption = None;
+        row.rules.adoption = mode;
         rows::put(&mut control.tables, key::bucket(bucket), &row);
     }
 
@@ -139,6 +165,73 @@ mod tests {
         let record = ImportRecord { is_complete, ..ImportRecord::default() };
         let change = BucketChange::Import { record, settings: settings() };
         Operation::ChangeBucket { bucket, change }
+    }
+
+    fn marked(statement: &str) -> String {
+        marked_policy(&format!(r#"{{"Id": "own", "Statement": "{statement}"}}"#)).unwrap()
+    }
+
+    fn import_policy(bucket: BucketId, policy: &str, block: PublicAccessBlock) -> Operation {
+        let settings =
+            ImportedSettings { policy: policy.into(), public_access: Some(block), ..settings() };
+        let change = BucketChange::Import { record: ImportRecord::default(), settings };
+        Operation::ChangeBucket { bucket, change }
+    }
+
+    fn import_check(bucket: BucketId) -> Operation {
+        let record = ImportRecord { compared: Some(TimeMs(7)), ..ImportRecord::default() };
+        let change = BucketChange::Import { record, settings: settings() };
+        Operation::ChangeBucket { bucket, change }
+    }
+
+    fn compared(control: &Control, bucket: BucketId) -> Option<TimeMs> {
+        bucket::extras(&control.tables, bucket).import.unwrap().compared
+    }
+
+    #[test]
+    fn an_imported_policy_follows_the_source() {
+        let (mut control, bucket) = adopted();
+        for policy in [marked("wide"), marked("narrow"), String::new()] {
+            settled(&mut control, import_policy(bucket, &policy, PublicAccessBlock::REMOVED));
+            assert_eq!(bucket::extras(&control.tables, bucket).policy, policy);
+        }
+    }
+
+    #[test]
+    fn an_edited_policy_does_not_follow_the_source() {
+        let (mut control, bucket) = adopted();
+        settled(&mut control, import_policy(bucket, &marked("wide"), PublicAccessBlock::REMOVED));
+
+        let edited = marked("wide").replace("wide", "edited");
+        settled(&mut control, Operation::SetPolicy { bucket, policy: edited.clone() });
+        settled(&mut control, import_policy(bucket, "", PublicAccessBlock::REMOVED));
+        assert_eq!(bucket::extras(&control.tables, bucket).policy, edited);
+    }
+
+    #[test]
+    fn public_access_is_restricted_with_the_source_and_stays_so() {
+        let (mut control, bucket) = adopted();
+        let open = PublicAccessBlock::REMOVED;
+
+        for (block, restricts) in
+            [(open, false), (PublicAccessBlock::default(), true), (open, true)]
+        {
+            settled(&mut control, import_policy(bucket, &marked("public"), block));
+            let stored = bucket::extras(&control.tables, bucket).public_access.unwrap();
+            assert_eq!(stored.restrict_buckets, restricts);
+        }
+    }
+
+    #[test]
+    fn a_check_is_recorded_only_before_a_finish() {
+        let (mut control, bucket) = adopted();
+        settled(&mut control, import_check(bucket));
+        assert_eq!(compared(&control, bucket), None);
+
+        set_mode(&mut control, bucket, Some(AdoptionMode::Owned));
+        settled(&mut control, import_check(bucket));
+        settled(&mut control, import(bucket, false));
+        assert_eq!(compared(&control, bucket), Some(TimeMs(7)));
     }
 
     #[test]
@@ -170,7 +263,7 @@ mod tests {
         assert_eq!(control.run(import(bucket, true)), Response::Rejected(Rejection::Adopted));
         assert!(bucket::extras(&control.tables, bucket).lifecycle.is_empty());
 
-        end_adoption(&mut control, bucket);
+        set_mode(&mut control, bucket, None);
         settled(&mut control, import(bucket, true));
         let extras = bucket::extras(&control.tables, bucket);
         assert_eq!((extras.lifecycle, extras.quota), (settings().lifecycle, settings().quota));
@@ -184,7 +277,7 @@ mod tests {
     #[test]
     fn a_bucket_that_was_not_migrated_takes_no_import() {
         let (mut control, bucket) = adopted();
-        end_adoption(&mut control, bucket);
+        set_mode(&mut control, bucket, None);
         assert_eq!(control.run(import(bucket, true)), Response::Rejected(Rejection::NotAdopted));
     }
 }

@@ -108,6 +108,11 @@ def minio_identities_keep_their_access(case):
     people.put_policy("guard", [statement("Deny", "*", f"{HISTORY}/*")])
     time.sleep(max(0, exported + ZIP_RESOLUTION_S - time.monotonic()))
 
+    migration.refuses(first, "--cut-over", saying="have changed since the export")
+    without_export = migration.line(first)[:-2]
+    ended = here.attempt(*without_export, "--cut-over")
+    check(ended.returncode == 1 and "may have been revoked" in ended.stdout, f"without an export: {ended.stdout}")
+
     second = people.export()
     migration.run(second)
     migration.check_same_access()

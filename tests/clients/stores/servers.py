@@ -24,7 +24,10 @@ def minio_server(case, **options):
 
 
 def seaweedfs(case):
-    """Master, volume server, filer and S3 gateway in one process."""
+    """Master, volume server, filer and S3 gateway in one process.
+
+    Once its `process` has ended, its `start` returns a new one with the same address and data.
+    """
     program = os.path.join(tools.seaweedfs(tempfile.gettempdir()), "bin", "weed")
     # The folder is hidden, or the report of a failed case would print the binary `.log` files of its database.
     folder = os.path.join(case.folder, ".seaweedfs")
@@ -49,17 +52,21 @@ def seaweedfs(case):
     line = [program, "-logtostderr", "server", "-s3", *(f"-{name}={value}" for name, value in options.items())]
     variables = {"HOME": folder, "AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
 
-    with open(os.path.join(case.folder, "seaweedfs.log"), "w") as log:
-        process = subprocess.Popen(line, env=variables, cwd=folder, stdout=log, stderr=log)
-    case.callback(remove_sockets, [options[f"{part}.port.grpc"] for part in parts])
-    case.callback(process.wait)
-    case.callback(process.kill)
-
     endpoint = Endpoint(f"http://127.0.0.1:{options['s3.port']}", ACCESS_KEY, SECRET_KEY)
-    stores.when_ready(endpoint, "SeaweedFS")
-    store = S3Store("seaweedfs", endpoint)
-    store.process = process
-    return store
+    case.callback(remove_sockets, [options[f"{part}.port.grpc"] for part in parts])
+
+    def start():
+        with open(os.path.join(case.folder, "seaweedfs.log"), "a") as log:
+            process = subprocess.Popen(line, env=variables, cwd=folder, stdout=log, stderr=log)
+        case.callback(process.wait)
+        case.callback(process.kill)
+
+        stores.when_ready(endpoint, "SeaweedFS")
+        store = S3Store("seaweedfs", endpoint)
+        store.process, store.start = process, start
+        return store
+
+    return start()
 
 
 def remove_sockets(ports):

@@ -9,8 +9,12 @@ import subprocess
 import tempfile
 import time
 
+from botocore import UNSIGNED
+from botocore.exceptions import ClientError
+
 import minio_identities
 import servers
+import stores
 import tools
 from case import client, equal, eventually, refused
 from cluster import BUCKET, COMMAND_MAX_S
@@ -54,6 +58,19 @@ class Operator:
     def cluster_state(self):
         listings = [self.here.cli(subject, "list") for subject in ("bucket", "user", "group")]
         return [*listings, self.here.cli("adopt", "status")]
+
+
+class Proxy(stores.Witness):
+    """Replaces the `Server` header of a store."""
+
+    server = "nginx"
+
+    def serve(self, request, forward):
+        def renamed():
+            answer = forward()
+            return answer._replace(headers=answer.headers | {"server": self.server})
+
+        super().serve(request, renamed)
 
 
 class RunningCommand:
@@ -116,6 +133,11 @@ def set_versioning(s3, name, status):
 def set_expiry(s3, name, status):
     rule = {"ID": "scratch", "Status": status, "Filter": {"Prefix": "tmp/"}, "Expiration": {"Days": 30}}
     s3.put_bucket_lifecycle_configuration(Bucket=name, LifecycleConfiguration={"Rules": [rule]})
+
+
+def set_public(s3, name, prefix):
+    statement = minio_identities.statement("Allow", "GetObject", f"{name}/{prefix}*", Principal="*")
+    s3.put_bucket_policy(Bucket=name, Policy=minio_identities.document([statement]))
 
 
 def add_plain(s3):
@@ -284,7 +306,7 @@ def check_lock(s3, version_id, until):
 
 
 def replace_seaweedfs(case):
-    """Three commands move the objects of a SeaweedFS under load, although the node and the command are killed."""
+    """Three commands replace a SeaweedFS under load, although it, the node and the command are killed."""
     store = servers.seaweedfs(case)
     source = client(store.endpoint)
     records = [add_plain(store.s3), new_bucket(store.s3, "folders")]
@@ -309,6 +331,10 @@ def replace_seaweedfs(case):
         for record in records:
             command.wait_for_cutover(record.name)
         at_cutover = source_state()
+
+        store.process.kill()
+        store.process.wait()
+        store = store.start()
 
         command.kill()
         here.kill()
@@ -335,16 +361,54 @@ def migrate_refusals(case):
     s3.put_bucket_tagging(Bucket="photos", Tagging={"TagSet": TAGS})
     set_expiry(s3, "photos", "Enabled")
     s3.create_multipart_upload(Bucket="photos", Key="unfinished")
+    set_public(s3, "photos", "old/")
     new_bucket(s3, BUCKET)
 
     operator = Operator(case, source.endpoint)
     check_blockers(operator, s3)
 
     operator.line += ["--bucket", "photos"]
+    check_proxy(operator, Proxy(case, source))
     operator.run()
     operator.here.s3.delete_bucket_tagging(Bucket="photos")
     set_expiry(s3, "photos", "Disabled")
     check_problems(operator, s3, photos, os.path.join(case.folder, "minio"))
+    check_changed_policy(operator, s3)
+
+
+def check_proxy(operator, proxy):
+    """Neither the meaning of a policy nor complete listings are assumed for an unknown store."""
+    line = operator.line
+    operator.line = ["migrate", proxy.endpoint.url, *line[2:]]
+
+    for server in ("nginx", "AmazonS3"):
+        proxy.server = server
+        report = operator.fails(outcome="blocked")
+        says(by_name(report)["photos"]["blockers"], "does not identify itself", "--skip-policy photos")
+        says(report["notes"], "cannot prove")
+    operator.line = line
+
+
+def public_keys(operator):
+    anonymous = client(operator.here.endpoint, signature_version=UNSIGNED)
+    readable = []
+    for key in ("old/0000", "old/0001"):
+        try:
+            anonymous.get_object(Bucket="photos", Key=key)["Body"].read()
+            readable.append(key)
+        except ClientError as error:
+            equal(error.response["Error"]["Code"], "AccessDenied", f"an anonymous read of {key}")
+    return readable
+
+
+def check_changed_policy(operator, s3):
+    """A policy that was set in the cluster does not follow the source, so a revocation stops the command."""
+    set_public(operator.here.s3, "photos", "old/")
+    s3.delete_bucket_policy(Bucket="photos")
+    says(by_name(operator.fails("--cut-over", outcome="blocked"))["photos"]["blockers"], "--skip-policy photos")
+
+    operator.run("--skip-policy", "photos")
+    equal(public_keys(operator), ["old/0000", "old/0001"], "the cluster's own policy")
 
 
 def check_blockers(operator, s3):
@@ -375,7 +439,10 @@ def check_problems(operator, s3, photos, drive):
     def problem(*options):
         return [by_name(operator.fails("--cut-over", *options, outcome="incomplete"))["photos"]["problem"]]
 
+    equal(public_keys(operator), ["old/0000", "old/0001"], "the imported policy")
+    set_public(s3, "photos", "old/0001")
     says(problem(), "cannot prove", "--source-drive")
+    equal(public_keys(operator), ["old/0001"], "the policy that was narrowed at the source")
 
     operator.line += ["--source-drive", drive]
     photos.put(s3, "direct", b"written after the cutover")

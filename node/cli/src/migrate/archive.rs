@@ -11,7 +11,7 @@ use vaultaire_cluster::error::Error;
 use zip::ZipArchive;
 
 /// Bounds the ZIP file, and all of its unpacked files together.
-const BYTES_MAX: usize = 128 * 1024 * 1024;
+pub const BYTES_MAX: usize = 128 * 1024 * 1024;
 const ENTRIES_MAX: usize = 200_000;
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -47,7 +47,10 @@ impl Archive {
 
     fn of_file(path: &Path) -> Result<Self, String> {
         let file = File::open(path).map_err(|error| error.to_string())?;
-        let bytes = read_up_to(file, BYTES_MAX)?;
+        Self::of_zip(&read_up_to(file, BYTES_MAX)?)
+    }
+
+    pub fn of_zip(bytes: &[u8]) -> Result<Self, String> {
         let mut zip = ZipArchive::new(Cursor::new(bytes))
             .map_err(|_| "it is not a ZIP file, or it is truncated; export it again".to_owned())?;
         if zip.len() > ENTRIES_MAX {

@@ -44,7 +44,7 @@ pub async fn run(
 ) -> Result<Comparison, Error> {
     let completeness = if check.is_some_and(|check| check.has_searched_drives) {
         Completeness::DrivesSearched
-    } else if bucket.source.client.capabilities().complete_listing == Support::Yes {
+    } else if check.is_some() && bucket.source.capabilities().complete_listing == Support::Yes {
         Completeness::ListingsComplete
     } else {
         Completeness::NotProven

@@ -19,7 +19,7 @@ use super::inventory::Finding;
 use super::plan::{self, Plan};
 use super::session::{self, Session};
 use super::source::{SourceBucket, failed};
-use super::{Args, BUCKETS_AT_ONCE};
+use super::{Args, BUCKETS_AT_ONCE, policy};
 use crate::client::{Client, refused};
 use crate::output::bytes;
 
@@ -122,10 +122,16 @@ impl<'a> Cutover<'a> {
 
     async fn conclude(self, end: Result<Option<admin::SourceCheck>, Error>) -> BucketResult {
         let outcome = match end {
-            Ok(check) => comparison::run(self.session, self.args, self.bucket, check).await,
+            Ok(check) => self.compare(check).await,
             Err(error) => Err(error),
         };
         BucketResult { stage: self.stage, notes: self.notes, outcome }
+    }
+
+    async fn compare(&self, check: Option<admin::SourceCheck>) -> Result<Comparison, Error> {
+        let comparison = comparison::run(self.session, self.args, self.bucket, check).await?;
+        self.import(None).await?;
+        Ok(comparison)
     }
 
     async fn begin(&self) -> Result<(), Error> {
@@ -141,11 +147,21 @@ impl<'a> Cutover<'a> {
     }
 
     async fn import(&self, check: Option<admin::SourceCheck>) -> Result<(), Error> {
-        let request = admin::ImportBucketRequest { check, ..self.bucket.import() };
-        self.session
-            .retry(async |client: Client| client.call(request.clone()).await)
-            .await
-            .map(drop)
+        self.session.retry(async |client: Client| self.import_now(&client, check).await).await
+    }
+
+    /// Reads the policy again, since access may have been revoked while the objects moved.
+    async fn import_now(
+        &self,
+        client: &Client,
+        check: Option<admin::SourceCheck>,
+    ) -> Result<(), Error> {
+        let mut settings = self.bucket.settings.clone();
+        policy::read(self.source(), self.args, &mut settings).await?.map_err(Error::Unmet)?;
+
+        let request =
+            admin::ImportBucketRequest { settings: Some(settings), check, ..self.bucket.import() };
+        client.call(request).await.map(drop)
     }
 
     /// Waits until the nodes end the stage. Only an obstacle that lasts is a failure: the work itself
@@ -204,6 +220,9 @@ impl<'a> Cutover<'a> {
         }
 
         let has_searched_drives = self.check_completeness()?;
+
+        // If the finish is cancelled, the next one needs a new search.
+        self.left_behind = None;
         self.finish(has_searched_drives).await
     }
 
@@ -300,7 +319,7 @@ impl<'a> Cutover<'a> {
     /// Fails unless nothing can be left behind, or the operator accepts that. Returns whether the
     /// drives show it.
     fn check_completeness(&mut self) -> Result<bool, Error> {
-        let capabilities = self.source().client.capabilities();
+        let capabilities = self.source().capabilities();
         let accepts = self.args.accept_unlisted;
 
         match &self.left_behind {

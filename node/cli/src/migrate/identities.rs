@@ -42,6 +42,10 @@ pub struct IdentityArgs {
     /// Undo what was changed, disabled or deleted in the cluster since the identities were imported.
     #[arg(long, requires = "iam_export")]
     overwrite_identities: bool,
+    /// Do not compare the imported identities with those that MinIO has now. Access that was revoked
+    /// there since the export remains in the cluster.
+    #[arg(long)]
+    accept_outdated_identities: bool,
 }
 
 /// The server that is migrated. It has a secret, and therefore no `Debug`.
@@ -86,6 +90,10 @@ impl IdentityArgs {
     pub fn has_export(&self) -> bool {
         self.iam_export.is_some()
     }
+
+    pub fn accepts_outdated(&self) -> bool {
+        self.accept_outdated_identities
+    }
 }
 
 impl Import {
@@ -100,6 +108,23 @@ impl Import {
         request.source = address(source.url);
         request.exported_ms = archive.modified_ms().unwrap_or_default();
         Ok(Some(Self { request, report }))
+    }
+
+    /// Whether another export, as a ZIP file, would give the same identities.
+    pub fn equals_export(
+        &self,
+        zip: &[u8],
+        args: &IdentityArgs,
+        source: &Source<'_>,
+    ) -> Result<bool, String> {
+        let export = Export::read(&Archive::of_zip(zip)?)?;
+        let (other, report) = translation::translate(&export, args, source);
+
+        // A policy with a Deny that cannot be translated shows only as a blocker.
+        Ok(other.users == self.request.users
+            && other.groups == self.request.groups
+            && other.keys == self.request.keys
+            && report.blockers.len() == self.report.blockers.len())
     }
 
     /// What `apply` would do.
@@ -169,8 +194,9 @@ pub fn default_owner(url: &str) -> String {
     format!("migrated-{}", address(url)).chars().map(plain).take(NAME_LEN_MAX).collect()
 }
 
-/// Fails if the users of another server would gain access to the buckets of this owner.
-pub async fn check_owner(client: &Client, source: &Source<'_>) -> Result<(), Error> {
+/// Fails if the users of another server would gain access to the buckets of this owner. Returns
+/// whether identities have been imported from this server.
+pub async fn check_owner(client: &Client, source: &Source<'_>) -> Result<bool, Error> {
     let request = admin::GetUserRulesRequest { user: format!("{}{}", names::USERS, source.owner) };
     let mut groups = BTreeSet::from([source.owner.to_owned()]);
     match client.try_call(&request).await {
@@ -181,15 +207,15 @@ pub async fn check_owner(client: &Client, source: &Source<'_>) -> Result<(), Err
 
     let own_address = address(source.url);
     let listed = client.call(admin::ListUserGroupsRequest::default()).await?;
-    let other = listed
+    let recorded: Vec<marks::Source> = listed
         .groups
         .iter()
         .filter(|group| groups.contains(&group.name))
         .filter_map(|group| marks::Source::of(&group.policy))
-        .find(|recorded| recorded.name != own_address);
+        .collect();
 
-    match other {
-        None => Ok(()),
+    match recorded.iter().find(|one| one.name != own_address) {
+        None => Ok(!recorded.is_empty()),
         Some(other) => Err(Error::Unmet(format!(
             "the users migrated from {:?} have access to the buckets of {}; choose another --owner, or use that address if it is the same server",
             other.name, source.owner

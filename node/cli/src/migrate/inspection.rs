@@ -6,14 +6,13 @@ use tonic::Code;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::BucketName;
 use vaultaire_runtime::admin::{self, MigrationStage};
-use vaultaire_storage::origin::documents::texts;
 use vaultaire_storage::origin::survey::{self, Survey};
 use vaultaire_storage::provider::Provider;
 
 use super::inventory::{Depth, Finding, Inventory};
 use super::session::{self, Session};
-use super::source::{SourceBucket, failed};
-use super::{Args, identities};
+use super::source::{SourceBucket, failed, found, required};
+use super::{Args, policy};
 use crate::client::{Client, refused};
 
 /// The limits of the mode `own`, which would only show after the cutover has begun.
@@ -132,48 +131,13 @@ impl BucketPlan {
         })
     }
 
+    /// A policy that cannot be migrated is a blocker.
     async fn add_policy(&mut self, args: &Args) -> Result<(), Error> {
-        if args.skip_policy.contains(&self.source.name) {
-            self.notes.push("its policy is not migrated, as --skip-policy says".to_owned());
-            return Ok(());
-        }
-
-        let policy = required(&self.source, "policy").await?;
-        if policy.is_empty() {
-            return Ok(());
-        }
-
-        // Only MinIO applies a bucket policy to anonymous requests alone.
-        if self.provider() != Provider::Minio && !args.has_minio_files() {
-            let block = required(&self.source, "publicAccessBlock").await?;
-            self.settings.restricts_public_access =
-                found(&block, &["RestrictPublicBuckets"])? == ["true"];
-            self.settings.policy = policy;
-            return Ok(());
-        }
-
-        match identities::translate_bucket_policy(&self.source.name, &policy) {
-            Ok(translated) => {
-                self.settings.policy = translated.policy.unwrap_or_default();
-                self.notes.extend(translated.notes);
-            }
-            Err(why) => self.block_policy(&why),
+        match policy::read(&self.source, args, &mut self.settings).await? {
+            Ok(notes) => self.notes.extend(notes),
+            Err(why) => self.blockers.push(why),
         }
         Ok(())
-    }
-
-    fn block_policy(&mut self, why: &str) {
-        // A later run only compares the policy.
-        if self.state.is_imported {
-            self.notes.push(format!("its policy at the source is not copied: {why}"));
-            return;
-        }
-
-        let name = &self.source.name;
-        self.blockers.push(format!(
-            "{why}; change the policy at the source, or pass --skip-policy {name} and set one in \
-             the cluster"
-        ));
     }
 
     async fn note_other_settings(&mut self) -> Result<(), Error> {
@@ -258,13 +222,14 @@ impl BucketPlan {
         let checked = match client.try_call(&self.validation()).await {
             Ok(response) => response.into_inner(),
             Err(status) if status.code() == Code::InvalidArgument => {
-                self.block_policy(status.message());
+                self.blockers.push(policy::refusal(&self.source.name, status.message()));
                 self.settings.policy.clear();
                 client.call(self.validation()).await?
             }
             Err(status) => return Err(refused(status)),
         };
         self.notes.extend(checked.notes);
+        self.blockers.extend(checked.conflict);
 
         let expires = !checked.expiring_rules.is_empty() || survey.has_expiry != Some(false);
         if expires && !self.is_finished() {
@@ -307,7 +272,7 @@ impl BucketPlan {
     }
 
     pub fn provider(&self) -> Provider {
-        self.source.client.capabilities().provider
+        self.source.capabilities().provider
     }
 
     /// Whether it was a regular bucket of the cluster when the run began.
@@ -344,20 +309,6 @@ impl BucketPlan {
             ..admin::ImportBucketRequest::default()
         }
     }
-}
-
-/// A setting that must be known. A refusal does not show that the bucket has none.
-async fn required(source: &SourceBucket, name: &str) -> Result<String, Error> {
-    source.setting(name).await.map_err(|error| {
-        Error::Unmet(format!("its setting `?{name}` cannot be read: the source {error}"))
-    })
-}
-
-fn found(document: &str, path: &[&str]) -> Result<Vec<String>, Error> {
-    if document.is_empty() {
-        return Ok(Vec::new());
-    }
-    texts(document.as_bytes(), path).map_err(failed)
 }
 
 /// The source would delete objects after the cutover, and this command changes no setting there.

@@ -16,10 +16,12 @@ use super::estimate::Estimate;
 use super::identities::{self, Import};
 use super::inspection::{BucketPlan, Inspector};
 use super::session::Session;
-use super::{Args, BUCKETS_AT_ONCE, quotas};
+use super::{Args, BUCKETS_AT_ONCE, archive, quotas};
 use crate::client::Client;
 use crate::output::{STDOUT, bare, bytes};
 use crate::{keys, owner};
+
+const ACCEPT_OUTDATED: &str = "--accept-outdated-identities";
 
 #[derive(Default)]
 pub struct Plan {
@@ -114,9 +116,20 @@ impl Plan {
             secret_key: &session.source.secret_key,
         };
         let import = Import::read(&args.identities, &source)?;
-        session
+        let has_imported = session
             .retry(async |client: Client| identities::check_owner(&client, &source).await)
             .await?;
+
+        if args.identities.accepts_outdated() {
+            self.notes.push(format!(
+                "the identities are not compared with MinIO's, as {ACCEPT_OUTDATED} says"
+            ));
+        } else if has_imported && import.is_none() && args.cut_over {
+            self.blockers.push(format!(
+                "identities were imported from this server, and may have been revoked there since; \
+                 pass a new export as --iam-export, or {ACCEPT_OUTDATED}"
+            ));
+        }
 
         if let Some(import) = &import {
             let report = session.retry(async |client: Client| import.plan(&client).await).await?;
@@ -129,7 +142,64 @@ impl Plan {
 
         self.import = import;
         self.owner = owner;
+
+        let outdated = self.outdated_identities(session, args).await;
+        self.blockers.extend(outdated);
         Ok(())
+    }
+
+    /// Why the export may grant access that MinIO no longer does, with the next step.
+    pub async fn outdated_identities(&self, session: &Session, args: &Args) -> Option<String> {
+        let import = self.import.as_ref().filter(|_| !args.identities.accepts_outdated())?;
+        let server = &session.source;
+        let source = identities::Source {
+            url: &server.origin.url,
+            owner: &self.owner,
+            buckets: &[],
+            access_key: &server.origin.access_key,
+            secret_key: &server.secret_key,
+        };
+
+        let zip =
+            session.retry(async |_: Client| server.iam_export(archive::BYTES_MAX).await).await;
+        let is_current = zip
+            .map_err(|error| error.to_string())
+            .and_then(|zip| import.equals_export(&zip, &args.identities, &source));
+
+        match is_current {
+            Ok(true) => None,
+            Ok(false) => Some(
+                "MinIO's identities have changed since the export; run `mc admin cluster iam \
+                 export` again, and pass the new file as --iam-export"
+                    .to_owned(),
+            ),
+            Err(why) => Some(format!(
+                "the export cannot be compared with MinIO's current identities: {why}. The key \
+                 needs admin:ExportIAM, and a proxy must forward /minio/admin/. Otherwise, make a \
+                 new export and pass {ACCEPT_OUTDATED}"
+            )),
+        }
+    }
+
+    /// Why a migration of all buckets may have missed one, with the next step.
+    pub async fn new_buckets(&self, session: &Session, args: &Args) -> Option<String> {
+        if !args.buckets.is_empty() {
+            return None;
+        }
+
+        let listed = session.retry(async |_: Client| session.source.bucket_names().await).await;
+        let Ok(Some(names)) = listed else {
+            return Some(
+                "the source's buckets cannot be listed again; repeat the command".to_owned(),
+            );
+        };
+
+        let is_planned = |name: &String| self.buckets.iter().any(|one| one.source.name == *name);
+        let name = names.into_iter().find(|name| !is_planned(name))?;
+        Some(format!(
+            "bucket {name:?} was created directly at the source during this run; point that \
+             application at the cluster, and repeat the command"
+        ))
     }
 
     async fn add_tier(&mut self, session: &Session, args: &Args) -> Result<(), Error> {

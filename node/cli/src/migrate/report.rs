@@ -38,6 +38,8 @@ pub struct Report {
     estimate: Option<Estimate>,
     notes: Vec<String>,
     blockers: Vec<String>,
+    /// Why the migration is not complete, apart from the problems of buckets.
+    problems: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -72,6 +74,7 @@ impl Report {
             buckets: plan.buckets.iter().map(BucketReport::new).collect(),
             identities: plan.identities.clone(),
             estimate: plan.estimate.clone(),
+            problems: Vec::new(),
             notes: plan.notes.clone(),
             blockers: plan.blockers.clone(),
         }
@@ -82,7 +85,11 @@ impl Report {
     }
 
     pub fn has_problems(&self) -> bool {
-        self.buckets.iter().any(|bucket| bucket.problem.is_some())
+        !self.problems.is_empty() || self.buckets.iter().any(|bucket| bucket.problem.is_some())
+    }
+
+    pub fn add_problems(&mut self, problems: impl IntoIterator<Item = String>) {
+        self.problems.extend(problems);
     }
 
     pub fn set_identities(&mut self, imported: identities::Report) {
@@ -142,7 +149,7 @@ impl Report {
             &self.blockers,
             self.of_buckets(|bucket| &bucket.blockers),
         ));
-        sections.extend(list("Problems", &[], problems));
+        sections.extend(list("Problems", &self.problems, problems));
         sections.push(self.next_step(outcome).to_owned());
         sections.join("\n\n")
     }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use chrono::DateTime;
+use futures::TryStreamExt;
 use reqwest::{Method, StatusCode, Url};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::ClusterId;
@@ -14,7 +15,7 @@ use vaultaire_runtime::{admin, outside};
 use vaultaire_storage::config::s3::aws_endpoint;
 use vaultaire_storage::origin::documents::texts;
 use vaultaire_storage::origin::refusal::OriginError;
-use vaultaire_storage::origin::{OriginClient, OriginRequest};
+use vaultaire_storage::origin::{OriginClient, OriginRequest, Payload};
 use vaultaire_storage::provider::{Capabilities, Provider};
 
 use crate::endpoint::EndpointArgs;
@@ -81,7 +82,28 @@ impl SourceServer {
 
     /// Known once the server has answered.
     pub fn capabilities(&self) -> Capabilities {
-        self.client.capabilities()
+        capabilities(&self.client)
+    }
+
+    /// What `mc admin cluster iam export` would write now.
+    pub async fn iam_export(&self, bytes_max: usize) -> Result<Vec<u8>, Error> {
+        // MinIO's admin API is signed like S3, but refuses an unsigned payload.
+        let client = self.client_in("minio", self.origin.region.clone())?;
+        let request = OriginRequest {
+            key: "admin/v3/export-iam",
+            payload: Payload::Document(Bytes::new()),
+            ..OriginRequest::default()
+        };
+        let mut body = client.send(request).await.map_err(failed)?.into_body();
+
+        let mut zip = Vec::new();
+        while let Some(chunk) = body.try_next().await.map_err(failed)? {
+            zip.extend_from_slice(&chunk);
+            if zip.len() > bytes_max {
+                return Err(Error::Unmet("the source's export is too large".to_owned()));
+            }
+        }
+        Ok(zip)
     }
 
     /// A refusal is an answer too.
@@ -170,6 +192,10 @@ impl SourceBucket {
         format!("{BUCKETS}{}", self.name)
     }
 
+    pub fn capabilities(&self) -> Capabilities {
+        capabilities(&self.client)
+    }
+
     pub fn url(&self) -> String {
         self.client.origin().url.clone()
     }
@@ -200,8 +226,33 @@ impl SourceBucket {
     }
 }
 
+/// A setting that must be known. A refusal does not show that the bucket has none.
+pub async fn required(source: &SourceBucket, name: &str) -> Result<String, Error> {
+    source.setting(name).await.map_err(|error| {
+        Error::Unmet(format!("its setting `?{name}` cannot be read: the source {error}"))
+    })
+}
+
+pub fn found(document: &str, path: &[&str]) -> Result<Vec<String>, Error> {
+    if document.is_empty() {
+        return Ok(Vec::new());
+    }
+    texts(document.as_bytes(), path).map_err(failed)
+}
+
 pub fn failed(error: OriginError) -> Error {
     Error::Unmet(format!("the source {error}"))
+}
+
+/// Only the address identifies a cloud service. Proxies and other stores imitate its headers.
+fn capabilities(client: &OriginClient) -> Capabilities {
+    let claimed = client.capabilities();
+    let is_cloud = matches!(claimed.provider, Provider::Amazon | Provider::Google);
+
+    if is_cloud && claimed.provider != Provider::of_url(&client.origin().url) {
+        return Capabilities::default();
+    }
+    claimed
 }
 
 fn open(origin: OriginBucket, secret_key: &str) -> Result<OriginClient, Error> {

@@ -1,11 +1,56 @@
-//! Names the settings of a source bucket that a migration does not copy, because it copies each setting
-//! once and replaces none. The source may have changed since, for example to revoke public access.
+//! Compares the settings of a bucket with those of its source, which may have changed since the import.
+//! A policy that cannot follow the source is a conflict. Any other difference is a note.
 
 use std::collections::BTreeSet;
 
+use vaultaire_proto::BucketName;
 use vaultaire_proto::row::BucketExtras;
-use vaultaire_proto::row::import::ImportedSettings;
+use vaultaire_proto::row::import::{ImportedSettings, is_imported_policy, marked_policy};
 use vaultaire_proto::row::quota::Quota;
+
+/// Whether an import changes the bucket's policy, or restricts its public access.
+pub fn changes_access(here: &BucketExtras, source: &ImportedSettings) -> bool {
+    let must_restrict = source.restricts_public_access() && !restricts(here);
+    source.replaces_policy(&here.policy, here.import.is_none())
+        || must_restrict && is_imported_policy(&here.policy)
+}
+
+/// Why the bucket may allow more than the source after an import.
+pub fn policy_conflict(
+    name: &BucketName,
+    here: &BucketExtras,
+    source: &ImportedSettings,
+    skips_policy: bool,
+) -> Option<String> {
+    if skips_policy {
+        return is_imported_policy(&here.policy).then(|| {
+            format!(
+                "it still has the policy that was copied earlier, which may allow more than the \
+                 source does now; replace or delete it in the cluster, or omit --skip-policy {name}"
+            )
+        });
+    }
+
+    // A user may have given it the source's policy, in any spelling.
+    let is_same = here.policy == source.policy
+        || marked_policy(&here.policy).is_some_and(|marked| marked == source.policy);
+    let is_as_strict = restricts(here) || !source.restricts_public_access();
+    let follows = is_imported_policy(&here.policy)
+        || source.replaces_policy(&here.policy, here.import.is_none());
+    if follows || is_same && is_as_strict {
+        return None;
+    }
+
+    Some(format!(
+        "its policy or public access block differs from the source's, and the cluster's policy is \
+         not an unchanged copy; set the policy that you need in the cluster, and pass --skip-policy \
+         {name} to keep it"
+    ))
+}
+
+fn restricts(here: &BucketExtras) -> bool {
+    here.public_access.is_some_and(|block| block.restrict_buckets)
+}
 
 pub fn notes(here: &BucketExtras, source: &ImportedSettings) -> Vec<String> {
     let is_imported = here.import.is_some();
@@ -17,7 +62,6 @@ pub fn notes(here: &BucketExtras, source: &ImportedSettings) -> Vec<String> {
 
     // The setting, whether the cluster's stays, and whether it equals the source's.
     let settings = [
-        ("policy", is_imported || !here.policy.is_empty(), here.policy == source.policy),
         ("tags", is_imported || !here.tags.is_empty(), has_same_tags),
         ("CORS rules", is_imported || !here.cors.is_empty(), here.cors == source.cors),
         ("lifecycle rules", is_complete, here.lifecycle == source.lifecycle),
@@ -34,6 +78,15 @@ pub fn notes(here: &BucketExtras, source: &ImportedSettings) -> Vec<String> {
         }
     }
 
+    if source.replaces_policy(&here.policy, !is_imported) && is_imported {
+        notes.push("its policy has changed at the source, and the cluster's follows it".to_owned());
+    }
+    if restricts(here) && source.public_access.is_some_and(|block| !block.restrict_buckets) {
+        notes.push(
+            "its policy is public, but RestrictPublicBuckets stays on in the cluster".to_owned(),
+        );
+    }
+
     for id in here.import.iter().flat_map(|record| &record.enabled_rules) {
         if !is_complete && source.lifecycle.iter().all(|rule| rule.id != *id) {
             notes.push(format!(
@@ -47,6 +100,8 @@ pub fn notes(here: &BucketExtras, source: &ImportedSettings) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
     use vaultaire_proto::row::import::ImportRecord;
 
     use super::*;
@@ -56,13 +111,24 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_that_was_removed_at_the_source_is_named() {
-        let here = BucketExtras { policy: "public".into(), ..imported(ImportRecord::default()) };
-        let source = ImportedSettings { policy: "public".into(), ..ImportedSettings::default() };
+    fn a_policy_that_cannot_follow_the_source_is_a_conflict() {
+        let name = BucketName::parse("photos").unwrap();
+        let conflicts = |here: &str, source: &str, skips_policy| {
+            let here = BucketExtras { policy: here.into(), ..imported(ImportRecord::default()) };
+            let source = ImportedSettings { policy: source.into(), ..ImportedSettings::default() };
+            policy_conflict(&name, &here, &source, skips_policy).is_some()
+        };
+        let own = r#"{"Statement": "public"}"#;
+        let copied = marked_policy(own).unwrap();
 
-        assert!(notes(&here, &source).is_empty());
-        assert!(notes(&BucketExtras::default(), &source).is_empty());
-        assert!(notes(&here, &ImportedSettings::default()).concat().contains("policy"));
+        assert!(!conflicts(&copied, "", false));
+        assert!(!conflicts(own, &copied, false));
+        assert!(!conflicts("", "", false));
+        assert!(!conflicts(own, "", true));
+
+        assert!(conflicts(own, "", false));
+        assert!(conflicts("", &copied, false));
+        assert!(conflicts(&copied, "", true));
     }
 
     #[test]

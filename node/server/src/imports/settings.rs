@@ -5,7 +5,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::BucketName;
 use vaultaire_proto::policy::Policy;
 use vaultaire_proto::row::PublicAccessBlock;
-use vaultaire_proto::row::import::ImportedSettings;
+use vaultaire_proto::row::import::{ImportedSettings, marked_policy};
 use vaultaire_proto::row::lifecycle::LifecycleRule;
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::ops::{bucket_cors, bucket_lifecycle, bucket_tagging};
@@ -57,6 +57,10 @@ impl Translation {
             .map_err(|error| unsupported(&error.to_string()))?;
         policy.check_new(true).map_err(|error| unsupported(&error.to_string()))?;
 
+        // The mark makes it longer, which can exceed the limit.
+        let marked = marked_policy(&source.policy).ok_or_else(|| unsupported("invalid JSON"))?;
+        Policy::parse(&marked, name.as_str()).map_err(|error| unsupported(&error.to_string()))?;
+
         // The same name or number may belong to somebody else here.
         if policy.users().next().is_some() || policy.numbers().next().is_some() {
             return Err(unsupported("it names users or accounts of the source"));
@@ -76,7 +80,7 @@ impl Translation {
             // The cluster's default may be to allow public access.
             self.settings.public_access = Some(PublicAccessBlock::default());
         }
-        self.settings.policy.clone_from(&source.policy);
+        self.settings.policy = marked;
         Ok(())
     }
 

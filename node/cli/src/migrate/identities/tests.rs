@@ -35,6 +35,7 @@ fn default_args() -> IdentityArgs {
         root_user: None,
         import_root_key: false,
         overwrite_identities: false,
+        accept_outdated_identities: false,
     }
 }
 

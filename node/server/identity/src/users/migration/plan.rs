@@ -85,6 +85,7 @@ impl Plan {
         }
 
         planner.removals();
+        planner.former_root_keys();
         request.groups.iter().for_each(|group| planner.group(group));
         request.keys.iter().for_each(|key| planner.key(key));
         request.users.iter().for_each(|user| planner.user(user));
@@ -210,6 +211,30 @@ impl Planner<'_> {
             } else {
                 let step = Step::KeyStatus { access_key: id.clone(), is_inactive: true };
                 self.steps.push((Phase::Revoke, step));
+            }
+        }
+    }
+
+    /// An export does not show whether the source still accepts an imported root key.
+    fn former_root_keys(&mut self) {
+        let (request, here) = (self.request, self.here);
+        let mark = marks::of_root_key(&request.owner);
+        let current = request.keys.iter().find(|key| key.is_root);
+
+        for (id, key) in &here.keys {
+            if key.description != mark || key.is_inactive {
+                continue;
+            }
+
+            match current {
+                Some(current) if current.access_key == *id => {}
+                Some(_) => {
+                    let step = Step::KeyStatus { access_key: id.clone(), is_inactive: true };
+                    self.steps.push((Phase::Revoke, step));
+                }
+                None => self.blockers.push(format!(
+                    "access key {id} was imported as the root key, which may have changed; pass --import-root-key, or deactivate the key"
+                )),
             }
         }
     }

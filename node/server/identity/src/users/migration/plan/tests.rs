@@ -241,3 +241,23 @@ fn an_existing_owner_must_own_only_buckets_of_the_source() {
     let export = MigrateIdentitiesRequest { buckets: vec!["a".to_owned()], ..first_export() };
     assert_eq!(imported(&export, here).users[OWNER].groups, [OWNER]);
 }
+
+#[test]
+fn a_former_root_key_does_not_stay_active() {
+    let mut here = empty();
+    for step in Plan::new(&first_export(), &here).steps {
+        carry_out(&mut here, step);
+    }
+    let description = marks::of_root_key(OWNER);
+    let former = KeyRights { user: OWNER.to_owned(), description, ..KeyRights::default() };
+    here.keys.insert("former".to_owned(), former);
+
+    let mut export = first_export();
+    assert!(Plan::new(&export, &here).blockers.concat().contains("--import-root-key"));
+
+    export.keys.push(MigratedKey { is_root: true, ..key("current", OWNER, String::new()) });
+    for step in Plan::new(&export, &here).steps {
+        carry_out(&mut here, step);
+    }
+    assert!(here.keys["former"].is_inactive && !here.keys["current"].is_inactive);
+}
