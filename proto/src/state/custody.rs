@@ -51,7 +51,12 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &CustodyCh
         CustodyChange::KeepOriginals(keeps) => {
             custody.terms.keeps_originals = *keeps || is_versioned;
         }
-        CustodyChange::StoreGone(is_gone) => custody.terms.is_store_gone = *is_gone,
+        CustodyChange::StoreGone(is_gone) => {
+            custody.terms.is_store_gone = *is_gone;
+            if *is_gone {
+                forget_source_check(context, id);
+            }
+        }
         CustodyChange::AcceptUnlisted => custody.terms.accepts_unlisted = true,
         CustodyChange::AcceptUnverified(accepts) => custody.terms.accepts_unverified = *accepts,
         CustodyChange::Obstacle(obstacle) => custody.obstacle.clone_from(obstacle),
@@ -123,6 +128,9 @@ fn enter(
         extras.custody = custody;
         extras.origin.take_if(|_| mode.is_none());
     });
+    if !matches!(mode, None | Some(Parting | Parted)) {
+        forget_source_check(context, row.id);
+    }
     if mode == Some(Shared) {
         row.rules.keys = KeyRules::default();
         row.rules.lock = None;
@@ -130,6 +138,15 @@ fn enter(
     }
     row.rules.adoption = mode;
     bucket::put_changed(context, row)
+}
+
+/// What `vaultaire migrate` has checked holds only for a finish that runs to its end with the source.
+fn forget_source_check(context: &mut Context<'_>, id: BucketId) {
+    bucket::change_extras(context, id, |extras| {
+        if let Some(record) = &mut extras.import {
+            record.forget_check();
+        }
+    });
 }
 
 fn new_audit(context: &Context<'_>, attempt: u32) -> Audit {

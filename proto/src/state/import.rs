@@ -108,6 +108,7 @@ mod tests {
     use super::*;
     use crate::command::Operation;
     use crate::command::changes::BucketChange;
+    use crate::command::custody::CustodyChange;
     use crate::id::BucketId;
     use crate::name::BucketName;
     use crate::response::Response;
@@ -232,6 +233,24 @@ mod tests {
         settled(&mut control, import_check(bucket));
         settled(&mut control, import(bucket, false));
         assert_eq!(compared(&control, bucket), Some(TimeMs(7)));
+    }
+
+    #[test]
+    fn a_check_does_not_outlast_its_finish() {
+        use AdoptionMode::{Owned, Parted, Parting, Returning};
+
+        for (next, is_kept) in [(Parted, true), (Owned, false), (Returning, false)] {
+            let (mut control, bucket) = adopted();
+            set_mode(&mut control, bucket, Some(Owned));
+            settled(&mut control, import_check(bucket));
+
+            for mode in [Parting, next] {
+                let row: Bucket = rows::get(&control.tables, &key::bucket(bucket)).unwrap();
+                let change = CustodyChange::Mode { generation: row.generation, mode: Some(mode) };
+                settled(&mut control, Operation::ChangeCustody { bucket, change });
+            }
+            assert_eq!(compared(&control, bucket).is_some(), is_kept, "{next:?}");
+        }
     }
 
     #[test]
