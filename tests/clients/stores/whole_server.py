@@ -360,12 +360,13 @@ def migrate_refusals(case):
     photos.put(s3, "photo", b"hides the thumbnail")
     s3.put_bucket_tagging(Bucket="photos", Tagging={"TagSet": TAGS})
     set_expiry(s3, "photos", "Enabled")
-    s3.create_multipart_upload(Bucket="photos", Key="unfinished")
+    unfinished = s3.create_multipart_upload(Bucket="photos", Key="unfinished")["UploadId"]
     set_public(s3, "photos", "old/")
     new_bucket(s3, BUCKET)
 
     operator = Operator(case, source.endpoint)
     check_blockers(operator, s3)
+    s3.abort_multipart_upload(Bucket="photos", Key="unfinished", UploadId=unfinished)
 
     operator.line += ["--bucket", "photos"]
     check_proxy(operator, Proxy(case, source))

@@ -36,6 +36,13 @@ pub struct Comparison {
     pub compared_ms: Option<u64>,
 }
 
+/// The cluster's versions of one key that have not been matched with a late version yet.
+#[derive(Default)]
+struct Copies {
+    key: String,
+    versions: Vec<admin::ObjectSummary>,
+}
+
 pub async fn run(
     session: &Session,
     args: &Args,
@@ -63,7 +70,7 @@ pub async fn run(
     let (totals, late) = scanned.await?;
     if late.count > 0 {
         return Err(Error::Unmet(format!(
-            "{} object(s), such as {:?}, were written directly to the source after {}, and are not \
+            "{} object(s) or version(s), such as {:?}, were written directly to the source after {}, and are not \
              in the cluster. Point that application at the cluster, copy its objects there with an \
              S3 client or delete them at the source, and repeat the command",
             late.count,
@@ -84,6 +91,7 @@ async fn scan(
     let mut totals = Totals::default();
     let mut late = Finding::default();
     let mut versions = Versions::new(&bucket.source, &bucket.versioning);
+    let mut copies = Copies::default();
 
     while let Some(page) = versions.next_page().await? {
         for listed in &page {
@@ -91,10 +99,17 @@ async fn scan(
 
             let modified_ms = listed.fingerprint().map_err(failed)?.modified.0;
             let is_late = compared_ms.is_some_and(|compared_ms| modified_ms > compared_ms);
-            if is_late
-                && listed.is_latest
-                && !is_copied(client, bucket, listed, modified_ms).await?
-            {
+            if !is_late {
+                continue;
+            }
+
+            let has_copy = if bucket.versioning.is_empty() {
+                is_copied(client, bucket, listed, modified_ms).await?
+            } else {
+                copies.load(client, bucket, &listed.key).await?;
+                copies.take(listed.size_bytes, modified_ms)
+            };
+            if !has_copy {
                 late.add(&listed.key);
             }
         }
@@ -122,6 +137,28 @@ async fn is_copied(
     Ok(page.first().is_some_and(|object| object.key == listed.key && is_newer(object)))
 }
 
+impl Copies {
+    async fn load(&mut self, client: &Client, bucket: &BucketPlan, key: &str) -> Result<(), Error> {
+        if self.key != key {
+            key.clone_into(&mut self.key);
+            let request = admin::ListKeyVersionsRequest {
+                bucket: bucket.source.resource(),
+                key: key.to_owned(),
+            };
+            self.versions = client.call(request).await?.versions;
+        }
+        Ok(())
+    }
+
+    /// A newer version replaces nothing, so each late one needs its own copy. A copy may have another ETag.
+    fn take(&mut self, size_bytes: u64, modified_ms: u64) -> bool {
+        let place = self.versions.iter().position(|copy| {
+            copy.size_bytes == size_bytes && copy.modified_at_ms / 1000 >= modified_ms / 1000
+        });
+        place.map(|place| self.versions.remove(place)).is_some()
+    }
+}
+
 impl Comparison {
     /// What was checked, and what was not.
     pub fn statements(&self) -> Vec<&'static str> {
@@ -145,8 +182,26 @@ impl Comparison {
             "The cluster's copies were read back and verified; archived ones only by size.",
             "Every listed version was compared with the cluster by key, ETag, size and date, except \
              for what clients have since replaced or deleted in the cluster.",
-            "A last listing of the source showed no newer object. It cannot show later deletions.",
+            "A last listing of the source showed no newer object or version that the cluster \
+             lacks, by size and date. It cannot show later deletions.",
             unlisted,
         ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_late_version_needs_its_own_copy() {
+        let copy =
+            admin::ObjectSummary { key: "k".to_owned(), size_bytes: 3, modified_at_ms: 5000 };
+        let mut copies = Copies { key: "k".to_owned(), versions: vec![copy] };
+
+        assert!(!copies.take(3, 6000), "the copy is older");
+        assert!(!copies.take(4, 4000), "the copy has another size");
+        assert!(copies.take(3, 4000));
+        assert!(!copies.take(3, 3000), "the copy belongs to another version");
     }
 }

@@ -160,8 +160,8 @@ impl BucketPlan {
         let count = found(&uploads, &["Upload"])?.len();
         if count > 0 {
             self.notes.push(format!(
-                "at least {count} incomplete multipart upload(s) are not migrated; an upload that \
-                 has not ended at the cutover must be started again"
+                "the source lists {count} incomplete multipart upload(s); the cutover waits up to five \
+                 minutes for those of this bucket, and one that is still open must be started again"
             ));
         }
         Ok(())
