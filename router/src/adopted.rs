@@ -152,7 +152,6 @@ async fn may_have_locks(call: &Call, origin: &Origin, reply: &Reply) -> bool {
 }
 
 async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
-    let retention = documents::retention(ctx, &mut call).await;
     let bucket = rights::to_write(ctx, &mut call).await?;
     let origin = ctx.origins.of(ctx, &bucket).await?;
 
@@ -160,10 +159,6 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     if needs_permit_now(&call)? {
         let written = [call.object_key()?.clone()];
         let Some(granted) = Permit::acquire(ctx, &bucket, &written).await? else {
-            // Its body has been read, so only the client can repeat it.
-            if call.operation == Operation::PutObjectRetention {
-                return Err(owned::changing());
-            }
             return after_cutover(ctx, call).await;
         };
         permit = granted;
@@ -178,7 +173,7 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
         | Operation::DeleteObjectTagging
         | Operation::AbortMultipartUpload => origin.send(request::of(&call, Method::DELETE)).await,
         Operation::CreateMultipartUpload => origin.send(request::of(&call, Method::POST)).await,
-        _ => match documents::request(ctx, &mut call, retention?).await {
+        _ => match documents::request(ctx, &mut call).await {
             Ok(request) => origin.send(request).await,
             Err(error) => {
                 permit.release();

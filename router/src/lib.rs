@@ -19,6 +19,7 @@ pub mod attributes;
 pub mod audit;
 pub mod auth;
 pub mod body;
+pub mod body_facts;
 pub mod call;
 pub mod checksum;
 pub mod commit;

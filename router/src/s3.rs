@@ -23,7 +23,7 @@ use crate::error::code::Code;
 use crate::gate::{self, ParsedRequest};
 use crate::operation::Operation;
 use crate::reply::Reply;
-use crate::{adopted, ops, short_way};
+use crate::{adopted, body_facts, ops, short_way};
 
 /// The route that s3s calls for every request.
 #[derive(Debug)]
@@ -135,7 +135,19 @@ pub(crate) fn admit(
     })
 }
 
-pub(crate) fn dispatch(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
+pub(crate) fn dispatch(ctx: &Arc<Context>, mut call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
+    if !body_facts::applies_to(call.operation) {
+        return route(ctx, call);
+    }
+
+    let work = async move {
+        body_facts::load(ctx, &mut call).await?;
+        route(ctx, call).await
+    };
+    work.boxed()
+}
+
+fn route(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
     match adopted::may_concern(&call) {
         true => adopted::handle(ctx, call).boxed(),
         false => serve_own(ctx, call),

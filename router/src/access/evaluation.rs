@@ -64,6 +64,10 @@ pub(super) async fn refusal(
     Ok(evaluation.decide(object).err())
 }
 
+fn is_version_key(key: &str) -> bool {
+    key == VERSION_ID
+}
+
 /// Policies name a migrated version by its alias, so a request must not evade them with its own id.
 async fn name_by_alias(
     ctx: &Context,
@@ -120,7 +124,13 @@ impl<'a> Evaluation<'a> {
         let asker = Asker { principal: principal.as_ref(), owner: Some(bucket.owner) };
         let mut facts = facts::of(ctx, wanted.call, asker, keys);
         facts.extend(wanted.prefix.map(|prefix| ("s3:prefix".to_owned(), vec![prefix.to_owned()])));
-        if facts.contains_key(VERSION_ID) {
+
+        // DeleteObjects and the source of a copy name their versions outside the query.
+        facts.remove(VERSION_ID);
+        let asks_for_version =
+            rules.policy.iter().chain(signer.all()).flat_map(Policy::keys).any(is_version_key);
+        if let Some(version) = wanted.version.filter(|_| asks_for_version) {
+            facts.insert(VERSION_ID.to_owned(), vec![version.to_owned()]);
             Box::pin(name_by_alias(ctx, bucket, wanted, &mut facts)).await?;
         }
 

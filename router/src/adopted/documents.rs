@@ -6,6 +6,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, HeaderValue, Method};
+use s3s::dto;
 use vaultaire_proto::object::ChecksumAlgorithm;
 use vaultaire_proto::object::guards::Retention;
 use vaultaire_storage::origin::{OriginRequest, Payload};
@@ -17,34 +18,19 @@ use crate::error::Error;
 use crate::markup::Markup;
 use crate::operation::Operation;
 use crate::ops::{object_lock as lock_ops, restore_object};
-use crate::{checksum, http_date, object_lock, reply};
+use crate::tags::{self, Tagged};
+use crate::{body_facts, checksum, http_date, object_lock, reply};
 
-/// Policies may ask how long a retention is, so that is read before rights are checked.
-pub async fn retention(ctx: &Context, call: &mut Call) -> Result<Option<Retention>, Error> {
-    match call.operation {
-        Operation::PutObjectRetention => lock_ops::read_retention(ctx, call).await,
-        _ => Ok(None),
+pub async fn request<'a>(ctx: &Context, call: &'a mut Call) -> Result<OriginRequest<'a>, Error> {
+    if body_facts::applies_to(call.operation) {
+        body_facts::remove(&mut call.headers);
     }
-}
 
-pub async fn request<'a>(
-    ctx: &Context,
-    call: &'a mut Call,
-    retention: Option<Retention>,
-) -> Result<OriginRequest<'a>, Error> {
     let (method, document) = match call.operation {
         Operation::CompleteMultipartUpload => return completion(ctx, call).await,
-        Operation::PutObjectRetention => {
-            call.headers.remove(object_lock::UNTIL);
-            let mut xml = Markup::new();
-            xml.open_root("Retention");
-            if let Some(Retention { mode, until }) = retention {
-                xml.element("Mode", object_lock::mode_name(mode));
-                xml.element("RetainUntilDate", &http_date::iso8601(until));
-            }
-            xml.close("Retention");
-            (Method::PUT, xml.finish().into())
-        }
+        Operation::PutObjectRetention => (Method::PUT, retention(ctx, call).await?),
+        Operation::PutObjectLegalHold => (Method::PUT, legal_hold(ctx, call).await?),
+        Operation::PutObjectTagging => (Method::PUT, tagging(ctx, call).await?),
         Operation::RestoreObject => (
             Method::POST,
             reply::serialized(&restore_object::read_request(ctx, call).await?)?.into(),
@@ -52,6 +38,33 @@ pub async fn request<'a>(
         _ => (Method::PUT, xml::bytes(ctx, call).await?),
     };
     Ok(with_document(call, method, document))
+}
+
+async fn retention(ctx: &Context, call: &mut Call) -> Result<Bytes, Error> {
+    let asked = lock_ops::read_retention(ctx, call).await?;
+
+    let mut xml = Markup::new();
+    xml.open_root("Retention");
+    if let Some(Retention { mode, until }) = asked {
+        xml.element("Mode", object_lock::mode_name(mode));
+        xml.element("RetainUntilDate", &http_date::iso8601(until));
+    }
+    xml.close("Retention");
+    Ok(xml.finish().into())
+}
+
+async fn legal_hold(ctx: &Context, call: &mut Call) -> Result<Bytes, Error> {
+    let status = if lock_ops::read_legal_hold(ctx, call).await? { "ON" } else { "OFF" };
+
+    let mut xml = Markup::new();
+    xml.open_root("LegalHold").element("Status", status).close("LegalHold");
+    Ok(xml.finish().into())
+}
+
+async fn tagging(ctx: &Context, call: &mut Call) -> Result<Bytes, Error> {
+    let asked: dto::Tagging = xml::required(ctx, call).await?;
+    tags::of_xml(asked.tag_set.clone(), Tagged::Object)?;
+    Ok(reply::serialized(&asked)?.into())
 }
 
 /// Its checksums are those of the object, and not of the document.

@@ -1,7 +1,7 @@
 //! Locks of single versions: PutObjectRetention, GetObjectRetention, PutObjectLegalHold and
 //! GetObjectLegalHold.
 
-use http::{HeaderName, HeaderValue, StatusCode};
+use http::StatusCode;
 use s3s::dto;
 use vaultaire_proto::Operation as Command;
 use vaultaire_proto::command::changes::{Guard, SetGuard};
@@ -9,7 +9,7 @@ use vaultaire_proto::object::guards::{Guards, Retention};
 use vaultaire_proto::row::Bucket;
 
 use crate::access::{self, Wanted};
-use crate::body::{verify, xml};
+use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
@@ -21,49 +21,30 @@ use crate::operation::Operation;
 use crate::reply::{self, Reply};
 use crate::{custody, http_date, query};
 
-const RETENTION_BYTES_MAX: u64 = 4096;
-
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
-    // Policies may ask how long a retention is, so that is read first.
-    let asked = match call.operation {
-        Operation::PutObjectRetention => Some(read_retention(ctx, &mut call).await),
-        _ => None,
-    };
     let bucket = access::bucket(ctx, &mut call).await?;
     if bucket.rules.lock.is_none() {
         access::object::named(ctx, &call, &bucket, Manifest::LeaveOut).await?;
         return Err(object_lock::missing());
     }
-    match (asked, call.operation) {
-        (Some(retention), _) => set(ctx, &call, &bucket, Guard::Retention(retention?)).await,
-        (None, Operation::PutObjectLegalHold) => {
-            let asked: dto::ObjectLockLegalHold = xml::required(ctx, &mut call).await?;
-            let status = asked.status.ok_or_else(|| Error::new(Code::MalformedXML))?;
-            let on = object_lock::parse_hold(status.as_str());
-            let on = on.map_err(|_| Error::new(Code::MalformedXML))?;
-            set(ctx, &call, &bucket, Guard::LegalHold(on)).await
-        }
-        _ => shown(ctx, &call, &bucket).await,
-    }
+
+    let guard = match call.operation {
+        Operation::PutObjectRetention => Guard::Retention(read_retention(ctx, &mut call).await?),
+        Operation::PutObjectLegalHold => Guard::LegalHold(read_legal_hold(ctx, &mut call).await?),
+        _ => return shown(ctx, &call, &bucket).await,
+    };
+    set(ctx, &call, &bucket, guard).await
 }
 
-/// Leaves the date in the header that a PUT has it in, whatever the client has sent there.
-pub async fn read_retention(ctx: &Context, call: &mut Call) -> Result<Option<Retention>, Error> {
-    call.headers.remove(object_lock::UNTIL);
-    // Nobody has checked yet who sends this.
-    if verify::announced_length(call)?.is_none_or(|length| length > RETENTION_BYTES_MAX) {
-        return Err(Error::new(Code::MaxMessageLengthExceeded));
-    }
-    let retention = retention(ctx, xml::required(ctx, call).await?)?;
-    let until = retention.and_then(|new| http_date::iso8601(new.until).try_into().ok());
-    call.headers.extend(
-        until.map(|until: HeaderValue| (HeaderName::from_static(object_lock::UNTIL), until)),
-    );
-    Ok(retention)
+pub async fn read_legal_hold(ctx: &Context, call: &mut Call) -> Result<bool, Error> {
+    let asked: dto::ObjectLockLegalHold = xml::required(ctx, call).await?;
+    let status = asked.status.ok_or_else(|| Error::new(Code::MalformedXML))?;
+    object_lock::parse_hold(status.as_str()).map_err(|_| Error::new(Code::MalformedXML))
 }
 
 /// An empty element ends a retention.
-fn retention(ctx: &Context, asked: dto::ObjectLockRetention) -> Result<Option<Retention>, Error> {
+pub async fn read_retention(ctx: &Context, call: &mut Call) -> Result<Option<Retention>, Error> {
+    let asked: dto::ObjectLockRetention = xml::required(ctx, call).await?;
     match (asked.mode, asked.retain_until_date) {
         (None, None) => Ok(None),
         (Some(mode), Some(until)) => {

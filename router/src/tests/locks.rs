@@ -159,3 +159,77 @@ async fn reads_show_only_the_locks_that_the_user_may_read() {
         }
     }
 }
+
+#[tokio::test]
+async fn conditions_see_the_body_and_not_a_header_that_contradicts_it() {
+    let world = world().await;
+    let retention = |mode: &str| {
+        let until = in_days(1);
+        format!(
+            "<Retention><Mode>{mode}</Mode><RetainUntilDate>{until}</RetainUntilDate></Retention>"
+        )
+    };
+    let hold = |status: &str| format!("<LegalHold><Status>{status}</Status></LegalHold>");
+    let tagging = |value: &str| {
+        format!("<Tagging><TagSet><Tag><Key>a</Key><Value>{value}</Value></Tag></TagSet></Tagging>")
+    };
+
+    for (resource, condition, header, matching, other) in [
+        (
+            "retention",
+            r#""s3:object-lock-mode": "GOVERNANCE""#,
+            (MODE, "GOVERNANCE"),
+            retention("GOVERNANCE"),
+            retention("COMPLIANCE"),
+        ),
+        (
+            "legal-hold",
+            r#""s3:object-lock-legal-hold": "ON""#,
+            (HOLD, "ON"),
+            hold("ON"),
+            hold("OFF"),
+        ),
+        (
+            "tagging",
+            r#""s3:RequestObjectTag/a": "b+c d""#,
+            ("x-amz-tagging", "a=b%2Bc%20d"),
+            tagging("b+c d"),
+            tagging("e"),
+        ),
+    ] {
+        world.put("/vault/k").body("x").await.expect(200);
+        let uri = format!("/vault/k?{resource}");
+        let put = |body: &str| world.put(&uri).body(body.to_owned()).by(&world.bob);
+        let condition = format!(r#""StringEquals": {{{condition}}}"#);
+
+        let allow = statement("Allow", "s3:*", "vault/*", &condition);
+        world.set_user_policy(&world.bob, &[allow]).await;
+        put(&other).with_headers(&[header]).await.refused(403, "AccessDenied");
+        put(&matching).await.expect(200);
+
+        let allow = statement("Allow", "s3:*", "vault/*", "");
+        let deny = statement("Deny", "s3:*", "vault/*", &condition);
+        world.set_user_policy(&world.bob, &[allow, deny]).await;
+        put(&matching).await.refused(403, "AccessDenied");
+    }
+}
+
+#[tokio::test]
+async fn conditions_see_the_version_of_a_batch_deletion_and_of_a_copy() {
+    let world = world().await;
+    let written = world.put("/vault/k").body("x").await.expect(200);
+    let id = written.header("x-amz-version-id");
+    let condition = format!(r#""StringEquals": {{"s3:VersionId": "{id}"}}"#);
+    let allow = statement("Allow", "s3:*", "*", "");
+    let deny = statement("Deny", "s3:*", "vault/*", &condition);
+    world.set_user_policy(&world.bob, &[allow, deny]).await;
+
+    let batch =
+        format!("<Delete><Object><Key>k</Key><VersionId>{id}</VersionId></Object></Delete>");
+    let response = world.post("/vault?delete").body(batch).by(&world.bob).await.expect(200);
+    assert_eq!(response.tag("Code").as_deref(), Some("AccessDenied"));
+
+    let copy = |source: String| world.put("/vault/copy").header("x-amz-copy-source", source);
+    copy("vault/k".to_owned()).by(&world.bob).await.expect(200);
+    copy(format!("vault/k?versionId={id}")).by(&world.bob).await.refused(403, "AccessDenied");
+}
