@@ -124,7 +124,7 @@ pub enum VersionsChange {
     Replace { digest: u64, found: Vec<SourceVersion>, has_locks: bool },
     /// After the cutover: reports the history that the source has.
     Compare { found: Vec<SourceVersion>, has_locks: bool, occasion: Occasion },
-    /// Records the locks that an original has at the source, unless they are known.
+    /// Records the locks that a version has at the source. Known locks only become stricter.
     SetLocks { version: VersionId, retention: Option<Retention>, legal_hold: bool },
     /// Makes a moved version an original again, because its copy here is damaged.
     Revert { version: VersionId },

@@ -68,6 +68,14 @@ pub struct Retention {
     pub until: TimeMs,
 }
 
+impl Retention {
+    /// Whether it lasts at least as long as the other one, in a mode that is at least as strict.
+    pub fn covers(self, other: Self) -> bool {
+        self.until >= other.until
+            && (self.mode == RetentionMode::Compliance || other.mode == RetentionMode::Governance)
+    }
+}
+
 /// With whose key an object is encrypted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Encryption {

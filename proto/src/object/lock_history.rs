@@ -51,6 +51,21 @@ impl Version {
             .flatten()
     }
 
+    /// Whether a migrated version needs the legal hold of its source. A client's release here stands.
+    pub fn lacks_source_hold(&self, is_held_at_source: bool) -> bool {
+        is_held_at_source
+            && !self.attributes.guards.legal_hold
+            && self.lock_history().hold_changed.is_none()
+    }
+
+    /// The same for a retention. No client can have shortened one in the mode COMPLIANCE.
+    pub fn lacks_source_retention(&self, at_source: Retention, now: TimeMs) -> bool {
+        let is_covered = self.attributes.guards.retention.is_some_and(|own| own.covers(at_source));
+        let is_bypassed = at_source.mode == RetentionMode::Governance
+            && self.lock_history().retention_changed.is_some();
+        at_source.until > now && !is_covered && !is_bypassed
+    }
+
     /// Removes this region's default retention, for another region.
     pub fn strip_local_retention(&mut self) {
         self.attributes.guards.retention = self.shared_retention();

@@ -50,6 +50,11 @@ pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> Outcome {
         return Err(Rejection::ObjectLocked);
     }
 
+    // The end of a migration must not bring back a lock from the source that a client has lifted.
+    let overrides_source = bucket.adoption.is_some()
+        && changed.id.is_imported()
+        && weakens(&changed, &set.guard, context.now);
+
     let longest = changed.retentions().map(|retention| retention.until).max();
     let guards = &mut changed.attributes.guards;
     match &set.guard {
@@ -69,7 +74,7 @@ pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> Outcome {
             guards.retention = *new;
         }
     }
-    if bucket.shared.is_some() && upgrade::is_complete(context.tables) {
+    if overrides_source || bucket.shared.is_some() && upgrade::is_complete(context.tables) {
         note_change(context, &mut changed, &set.guard);
     }
     version::update(context, set.target.bucket, &set.target.key, &changed);
@@ -85,6 +90,17 @@ pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> Outcome {
     };
     events::report(context, *bucket, key, happening, &VersionEntry::Object(changed));
     Ok(Response::Done)
+}
+
+fn weakens(version: &Version, guard: &Guard, now: TimeMs) -> bool {
+    let guards = &version.attributes.guards;
+    match guard {
+        Guard::Acl(_) => false,
+        Guard::LegalHold(on) => guards.legal_hold && !*on,
+        Guard::Retention(new) => guards
+            .retention
+            .is_some_and(|former| former.until > now && new.is_none_or(|new| !new.covers(former))),
+    }
 }
 
 /// Gives a change of a lock the ID that orders it in all regions. A retention that a client sets

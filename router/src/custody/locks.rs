@@ -1,8 +1,8 @@
 //! Reads the retention and the legal hold of an original at its origin.
 //!
 //! Listings do not have locks, and indexing makes no request for each version. So a shard treats an original
-//! as locked until its move, or a request that depends on its locks, has read them. They cannot have changed
-//! by then, because the cutover waits for all forwarded changes.
+//! as locked until its move, or a request that depends on its locks, has read them. A lock can still be set
+//! directly at the origin after that, so the last check of a migration reads them again.
 
 use http::HeaderMap;
 use vaultaire_proto::command::VersionSelector;
@@ -14,11 +14,67 @@ use vaultaire_proto::{ObjectKey, Operation, Response};
 use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::tags::Original;
 
+use super::{OwnedBucket, failure};
 use crate::adopted::owned::changing;
 use crate::call::Context;
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::{commit, http_date, object_lock, request_id};
+
+impl OwnedBucket {
+    /// Gives a moved version the stricter locks that its origin has now, or fails.
+    pub async fn carry_over_locks(&self, key: &ObjectKey, moved: &Version) -> Result<(), Error> {
+        if self.row.rules.lock.is_none() {
+            return Ok(());
+        }
+
+        let object = Original { version: moved.source_id(), ..self.original(key)? };
+        let (retention, legal_hold) = match read(object, &HeaderMap::new()).await {
+            Err(error) if is_deleted(&error) => return Ok(()),
+            locks => locks.map_err(failure)?,
+        };
+
+        let now = self.ctx.clock.now();
+        let missing_retention = |version: &Version| {
+            retention.filter(|at_source| version.lacks_source_retention(*at_source, now))
+        };
+        if missing_retention(moved).is_none() && !moved.lacks_source_hold(legal_hold) {
+            return Ok(());
+        }
+
+        let locks = VersionsChange::SetLocks { version: moved.id, retention, legal_hold };
+        if !self.change(key, OriginalChange::Versions(locks)).await? {
+            return Err(changing());
+        }
+
+        // Of two retentions, one may be longer and the other in the stricter mode.
+        let selector = Some(VersionSelector::Id(moved.id));
+        let entry = super::entry(&self.ctx, self.row.id, key, selector).await?;
+        let locked = entry.and_then(VersionEntry::object);
+        if let Some(missing) = locked.as_ref().and_then(missing_retention) {
+            return Err(conflict(moved, missing));
+        }
+
+        tracing::info!(bucket = %self.row.name, %key, "a lock was copied from the source bucket after the move");
+        Ok(())
+    }
+}
+
+fn is_deleted(error: &OriginError) -> bool {
+    let codes = ["NoSuchKey", "NoSuchVersion"];
+    matches!(error, OriginError::Refused(refusal) if codes.contains(&refusal.code.as_str()))
+}
+
+fn conflict(moved: &Version, at_source: Retention) -> Error {
+    let message = format!(
+        "its version {} has {} retention until {} at the source, and another mode in the cluster. \
+         In the cluster, set COMPLIANCE retention until the later of the two dates",
+        moved.shown_id(),
+        object_lock::mode_name(at_source.mode),
+        http_date::iso8601(at_source.until)
+    );
+    Error::with(Code::InvalidRequest, message)
+}
 
 /// Afterwards the row of the selected version has its locks, if it is an original.
 pub async fn load(

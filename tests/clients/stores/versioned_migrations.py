@@ -164,6 +164,7 @@ def minio_locks(case):
         "held": {"ObjectLockLegalHoldStatus": "ON"},
         "free": {},
         "erased": {},
+        "late": {},
     }
     ids = {
         key: source.write(key, b"x", ChecksumAlgorithm="CRC32", **request)["VersionId"]
@@ -194,7 +195,14 @@ def minio_locks(case):
     check("ObjectLockLegalHoldStatus" not in bucket.head("held"), "the source's legal hold is still shown")
     bucket.write("new", b"new", ChecksumAlgorithm="CRC32")
 
+    here.cli(*move_line())
+    late = version(source, "late", ids["late"])
+    store.s3.put_object_legal_hold(**late, LegalHold={"Status": "ON"})
+    store.s3.put_object_retention(**late, Retention={"Mode": "GOVERNANCE", "RetainUntilDate": until})
+
     finish(here)
+    late_locks = [bucket.head("late").get(name) for name in ("ObjectLockLegalHoldStatus", "ObjectLockRetainUntilDate")]
+    equal(late_locks, ["ON", until], "the locks that were set at the source after the move")
     modes = {key: bucket.head(key).get("ObjectLockMode") for key in ("untouched", "free", "new")}
     equal(modes, {"untouched": "COMPLIANCE", "free": None, "new": "COMPLIANCE"}, "the retention modes")
     equal(bucket.head("untouched")["ObjectLockRetainUntilDate"], until, "the retention date")

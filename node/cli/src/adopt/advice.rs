@@ -7,8 +7,17 @@ use vaultaire_storage::provider::Provider;
 use super::Line;
 use crate::output::bare;
 
-const WRITES: [&str; 4] =
-    ["s3:PutObject", "s3:DeleteObject", "s3:PutObjectTagging", "s3:DeleteObjectTagging"];
+const WRITES: [&str; 9] = [
+    "s3:PutObject",
+    "s3:DeleteObject",
+    "s3:DeleteObjectVersion",
+    "s3:PutObjectTagging",
+    "s3:PutObjectVersionTagging",
+    "s3:DeleteObjectTagging",
+    "s3:DeleteObjectVersionTagging",
+    "s3:PutObjectRetention",
+    "s3:PutObjectLegalHold",
+];
 
 /// How an application keeps its key. Under the bucket's owner, a read-only key could delete.
 pub fn for_applications(adoption: &Adoption) -> Vec<Line> {
@@ -80,7 +89,7 @@ fn against_writers(adoption: &Adoption) -> Vec<Line> {
         ];
     }
 
-    let text = "at the source, revoke the permission to write, delete and tag in this bucket from \
-                every key except the cluster's";
+    let text = "at the source, revoke the permission to write, delete, tag and lock in this bucket \
+                from every key except the cluster's";
     vec![("writers", text.to_owned())]
 }

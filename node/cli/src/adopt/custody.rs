@@ -231,6 +231,7 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
             "keys",
             format!("normalized as at the source, also after the migration: {spellings}"),
         ));
+        lines.push(("", "other sites and regions do not normalize keys".to_owned()));
     }
     if !custody.checks_conditions {
         let text = "the source ignores conditional requests, so an out-of-band write is lost if the cluster deletes or overwrites that key at the same time";

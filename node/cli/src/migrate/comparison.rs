@@ -34,6 +34,9 @@ pub struct Comparison {
     pub completeness: Completeness,
     /// The source's time before the nodes' comparison. None: `adopt finish` ended the migration.
     pub compared_ms: Option<u64>,
+    has_object_lock: bool,
+    /// The source is of a kind that normalizes keys.
+    may_normalize_keys: bool,
 }
 
 /// The cluster's versions of one key that have not been matched with a late version yet.
@@ -78,7 +81,13 @@ pub async fn run(
             time(compared_ms.unwrap_or_default())
         )));
     }
-    Ok(Comparison { totals, completeness, compared_ms })
+    Ok(Comparison {
+        totals,
+        completeness,
+        compared_ms,
+        has_object_lock: bucket.has_object_lock,
+        may_normalize_keys: bucket.source.capabilities().has_folders(),
+    })
 }
 
 /// Returns the source's totals, and its objects that are newer than both the comparison and the cluster's.
@@ -176,7 +185,7 @@ impl Comparison {
                  (--accept-unlisted)."
             }
         };
-        vec![
+        let mut statements = vec![
             "The data was verified while it moved, by its size, and by its ETag and checksum where \
              those are digests and --accept-unverified was not set.",
             "The cluster's copies were read back and verified; archived ones only by size.",
@@ -184,8 +193,20 @@ impl Comparison {
              for what clients have since replaced or deleted in the cluster.",
             "A last listing of the source showed no newer object or version that the cluster \
              lacks, by size and date. It cannot show later deletions.",
+            "Tags and metadata were copied when each version moved, and not compared afterwards. \
+             Tags that were set directly at the source after that are not in the cluster.",
             unlisted,
-        ]
+        ];
+        statements.extend(self.has_object_lock.then_some(
+            "Retention and legal holds were read again at the source when the copies were \
+             verified. Stricter ones were copied, except where a client had released the hold or \
+             shortened the GOVERNANCE retention in the cluster. Later changes were not checked.",
+        ));
+        statements.extend(self.may_normalize_keys.then_some(
+            "Not checked: whether applications rely on the source's normalization of keys, such as \
+             `/a` for `a`. It does not apply at other sites or regions of this bucket.",
+        ));
+        statements
     }
 }
 

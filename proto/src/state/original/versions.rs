@@ -7,6 +7,7 @@ use super::{KeyRows, count_new};
 use crate::command::custody::{Occasion, VersionsChange};
 use crate::id::VersionId;
 use crate::id::order::RANK_MAX;
+use crate::object::guards::Retention;
 use crate::object::replication::ReplicationState;
 use crate::object::{Body, Version, VersionEntry};
 use crate::rejection::Rejection;
@@ -47,17 +48,43 @@ impl KeyRows<'_> {
                 self.compare(context, &import, found, *occasion)
             }
             VersionsChange::SetLocks { version: id, retention, legal_hold } => {
-                if let Some(mut original) = version::by_id(context.tables, bucket, key, *id)
-                    && let Body::Original { is_retagged, has_unread_locks: true } = original.body
-                {
-                    original.body = Body::Original { is_retagged, has_unread_locks: false };
-                    original.attributes.guards.retention = *retention;
-                    original.attributes.guards.legal_hold = *legal_hold;
-                    version::update(context, bucket, key, &original);
-                }
+                self.set_locks(context, *id, *retention, *legal_hold);
                 Ok(())
             }
             VersionsChange::Revert { version: id } => self.revert_version(context, *id),
+        }
+    }
+
+    fn set_locks(
+        &self,
+        context: &mut Context<'_>,
+        id: VersionId,
+        retention: Option<Retention>,
+        legal_hold: bool,
+    ) {
+        let Some(former) = version::by_id(context.tables, self.bucket, self.key, id) else {
+            return;
+        };
+
+        let mut locked = former.clone();
+        let guards = &mut locked.attributes.guards;
+        if let Body::Original { is_retagged, has_unread_locks: true } = former.body {
+            locked.body = Body::Original { is_retagged, has_unread_locks: false };
+            guards.retention = retention;
+            guards.legal_hold = legal_hold;
+        } else {
+            guards.legal_hold |= former.lacks_source_hold(legal_hold);
+
+            let own = guards.retention.filter(|own| own.until > context.now);
+            let stricter = retention.filter(|new| {
+                former.lacks_source_retention(*new, context.now)
+                    && own.is_none_or(|own| new.covers(own))
+            });
+            guards.retention = stricter.or(guards.retention);
+        }
+
+        if locked != former {
+            version::update(context, self.bucket, self.key, &locked);
         }
     }
 
@@ -242,13 +269,14 @@ impl KeyRows<'_> {
             .ok_or(Rejection::Superseded)?;
 
         version::release_as(context, bucket, &moved, true);
+        let locks = moved.replication.locks.clone();
         let original = Version {
             body: Body::Original { is_retagged: true, has_unread_locks: false },
             spared_bytes: 0,
             place_epoch: moved.place_epoch.saturating_add(1),
             tiered: None,
             archived: None,
-            replication: ReplicationState::default(),
+            replication: ReplicationState { locks, ..ReplicationState::default() },
             ..moved
         };
         version::update(context, bucket, key, &original);

@@ -238,6 +238,36 @@ fn a_direct_change_is_a_stray_until_a_side_is_kept() {
 }
 
 #[test]
+fn a_moved_version_takes_only_stricter_locks_from_its_source() {
+    let mut shard = owned("a", true);
+    move_with(&mut shard, 'a', Attributes::default());
+    let version = object(&shard, 'a').id;
+
+    let until = |mode, ms| Some(Retention { mode, until: MODIFIED.plus_ms(ms) });
+    let governance = |ms| until(RetentionMode::Governance, ms);
+    let compliance = |ms| until(RetentionMode::Compliance, ms);
+    let report = |shard: &mut Shard, retention, legal_hold| {
+        let locks = VersionsChange::SetLocks { version, retention, legal_hold };
+        change(shard, OriginalChange::Versions(locks));
+        let guards = object(shard, 'a').attributes.guards;
+        (guards.retention, guards.legal_hold)
+    };
+
+    assert_eq!(report(&mut shard, governance(2), true), (governance(2), true));
+    assert_eq!(report(&mut shard, None, false), (governance(2), true));
+    assert_eq!(report(&mut shard, compliance(1), false), (governance(2), true));
+
+    for guard in [Guard::LegalHold(false), Guard::Retention(None)] {
+        let target = shard.target(KEY);
+        let version = Some(listed('a').selector());
+        let lift = SetGuard { target, version, bypasses_governance: true, guard };
+        shard.done(Operation::SetGuard(lift));
+    }
+    assert_eq!(report(&mut shard, governance(2), true), (None, false));
+    assert_eq!(report(&mut shard, compliance(1), true), (compliance(1), false));
+}
+
+#[test]
 fn unread_locks_protect_and_a_move_keeps_later_changes() {
     let mut shard = owned("ba", true);
     let locked = Response::Rejected(Rejection::ObjectLocked);

@@ -117,7 +117,7 @@ impl FinalCheck {
     }
 }
 
-/// Checks the moved versions of the next keys, and returns the last of these keys.
+/// Checks the data and locks of the next keys' moved versions, and returns the last of these keys.
 async fn check_versions(estate: &Estate<'_>, after: String) -> Result<Option<String>, Error> {
     let mut pages = ImportedPages::new(estate.row().id, String::new(), after);
     let keys = pages.next(estate.proposer.catalog()).await?.unwrap_or_default();
@@ -137,7 +137,7 @@ async fn check_versions(estate: &Estate<'_>, after: String) -> Result<Option<Str
 async fn check_version(estate: &Estate<'_>, object: &ListedObject) -> Result<(), Error> {
     let ListedObject { key, version } = object;
     if !estate.bucket.is_damaged(key, version).await.map_err(failed)? {
-        return Ok(());
+        return Box::pin(estate.bucket.carry_over_locks(key, version)).await.map_err(failed);
     }
 
     estate.bucket.check_revertible(key, version).await.map_err(failed)?;

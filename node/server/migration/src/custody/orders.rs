@@ -211,12 +211,15 @@ impl Estate<'_> {
         if self.mode == Owned { self.enter(Some(Parting)).await } else { Ok(()) }
     }
 
-    /// What finishing a versioned bucket cannot prove. Its origin cannot be emptied, so nothing else could.
+    /// What finishing cannot prove about an origin that is not emptied, and whose listings may be
+    /// incomplete. That includes every store that is not identified.
     pub fn unlisted_warning(&self) -> Option<String> {
-        (self.is_versioned() && !self.bucket.lists_completely()).then(|| {
-            "It is not proven that everything was migrated: the source may have versions that it \
-             does not list, such as those of `a/b` beside `a` at MinIO. They stay in the source \
-             bucket, which is unchanged."
+        let is_kept = self.is_versioned() || self.custody.terms.keeps_originals;
+        (is_kept && !self.bucket.lists_completely()).then(|| {
+            "It is not proven that everything was migrated: the source may have objects or \
+             versions that it does not list, such as `a/b` beside `a` at MinIO, also behind a \
+             proxy. They stay in the source bucket. Keep it until your applications have shown \
+             that nothing is missing."
                 .to_owned()
         })
     }
