@@ -1,6 +1,7 @@
 //! The calls of `vaultaire migrate`, which directs adoption and moves for all buckets of a server.
 //! The command keeps no state of its own: it derives each next step from `GetMigration`.
 
+mod lifecycle;
 mod settings;
 mod differences;
 
@@ -122,7 +123,9 @@ async fn import(
         conflict = differences::policy_conflict(&name, extras, &settings, asked.skips_policy);
     }
 
-    let response = admin::ImportBucketResponse { notes, expiring_rules, conflict };
+    let supported_settings = setting_names(&settings);
+    let response =
+        admin::ImportBucketResponse { notes, expiring_rules, conflict, supported_settings };
     if request.validate_only {
         return Ok(response);
     }
@@ -151,6 +154,15 @@ async fn import(
         buckets::change(&ctx.control, &row, BucketChange::Import { record, settings }).await?;
     }
     Ok(response)
+}
+
+fn setting_names(settings: &ImportedSettings) -> Vec<String> {
+    let names = [
+        ("tags", settings.tags.is_empty()),
+        ("cors", settings.cors.is_empty()),
+        ("lifecycle", settings.lifecycle.is_empty()),
+    ];
+    names.into_iter().filter(|(_, is_empty)| !is_empty).map(|(name, _)| name.to_owned()).collect()
 }
 
 /// Also for a validation, so that a dry run names an unfinished upgrade. If all nodes are upgraded,

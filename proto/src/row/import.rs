@@ -2,7 +2,7 @@
 //! The record outlasts the adoption. The state of the objects is in `custody`.
 
 use md5::{Digest, Md5};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::row::lifecycle::LifecycleRule;
 use crate::row::quota::Quota;
@@ -33,8 +33,9 @@ pub struct ImportedSettings {
     /// These two apply whenever the bucket [follows](ImportedSettings::replaces_policy) the source.
     pub policy: String,
     pub public_access: Option<PublicAccessBlock>,
-    /// These two apply with the first record.
+    /// They apply with the first record.
     pub tags: Vec<(String, String)>,
+    /// They apply whenever the bucket [follows](ImportedSettings::replaces_cors) the source.
     pub cors: Vec<CorsRule>,
     /// These three apply when the record becomes complete, since an adopted bucket cannot have them.
     pub lifecycle: Vec<LifecycleRule>,
@@ -56,6 +57,13 @@ impl ImportedSettings {
     pub fn replaces_policy(&self, current: &str, is_first_import: bool) -> bool {
         let follows = is_imported_policy(current) || is_first_import && current.is_empty();
         follows && self.policy != current
+    }
+
+    /// The same for the CORS rules.
+    pub fn replaces_cors(&self, current: &[CorsRule], is_first_import: bool) -> bool {
+        let follows =
+            if current.is_empty() { is_first_import } else { marked_cors(current) == current };
+        follows && self.cors != current
     }
 
     /// Whether the source keeps its public policy from taking effect.
@@ -87,6 +95,20 @@ pub fn marked_policy(policy: &str) -> Option<String> {
 pub fn is_imported_policy(policy: &str) -> bool {
     let parts = policy.strip_prefix(MARK_START).and_then(|text| text.split_once(MARK_END));
     parts.is_some_and(|(mark, rest)| mark == digest(rest))
+}
+
+/// The rules with a digest of their content as the ID of the first, so that a change by a user shows.
+pub fn marked_cors(rules: &[CorsRule]) -> Vec<CorsRule> {
+    let contents = rules.iter().map(|rule| {
+        json!([rule.origins, rule.methods, rule.headers, rule.exposed_headers, rule.max_age_s])
+    });
+    let text = Value::Array(contents.collect()).to_string();
+
+    let mut marked = rules.to_vec();
+    if let Some(first) = marked.first_mut() {
+        first.id = format!("migrated-{}", digest(&text));
+    }
+    marked
 }
 
 fn digest(text: &str) -> String {

@@ -1,6 +1,6 @@
-//! Gives a migrated bucket the settings of its source. The policy follows the source until a user changes
-//! it. Every other setting is imported at most once, and never replaces one that the bucket has, so a
-//! repeated migration does not undo its change or deletion.
+//! Gives a migrated bucket the settings of its source. The policy and the CORS rules follow the source until
+//! a user changes them. Every other setting is imported at most once, and never replaces one that the bucket
+//! has, so a repeated migration does not undo its change or deletion.
 
 use crate::rejection::Rejection;
 use crate::row::identity::Entity;
@@ -31,8 +31,11 @@ pub(super) fn apply(
     }
 
     follow_policy(context, &mut row, &mut extras, settings);
-    if extras.import.is_none() {
-        add_first_settings(&mut extras, settings);
+    if settings.replaces_cors(&extras.cors, extras.import.is_none()) {
+        extras.cors.clone_from(&settings.cors);
+    }
+    if extras.import.is_none() && extras.tags.is_empty() {
+        extras.tags.clone_from(&settings.tags);
     }
 
     let former = extras.import.clone().unwrap_or_default();
@@ -78,15 +81,6 @@ fn follow_policy(
     }
 }
 
-fn add_first_settings(extras: &mut BucketExtras, settings: &ImportedSettings) {
-    if extras.tags.is_empty() {
-        extras.tags.clone_from(&settings.tags);
-    }
-    if extras.cors.is_empty() {
-        extras.cors.clone_from(&settings.cors);
-    }
-}
-
 fn add_last_settings(row: &mut Bucket, extras: &mut BucketExtras, settings: &ImportedSettings) {
     if extras.lifecycle.is_empty() && !settings.lifecycle.is_empty() {
         extras.lifecycle.clone_from(&settings.lifecycle);
@@ -112,10 +106,10 @@ mod tests {
     use crate::id::BucketId;
     use crate::name::BucketName;
     use crate::response::Response;
-    use crate::row::PublicAccessBlock;
-    use crate::row::import::marked_policy;
+    use crate::row::import::{marked_cors, marked_policy};
     use crate::row::lifecycle::LifecycleRule;
     use crate::row::origin::OriginBucket;
+    use crate::row::{CorsRule, PublicAccessBlock};
     use crate::state::tests::control::Control;
     use crate::state::{key, rows, user};
     use crate::time::TimeMs;
@@ -207,6 +201,40 @@ mod tests {
         settled(&mut control, Operation::SetPolicy { bucket, policy: edited.clone() });
         settled(&mut control, import_policy(bucket, "", PublicAccessBlock::REMOVED));
         assert_eq!(bucket::extras(&control.tables, bucket).policy, edited);
+    }
+
+    fn cors(origin: &str) -> Vec<CorsRule> {
+        marked_cors(&[CorsRule {
+            origins: vec![origin.into()],
+            methods: vec!["GET".into()],
+            ..CorsRule::default()
+        }])
+    }
+
+    /// Returns the rules that the bucket then has.
+    fn import_cors(control: &mut Control, bucket: BucketId, cors: Vec<CorsRule>) -> Vec<CorsRule> {
+        let settings = ImportedSettings { cors, ..settings() };
+        let change = BucketChange::Import { record: ImportRecord::default(), settings };
+        settled(control, Operation::ChangeBucket { bucket, change });
+        bucket::extras(&control.tables, bucket).cors
+    }
+
+    #[test]
+    fn imported_cors_rules_follow_the_source() {
+        let (mut control, bucket) = adopted();
+        for rules in [cors("*"), cors("https://app.example.com"), Vec::new()] {
+            assert_eq!(import_cors(&mut control, bucket, rules.clone()), rules);
+        }
+    }
+
+    #[test]
+    fn edited_cors_rules_do_not_follow_the_source() {
+        let (mut control, bucket) = adopted();
+        let mut edited = cors("*");
+        edited[0].methods.push("PUT".into());
+
+        import_cors(&mut control, bucket, edited.clone());
+        assert_eq!(import_cors(&mut control, bucket, cors("*")), edited);
     }
 
     #[test]

@@ -326,6 +326,9 @@ def replace_seaweedfs(case):
     equal(by_name(operator.run("--dry-run"))["plain"]["listed"]["objects"], len(records[0].current), "the plan")
     operator.run()
 
+    cors[0]["AllowedOrigins"] = ["https://other.example.com"]
+    source.put_bucket_cors(Bucket="folders", CORSConfiguration={"CORSRules": cors})
+
     with writing(here.s3, records):
         command = operator.start("--cut-over")
         for record in records:
@@ -348,7 +351,40 @@ def replace_seaweedfs(case):
 
     for record in records:
         record.check(here.s3)
-    equal(here.s3.get_bucket_cors(Bucket="folders")["CORSRules"], cors, "the CORS rules")
+
+    rules = here.s3.get_bucket_cors(Bucket="folders")["CORSRules"]
+    check(rules[0].pop("ID").startswith("migrated-"), "the CORS rules have no mark")
+    equal(rules, cors, "the CORS rules that were changed at the source")
+
+
+def migrate_customer_keys(case):
+    """A noncurrent version with SSE-C stops the cutover of a locked bucket. The advice works for both kinds of bucket."""
+    certificates = os.path.dirname(self_signed(case, "certificates"))
+    minio = servers.minio_server(case, certificates=certificates)
+    s3 = minio.s3
+    records = [new_bucket(s3, "locked", ObjectLockEnabledForBucket=True), add_history(s3, "versioned")]
+
+    operator = Operator(case, minio.endpoint, "--accept-unlisted")
+    operator.run()
+
+    versions = {}
+    for record in records:
+        name = {"Bucket": record.name, "Key": "secret"}
+        answer = s3.put_object(**name, Body=b"secret", SSECustomerAlgorithm="AES256", SSECustomerKey="k" * 32)
+        versions[record.name] = name | {"VersionId": answer["VersionId"]}
+        record.put(s3, "secret", b"plain")
+
+    plan = by_name(operator.fails("--dry-run", outcome="blocked"))
+    says(plan["versioned"]["notes"], versions["versioned"]["VersionId"], "by its ID")
+
+    locked = by_name(operator.fails("--cut-over", outcome="blocked"))["locked"]
+    says(locked["blockers"], versions["locked"]["VersionId"], "Object Lock")
+    s3.delete_object(**versions["locked"])
+
+    report = operator.fails("--cut-over", outcome="incomplete")
+    says([by_name(report)["versioned"]["problem"]], "by its version ID")
+    operator.here.s3.delete_object(**versions["versioned"])
+    equal(operator.run("--cut-over")["outcome"], "complete", "after the versions were deleted")
 
 
 def migrate_refusals(case):
@@ -421,7 +457,10 @@ def check_blockers(operator, s3):
     says(by_name(plan)["photos"]["notes"], "incomplete multipart")
     check(plan["estimate"]["seconds"] and plan["estimate"]["transfer_nano_usd"] is None, f"the estimate: {plan}")
 
-    says(by_name(operator.fails(outcome="blocked"))[BUCKET]["blockers"], "another bucket")
+    other = by_name(operator.fails(outcome="blocked"))[BUCKET]
+    says(other["blockers"], "another bucket")
+    check("multipart" not in str(other["notes"]), f"the upload of another bucket is named: {other}")
+
     report = operator.fails("--cut-over", "--bucket", "photos", outcome="blocked")
     says(by_name(report)["photos"]["blockers"], "scratch", "disable")
 
@@ -447,7 +486,8 @@ def check_problems(operator, s3, photos, drive):
 
     operator.line += ["--source-drive", drive]
     photos.put(s3, "direct", b"written after the cutover")
-    says(problem(), "directly", "adopt resolve photos --keep source")
+    photos.put(s3, "direct-too", b"also written after the cutover")
+    says(problem(), "2 key(s)", "directly", "adopt resolve photos --keep source")
     here.cli("adopt", "resolve", "photos", "--keep", "source")
     equal(operator.run("--cut-over")["outcome"], "complete", "after the conflict was resolved")
 

@@ -18,7 +18,7 @@ use super::inspection::BucketPlan;
 use super::inventory::Finding;
 use super::plan::{self, Plan};
 use super::session::{self, Session};
-use super::source::{SourceBucket, failed};
+use super::source::{SourceBucket, failed, required};
 use super::{Args, BUCKETS_AT_ONCE, policy};
 use crate::client::{Client, refused};
 use crate::output::bytes;
@@ -150,7 +150,7 @@ impl<'a> Cutover<'a> {
         self.session.retry(async |client: Client| self.import_now(&client, check).await).await
     }
 
-    /// Reads the policy again, since access may have been revoked while the objects moved.
+    /// Reads the policy and the CORS rules again, since access may have been revoked while the objects moved.
     async fn import_now(
         &self,
         client: &Client,
@@ -158,6 +158,7 @@ impl<'a> Cutover<'a> {
     ) -> Result<(), Error> {
         let mut settings = self.bucket.settings.clone();
         policy::read(self.source(), self.args, &mut settings).await?.map_err(Error::Unmet)?;
+        settings.cors_xml = required(self.source(), "cors").await?;
 
         let request =
             admin::ImportBucketRequest { settings: Some(settings), check, ..self.bucket.import() };
@@ -197,13 +198,7 @@ impl<'a> Cutover<'a> {
     /// The next step of a bucket after its cutover.
     async fn advance(&mut self, custody: &admin::Custody) -> Result<(), Error> {
         if custody.strays > 0 {
-            return Err(Error::Unmet(format!(
-                "{} key(s) were changed directly in the source bucket after the cutover. Point \
-                 that application at the cluster, choose a side with `vaultaire adopt resolve {} \
-                 --keep source` or `--keep cluster`, and repeat the command",
-                custody.strays,
-                self.source().name
-            )));
+            return self.report_direct_writes().await;
         }
         if custody.originals > 0 {
             return self.move_objects(custody.originals).await;
@@ -226,6 +221,53 @@ impl<'a> Cutover<'a> {
         self.finish(has_searched_drives).await
     }
 
+    /// Compares the whole bucket first, so that the operator chooses a side for all keys at once.
+    async fn report_direct_writes(&self) -> Result<(), Error> {
+        let request = admin::OrderCustodyRequest {
+            name: self.source().resource(),
+            order: CustodyOrder::Compare.into(),
+        };
+        self.session.retry(async |client: Client| client.call(request.clone()).await).await?;
+
+        let custody = self.wait_for_comparison().await?;
+        if custody.strays == 0 {
+            return Ok(());
+        }
+
+        let name = &self.source().name;
+        let bound = if custody.audit.is_some() { "at least " } else { "" };
+        Err(Error::Unmet(format!(
+            "{bound}{} key(s) were changed directly in the source bucket after the cutover. Point \
+             that application at the cluster, list the keys with `vaultaire adopt resolve {name}`, \
+             choose a side with `vaultaire adopt resolve {name} --keep source` or `--keep cluster`, \
+             and repeat the command",
+            custody.strays
+        )))
+    }
+
+    /// Returns once the comparison has ended, or has not advanced for the timeout.
+    async fn wait_for_comparison(&self) -> Result<admin::Custody, Error> {
+        let mut advanced = Instant::now();
+        let mut compared = 0;
+
+        loop {
+            let custody = self.session.state(self.source()).await?.custody.unwrap_or_default();
+            let Some(objects) = custody.audit.as_ref().map(|audit| audit.objects) else {
+                return Ok(custody);
+            };
+
+            if objects > compared {
+                compared = objects;
+                advanced = Instant::now();
+            } else if advanced.elapsed() >= self.session.timeout {
+                return Ok(custody);
+            }
+
+            self.show("comparing", &format!("{objects} objects of the source compared"));
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
     async fn move_objects(&self, originals: u64) -> Result<(), Error> {
         let sent = self.session.retry(async |client: Client| self.send_and_wait(&client).await);
         let Some(why) = sent.await? else { return Ok(()) };
@@ -237,9 +279,15 @@ impl<'a> Cutover<'a> {
             return Ok(());
         }
 
+        let hint = if self.bucket.versioning.is_empty() {
+            ""
+        } else {
+            " A version that cannot move remains after a copy or a delete marker, until you delete \
+             it by its version ID through the cluster."
+        };
         Err(Error::Unmet(format!(
-            "{why}. `vaultaire adopt remaining {}` lists the objects. Resolve them, and repeat the \
-             command",
+            "{why}. `vaultaire adopt remaining {}` lists the objects.{hint} Resolve them, and repeat \
+             the command",
             self.source().name
         )))
     }

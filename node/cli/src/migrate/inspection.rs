@@ -4,9 +4,10 @@
 use reqwest::StatusCode;
 use tonic::Code;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::BucketName;
+use vaultaire_proto::{BucketName, TimeMs};
 use vaultaire_runtime::admin::{self, MigrationStage};
 use vaultaire_storage::origin::survey::{self, Survey};
+use vaultaire_storage::origin::uploads;
 use vaultaire_storage::provider::Provider;
 
 use super::inventory::{Depth, Finding, Inventory};
@@ -53,6 +54,8 @@ pub struct BucketPlan {
     pub versioning: String,
     pub has_object_lock: bool,
     pub settings: admin::SourceSettings,
+    /// As `ImportBucketResponse` names them.
+    pub supported_settings: Vec<String>,
     /// None: this run does not list the bucket in advance.
     pub inventory: Option<Inventory>,
     pub notes: Vec<String>,
@@ -89,9 +92,11 @@ impl Inspector<'_> {
         plan.check_state(&survey, self.cluster_id);
         plan.check_settings(client, &survey, self.args).await?;
 
-        // A listing takes long, and a later run learns the size from the cluster.
-        if self.args.dry_run || plan.state.stage() == MigrationStage::Absent {
-            let depth = if self.args.dry_run { Depth::Headers } else { Depth::Listing };
+        // A listing takes long, so a run that only repeats an earlier one leaves it out.
+        let cuts_over = self.args.cut_over && plan.is_before_cutover();
+        if self.args.dry_run || cuts_over || plan.state.stage() == MigrationStage::Absent {
+            let reads_headers = self.args.dry_run || plan.has_object_lock;
+            let depth = if reads_headers { Depth::Headers } else { Depth::Listing };
             let inventory = Inventory::take(self.session, &plan.source, &plan.versioning, depth);
             let inventory = inventory.await?;
             plan.check_objects(&inventory);
@@ -118,6 +123,14 @@ impl BucketPlan {
         if encryption.contains("aws:kms") {
             notes.push("the cluster's own key replaces its default KMS key".to_owned());
         }
+        if has_exclusions(&versioning)? {
+            notes.push(
+                "its excluded prefixes and folders are not migrated: after the cutover, all keys \
+                 are versioned. When the bucket is complete, add a lifecycle rule that expires \
+                 their noncurrent versions"
+                    .to_owned(),
+            );
+        }
 
         Ok(Self {
             source,
@@ -125,6 +138,7 @@ impl BucketPlan {
             versioning: found(&versioning, &["Status"])?.concat(),
             has_object_lock: found(&lock, &["ObjectLockEnabled"])? == ["Enabled"],
             settings,
+            supported_settings: Vec::new(),
             inventory: None,
             notes,
             blockers: Vec::new(),
@@ -156,13 +170,17 @@ impl BucketPlan {
             self.notes.push("its ACL is not migrated; grant that access with a policy".to_owned());
         }
 
-        let uploads = self.optional("uploads").await?.unwrap_or_default();
-        let count = found(&uploads, &["Upload"])?.len();
-        if count > 0 {
-            self.notes.push(format!(
-                "the source lists {count} incomplete multipart upload(s); the cutover waits up to five \
-                 minutes for those of this bucket, and one that is still open must be started again"
-            ));
+        match uploads::begun_since(&self.source.client, TimeMs(0)).await {
+            Ok(None) => {}
+            Ok(Some(upload)) => self.notes.push(format!(
+                "the source has incomplete multipart uploads, such as one of {:?}; the cutover waits \
+                 up to five minutes for those of this bucket, and one that is still open must be \
+                 started again",
+                upload.key
+            )),
+            Err(error) => self.notes.push(format!(
+                "its incomplete multipart uploads are not known: the source {error}"
+            )),
         }
         Ok(())
     }
@@ -229,6 +247,7 @@ impl BucketPlan {
             Err(status) => return Err(refused(status)),
         };
         self.notes.extend(checked.notes);
+        self.supported_settings = checked.supported_settings;
         self.blockers.extend(checked.conflict);
 
         let expires = !checked.expiring_rules.is_empty() || survey.has_expiry != Some(false);
@@ -241,18 +260,29 @@ impl BucketPlan {
     }
 
     fn check_objects(&mut self, inventory: &Inventory) {
-        let findings = [
-            (&inventory.archived, "are archived, and move only after you restore them"),
-            (
-                &inventory.unreadable,
-                "use SSE-C or may not be read by this key, and cannot move; after the cutover, \
-                 their clients must copy them onto themselves through the cluster, or delete them",
-            ),
-        ];
-        for (Finding { count, example }, why) in findings {
-            if *count > 0 {
-                self.notes.push(format!("{count} object(s), such as {example:?}, {why}"));
-            }
+        if let Finding { count: count @ 1.., example } = &inventory.archived {
+            self.notes.push(format!(
+                "{count} object(s), such as {example:?}, are archived, and move only after you \
+                 restore them"
+            ));
+        }
+
+        // After the cutover, a blocker would only keep the other objects from moving.
+        let can_stop = self.is_before_cutover();
+        if inventory.unreadable.count > 0 {
+            let is_blocker = can_stop && self.has_object_lock;
+            let list = if is_blocker { &mut self.blockers } else { &mut self.notes };
+            list.push(unreadable_advice(inventory, is_blocker));
+        }
+
+        if let Finding { count: count @ 1.., example } = &inventory.mislisted {
+            let list = if can_stop { &mut self.blockers } else { &mut self.notes };
+            list.push(format!(
+                "{count} version(s) cannot move, because the source lists them under keys that it \
+                 does not have, such as {example:?}. The real keys probably have a control \
+                 character: before the cutover, copy them to other keys at the source and delete \
+                 all their versions, or leave the bucket out with --bucket"
+            ));
         }
 
         if inventory.key_versions_max > KEY_VERSIONS_MAX {
@@ -273,6 +303,13 @@ impl BucketPlan {
 
     pub fn provider(&self) -> Provider {
         self.source.capabilities().provider
+    }
+
+    fn is_before_cutover(&self) -> bool {
+        matches!(
+            self.state.stage(),
+            MigrationStage::Absent | MigrationStage::ReadOnly | MigrationStage::Shared
+        )
     }
 
     /// Whether it was a regular bucket of the cluster when the run began.
@@ -311,6 +348,35 @@ impl BucketPlan {
     }
 }
 
+/// Whether MinIO keeps no versions of some keys of a versioned bucket.
+fn has_exclusions(versioning: &str) -> Result<bool, Error> {
+    let has_prefixes = !found(versioning, &["ExcludedPrefixes", "Prefix"])?.is_empty();
+    Ok(has_prefixes || found(versioning, &["ExcludeFolders"])? == ["true"])
+}
+
+/// A lock may prevent the deletion of such a version for years. By then, a rollback is impossible.
+fn unreadable_advice(inventory: &Inventory, is_blocker: bool) -> String {
+    let Finding { count, example } = &inventory.unreadable;
+    let why = "use SSE-C or may not be read by this key, and cannot move";
+    let Some(id) = &inventory.unreadable_id else {
+        return format!(
+            "{count} object(s), such as {example:?}, {why}; after the cutover, their clients must \
+             copy them onto themselves through the cluster, or delete them"
+        );
+    };
+
+    let advice = if is_blocker {
+        "With Object Lock, the migration might then be impossible to finish or roll back. At the \
+         source, copy what you need without SSE-C and delete these versions by their IDs, or leave \
+         the bucket out with --bucket until their locks allow that"
+    } else {
+        "After the cutover, their clients must copy those that they need through the cluster. Then \
+         delete each old version there by its ID, which `vaultaire adopt remaining` shows. Either \
+         step rules out a rollback"
+    };
+    format!("{count} version(s), such as {id:?} of {example:?}, {why}. {advice}")
+}
+
 /// The source would delete objects after the cutover, and this command changes no setting there.
 fn expiry_advice(rules: &[String], state: &admin::GetMigrationResponse) -> String {
     if rules.is_empty() {
@@ -326,4 +392,21 @@ fn expiry_advice(rules: &[String], state: &admin::GetMigrationResponse) -> Strin
          disable them at the source before --cut-over (MinIO: `mc ilm rule edit --disable --id ID \
          ALIAS/BUCKET`). Do not remove them: the cluster enables its copy when the bucket is complete"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_kinds_of_exclusion_from_versioning_are_found() {
+        for (element, expected) in [
+            ("<ExcludedPrefixes><Prefix>tmp/</Prefix></ExcludedPrefixes>", true),
+            ("<ExcludeFolders>true</ExcludeFolders>", true),
+            ("<ExcludeFolders>false</ExcludeFolders>", false),
+        ] {
+            let document = format!("<V><Status>Enabled</Status>{element}</V>");
+            assert_eq!(has_exclusions(&document).ok(), Some(expected), "{element}");
+        }
+    }
 }

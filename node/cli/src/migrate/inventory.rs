@@ -1,10 +1,11 @@
-//! Counts what a source bucket lists, a page at a time. A dry run also sends a HEAD for each current
-//! object, since a listing does not show encryption.
+//! Counts what a source bucket lists, a page at a time. It can also send a HEAD for each version, since
+//! a listing does not show encryption.
 
 use futures::{StreamExt, TryStreamExt, stream};
 use reqwest::{Method, StatusCode};
 use serde::Serialize;
 use vaultaire_cluster::error::Error;
+use vaultaire_storage::origin::histories::HistoryListing;
 use vaultaire_storage::origin::listing::{KeyRange, ListedOriginal, Listing, Scope};
 use vaultaire_storage::origin::{OriginRequest, deed};
 
@@ -31,6 +32,10 @@ pub struct Inventory {
     pub archived: Finding,
     /// The HEAD was refused, as it is for SSE-C.
     pub unreadable: Finding,
+    /// The version ID of that example, in a versioned bucket.
+    pub unreadable_id: Option<String>,
+    /// The source lists them under another key than they have.
+    pub mislisted: Finding,
     pub has_encrypted: bool,
     /// Current objects with data, by key and size, for the estimate.
     pub sample: Vec<(String, u64)>,
@@ -56,7 +61,11 @@ enum Head {
     Plain,
     Encrypted,
     Refused,
+    Absent,
 }
+
+/// A key, with a version ID if the bucket is versioned.
+type VersionName<'a> = (&'a str, Option<&'a str>);
 
 /// The pages of all versions with data, without the cluster's ownership marker.
 pub struct Versions<'a>(Listing<'a>);
@@ -103,21 +112,59 @@ impl Inventory {
     ) -> Result<Self, Error> {
         let mut inventory = Self::default();
         let mut versions = Versions::new(bucket, versioning);
+        let mut reads_histories = false;
 
         while let Some(page) = versions.next_page().await? {
             for listed in &page {
                 inventory.count(listed);
             }
-            if depth == Depth::Headers {
-                inventory.read_headers(bucket, &page).await?;
+
+            let keys = page.iter().map(|listed| listed.key.as_str());
+            let keys = keys.filter(|key| depth.needs_head(key));
+            let names: Vec<VersionName<'_>> = keys.map(|key| (key, None)).collect();
+            if versioning.is_empty() {
+                inventory.read_headers(bucket, &names).await?;
+            } else {
+                reads_histories |= !names.is_empty();
             }
+
             session.show(
                 &bucket.name,
                 "listing",
                 &format!("{} versions", inventory.totals.versions),
             );
         }
+
+        if reads_histories {
+            inventory.read_histories(session, bucket, depth).await?;
+        }
         Ok(inventory)
+    }
+
+    /// Only this kind of listing has the version IDs.
+    async fn read_histories(
+        &mut self,
+        session: &Session,
+        bucket: &SourceBucket,
+        depth: Depth,
+    ) -> Result<(), Error> {
+        let mut listing = HistoryListing::new(&bucket.client, "");
+        let mut count = 0;
+
+        while let Some(histories) = listing.next_page().await.map_err(failed)? {
+            let mut names = Vec::new();
+            for history in histories.iter().filter(|one| depth.needs_head(one.key.as_str())) {
+                for version in history.versions.iter().filter(|version| version.etag.is_some()) {
+                    let id = version.id.as_deref().unwrap_or("null");
+                    names.push((history.key.as_str(), Some(id)));
+                }
+            }
+
+            self.read_headers(bucket, &names).await?;
+            count += names.len();
+            session.show(&bucket.name, "reading headers", &format!("{count} versions"));
+        }
+        Ok(())
     }
 
     fn count(&mut self, listed: &ListedOriginal) {
@@ -149,43 +196,75 @@ impl Inventory {
     async fn read_headers(
         &mut self,
         bucket: &SourceBucket,
-        page: &[ListedOriginal],
+        names: &[VersionName<'_>],
     ) -> Result<(), Error> {
-        let keys = page.iter().filter(|listed| listed.is_latest).map(|listed| listed.key.as_str());
-        let heads = Vec::from_iter(keys.map(|key| head(bucket, key)));
-        let mut heads = stream::iter(heads).buffered(HEADS_AT_ONCE);
+        let heads = Vec::from_iter(names.iter().map(|name| head(bucket, *name)));
+        let heads: Vec<Head> = stream::iter(heads).buffered(HEADS_AT_ONCE).try_collect().await?;
 
-        while let Some((key, head)) = heads.try_next().await? {
-            match head {
-                Head::Plain => {}
-                Head::Encrypted => self.has_encrypted = true,
-                Head::Refused => self.unreadable.add(key),
-            }
+        for (name, head) in names.iter().zip(heads) {
+            self.record(*name, head);
         }
         Ok(())
     }
+
+    fn record(&mut self, (key, id): VersionName<'_>, head: Head) {
+        match head {
+            Head::Encrypted => self.has_encrypted = true,
+            Head::Refused => {
+                if self.unreadable.count == 0 {
+                    self.unreadable_id = id.map(str::to_owned);
+                }
+                self.unreadable.add(key);
+            }
+            Head::Absent if may_be_mislisted(key) => self.mislisted.add(key),
+            // An application may have deleted it since the listing.
+            Head::Plain | Head::Absent => {}
+        }
+    }
 }
 
-async fn head<'a>(bucket: &SourceBucket, key: &'a str) -> Result<(&'a str, Head), Error> {
+impl Depth {
+    fn needs_head(self, key: &str) -> bool {
+        self == Self::Headers || may_be_mislisted(key)
+    }
+}
+
+/// SeaweedFS lists this character in place of those that XML cannot hold.
+fn may_be_mislisted(key: &str) -> bool {
+    key.contains(char::REPLACEMENT_CHARACTER)
+}
+
+async fn head(bucket: &SourceBucket, (key, id): VersionName<'_>) -> Result<Head, Error> {
     let refusals = [StatusCode::BAD_REQUEST, StatusCode::FORBIDDEN];
-    let request = OriginRequest { method: Method::HEAD, key, ..OriginRequest::default() };
+    let query = Vec::from_iter(id.map(|id| ("versionId", id)));
+    let request = OriginRequest { method: Method::HEAD, key, query, ..OriginRequest::default() };
 
     let head = match bucket.client.send(request).await {
         Ok(answer) if answer.headers().contains_key("x-amz-server-side-encryption") => {
             Head::Encrypted
         }
         Ok(_) => Head::Plain,
-        // An application has deleted it since the listing.
-        Err(error) if error.has_status(StatusCode::NOT_FOUND) => Head::Plain,
+        Err(error) if error.has_status(StatusCode::NOT_FOUND) => Head::Absent,
         Err(error) if refusals.iter().any(|status| error.has_status(*status)) => Head::Refused,
         Err(error) => return Err(failed(error)),
     };
-    Ok((key, head))
+    Ok(head)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_absent_key_with_a_replaced_character_is_mislisted() {
+        let mut inventory = Inventory::default();
+        inventory.record(("deleted", None), Head::Absent);
+        inventory.record(("real\u{fffd}", None), Head::Plain);
+        inventory.record(("control\u{fffd}", Some("1")), Head::Absent);
+
+        assert_eq!(inventory.mislisted.count, 1);
+        assert_eq!(inventory.mislisted.example, "control\u{fffd}");
+    }
 
     #[test]
     fn versions_are_counted_by_key_and_archives_are_not_sampled() {

@@ -201,15 +201,16 @@ impl Report {
 
 impl BucketReport {
     fn new(plan: &BucketPlan) -> Self {
+        let is_supported = |name: &str| plan.supported_settings.iter().any(|other| other == name);
         let settings = [
             (plan.versioning == "Enabled", "versioning"),
             (plan.versioning == "Suspended", "suspended-versioning"),
             (plan.has_object_lock, "object-lock"),
             (plan.settings.encrypts, "encryption"),
             (!plan.settings.policy.is_empty(), "policy"),
-            (!plan.settings.tagging_xml.is_empty(), "tags"),
-            (!plan.settings.cors_xml.is_empty(), "cors"),
-            (!plan.settings.lifecycle_xml.is_empty(), "lifecycle"),
+            (is_supported("tags"), "tags"),
+            (is_supported("cors"), "cors"),
+            (is_supported("lifecycle"), "lifecycle"),
             (plan.settings.size_bytes_max.is_some(), "quota"),
         ];
 

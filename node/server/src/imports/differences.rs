@@ -5,13 +5,16 @@ use std::collections::BTreeSet;
 
 use vaultaire_proto::BucketName;
 use vaultaire_proto::row::BucketExtras;
-use vaultaire_proto::row::import::{ImportedSettings, is_imported_policy, marked_policy};
+use vaultaire_proto::row::import::{
+    ImportedSettings, is_imported_policy, marked_cors, marked_policy,
+};
 use vaultaire_proto::row::quota::Quota;
 
-/// Whether an import changes the bucket's policy, or restricts its public access.
+/// Whether an import changes the bucket's policy or CORS rules, or restricts its public access.
 pub fn changes_access(here: &BucketExtras, source: &ImportedSettings) -> bool {
     let must_restrict = source.restricts_public_access() && !restricts(here);
     source.replaces_policy(&here.policy, here.import.is_none())
+        || source.replaces_cors(&here.cors, here.import.is_none())
         || must_restrict && is_imported_policy(&here.policy)
 }
 
@@ -57,13 +60,14 @@ pub fn notes(here: &BucketExtras, source: &ImportedSettings) -> Vec<String> {
     let is_complete = here.import.as_ref().is_some_and(|record| record.is_complete);
 
     let has_same_tags = BTreeSet::from_iter(&here.tags) == BTreeSet::from_iter(&source.tags);
+    let replaces_cors = source.replaces_cors(&here.cors, !is_imported);
     // A run without MinIO's bucket export does not know the quota.
     let has_same_quota = source.quota == Quota::default() || here.quota == source.quota;
 
     // The setting, whether the cluster's stays, and whether it equals the source's.
     let settings = [
         ("tags", is_imported || !here.tags.is_empty(), has_same_tags),
-        ("CORS rules", is_imported || !here.cors.is_empty(), here.cors == source.cors),
+        ("CORS rules", !replaces_cors, marked_cors(&here.cors) == source.cors),
         ("lifecycle rules", is_complete, here.lifecycle == source.lifecycle),
         ("quota", is_complete, has_same_quota),
     ];
@@ -80,6 +84,11 @@ pub fn notes(here: &BucketExtras, source: &ImportedSettings) -> Vec<String> {
 
     if source.replaces_policy(&here.policy, !is_imported) && is_imported {
         notes.push("its policy has changed at the source, and the cluster's follows it".to_owned());
+    }
+    if replaces_cors && is_imported {
+        notes.push(
+            "its CORS rules have changed at the source, and the cluster's follow them".to_owned(),
+        );
     }
     if restricts(here) && source.public_access.is_some_and(|block| !block.restrict_buckets) {
         notes.push(

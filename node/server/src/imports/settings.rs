@@ -5,12 +5,14 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::BucketName;
 use vaultaire_proto::policy::Policy;
 use vaultaire_proto::row::PublicAccessBlock;
-use vaultaire_proto::row::import::{ImportedSettings, marked_policy};
+use vaultaire_proto::row::import::{ImportedSettings, marked_cors, marked_policy};
 use vaultaire_proto::row::lifecycle::LifecycleRule;
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::ops::{bucket_cors, bucket_lifecycle, bucket_tagging};
 use vaultaire_runtime::admin::SourceSettings;
 use vaultaire_runtime::outside::one_line;
+
+use super::lifecycle;
 
 #[derive(Debug, Default)]
 pub struct Translation {
@@ -35,15 +37,12 @@ impl Translation {
         let tags = translation.parsed("tags", &source.tagging_xml, bucket_tagging::parse);
         let cors = translation.parsed("CORS rules", &source.cors_xml, bucket_cors::parse);
         translation.settings.tags = tags;
-        translation.settings.cors = cors;
+        translation.settings.cors = marked_cors(&cors);
         translation.settings.encrypts = source.encrypts;
         translation.settings.quota.size_bytes = source.size_bytes_max;
 
-        let rules = translation.parsed(
-            "lifecycle rules",
-            &source.lifecycle_xml,
-            bucket_lifecycle::parse_imported,
-        );
+        let xml = lifecycle::supported(&source.lifecycle_xml, &mut translation.notes);
+        let rules = translation.parsed("lifecycle rules", &xml, bucket_lifecycle::parse_imported);
         for rule in rules {
             translation.add_rule(rule, enabled_rules);
         }
@@ -95,7 +94,7 @@ impl Translation {
         }
 
         parse(xml).unwrap_or_else(|error| {
-            self.notes.push(format!("its {what} are not migrated: {}", one_line(error.message())));
+            self.notes.push(format!("its {what} are not migrated: {}", lifecycle::reason(&error)));
             Vec::new()
         })
     }

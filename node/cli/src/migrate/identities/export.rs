@@ -16,6 +16,9 @@ const ADVICE: &str = "create the file with `mc admin cluster iam export ALIAS`";
 /// The mappings of identities that an external provider authenticates. Not every release has both.
 const EXTERNAL_MAPPINGS: [&str; 2] = ["stsuser_mappings.json", "stsgroup_mappings.json"];
 
+/// `{"Version":"","Statement":null}`, as the claims of a service account encode it.
+const EMPTY_POLICY_CLAIM: &str = "eyJWZXJzaW9uIjoiIiwiU3RhdGVtZW50IjpudWxsfQ==";
+
 pub struct Export {
     pub policies: BTreeMap<String, Value>,
     pub users: BTreeMap<String, User>,
@@ -106,14 +109,27 @@ impl ServiceAccount {
     /// None: the account has all permissions of its parent.
     pub fn session_policy(&self) -> Result<Option<&Value>, String> {
         let policy = &self.session_policy;
-        if policy.is_null() && self.claims.get("sessionPolicy").is_some() {
-            return Err("the export lacks its session policy".to_owned());
+        let has_no_version = policy["Version"].as_str().is_none_or(str::is_empty);
+        if !has_no_version || !policy["Statement"].is_null() {
+            return Ok(Some(policy));
         }
 
-        // MinIO writes an empty document for a policy that was removed.
-        let has_no_version = policy["Version"].as_str().is_none_or(str::is_empty);
-        let is_empty = policy.is_object() && has_no_version && policy["Statement"].is_null();
-        Ok((!policy.is_null() && !is_empty).then_some(policy))
+        // MinIO may write an empty document for a policy that was removed.
+        let is_known =
+            |name: &String| ["ID", "Id", "Statement", "Version"].contains(&name.as_str());
+        let is_empty = policy.as_object().is_some_and(|elements| elements.keys().all(is_known));
+        if !policy.is_null() && !is_empty {
+            return Err("its session policy is malformed".to_owned());
+        }
+
+        let is_restricted = match self.claims.get("sessionPolicy") {
+            Some(claim) => claim.as_str() != Some(EMPTY_POLICY_CLAIM),
+            None => self.claims["sa-policy"].as_str() == Some("embedded-policy"),
+        };
+        if is_restricted {
+            return Err("the export lacks its session policy".to_owned());
+        }
+        Ok(None)
     }
 
     /// Whether LDAP or OpenID Connect has authenticated its parent, whose name may equal a user's.

@@ -110,6 +110,26 @@ fn a_session_policy_without_statements_allows_nothing() {
 }
 
 #[test]
+fn a_service_account_whose_session_policy_is_lost_is_not_imported() {
+    let is_imported = |policy: Value, claims: Value| {
+        let mut files = files();
+        let account = &mut files["svcaccts.json"]["of-root"];
+        account["sessionPolicy"] = policy;
+        account["claims"] = claims;
+
+        let import = read(&files, "admin").unwrap();
+        import.request.keys.iter().any(|key| key.access_key == "of-root")
+    };
+
+    for policy in [Value::Null, json!({}), json!({ "Version": "", "Statement": null })] {
+        assert!(is_imported(policy.clone(), json!({ "sa-policy": "inherited-policy" })));
+        assert!(!is_imported(policy.clone(), json!({ "sa-policy": "embedded-policy" })));
+        assert!(!is_imported(policy, json!({ "sessionPolicy": "eyJWZXJzaW9u" })));
+    }
+    assert!(!is_imported(json!({ "version": "2012-10-17", "statement": [] }), json!({})));
+}
+
+#[test]
 fn a_malformed_export_is_named_without_its_content() {
     let mut damaged = files();
     damaged["users.json"]["ann@example.com"] = json!(SECRET);
