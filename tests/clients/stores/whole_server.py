@@ -8,6 +8,7 @@ import pathlib
 import subprocess
 import tempfile
 import time
+import types
 
 from botocore import UNSIGNED
 from botocore.exceptions import ClientError
@@ -406,11 +407,27 @@ def migrate_refusals(case):
 
     operator.line += ["--bucket", "photos"]
     check_proxy(operator, Proxy(case, source))
-    operator.run()
+    check_replaced_key(operator, source.endpoint)
     operator.here.s3.delete_bucket_tagging(Bucket="photos")
     set_expiry(s3, "photos", "Disabled")
     check_problems(operator, s3, photos, os.path.join(case.folder, "minio"))
     check_changed_policy(operator, s3)
+
+
+def check_replaced_key(operator, endpoint):
+    """The nodes get the key of each run, so the first one may be removed."""
+    people = types.SimpleNamespace(endpoint=endpoint, folder=operator.case.folder)
+    key = ["--access-key", "temporary", "--secret-key", endpoint.secret_key]
+    mc(people, "admin", "user", "svcacct", "add", "store", endpoint.access_key, *key)
+
+    line = operator.line
+    operator.line = [*line[:3], "temporary", *line[4:]]
+    operator.run()
+    mc(people, "admin", "user", "svcacct", "rm", "store", "temporary")
+
+    operator.line = line
+    operator.run()
+    operator.here.s3.head_object(Bucket="photos", Key="old/0000")
 
 
 def check_proxy(operator, proxy):

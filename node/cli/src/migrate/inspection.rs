@@ -67,6 +67,8 @@ pub struct Inspector<'a> {
     pub session: &'a Session,
     pub args: &'a Args,
     pub cluster_id: &'a str,
+    /// Whether the cluster's encryption keys are exported, or this run exports them.
+    pub can_encrypt: bool,
 }
 
 impl Inspector<'_> {
@@ -95,7 +97,8 @@ impl Inspector<'_> {
         // A listing takes long, so a run that only repeats an earlier one leaves it out.
         let cuts_over = self.args.cut_over && plan.is_before_cutover();
         if self.args.dry_run || cuts_over || plan.state.stage() == MigrationStage::Absent {
-            let reads_headers = self.args.dry_run || plan.has_object_lock;
+            let may_block = plan.has_object_lock || !self.can_encrypt;
+            let reads_headers = self.args.dry_run || cuts_over && may_block;
             let depth = if reads_headers { Depth::Headers } else { Depth::Listing };
             let inventory = Inventory::take(self.session, &plan.source, &plan.versioning, depth);
             let inventory = inventory.await?;
@@ -214,6 +217,11 @@ impl BucketPlan {
                 "its migration is being rolled back; wait until `vaultaire adopt status {name}` \
                  shows the mode shared"
             ));
+        }
+
+        if self.state.custody.as_ref().is_some_and(|custody| custody.accepts_unverified) {
+            let note = "--accept-unverified is set, so some objects may be verified only by size";
+            self.notes.push(note.to_owned());
         }
 
         if survey.backend.is_some() {

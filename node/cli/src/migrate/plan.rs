@@ -15,6 +15,7 @@ use super::drives::Drives;
 use super::estimate::Estimate;
 use super::identities::{self, Import};
 use super::inspection::{BucketPlan, Inspector};
+use super::inventory::ARCHIVE_CLASSES;
 use super::session::Session;
 use super::{Args, BUCKETS_AT_ONCE, archive, quotas};
 use crate::client::Client;
@@ -49,7 +50,8 @@ impl Plan {
         let ring = session
             .retry(async |client: Client| client.call(admin::GetKeyRingRequest {}).await)
             .await?;
-        let inspector = Inspector { session, args, cluster_id: &ring.cluster_id };
+        let can_encrypt = ring.exported > 0 || args.export_keys.is_some();
+        let inspector = Inspector { session, args, cluster_id: &ring.cluster_id, can_encrypt };
         plan.add_buckets(&inspector, &selected, &quotas.unwrap_or_default()).await;
 
         plan.add_identities(session, args, &listed.unwrap_or(selected)).await?;
@@ -217,6 +219,14 @@ impl Plan {
         self.tier = listed.tiers.into_iter().find(is_wanted).ok_or_else(|| {
             Error::Usage("choose a tier from `vaultaire tier list` with --to".to_owned())
         })?;
+
+        if ARCHIVE_CLASSES.contains(&self.tier.storage_class.as_str()) {
+            self.notes.push(format!(
+                "tier {} is an archive: --cut-over stops after the cutover of each bucket until you \
+                 run `vaultaire archive rules BUCKET --allow`; then repeat it",
+                bare(&self.tier.name)
+            ));
+        }
 
         let size_bytes = self.buckets.iter().map(BucketPlan::remaining_bytes).sum();
         self.blockers.extend(lack_of_space(&self.tier, size_bytes));

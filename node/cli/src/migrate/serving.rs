@@ -35,9 +35,10 @@ async fn attempt(
     bucket: &BucketPlan,
     owner: &str,
 ) -> Result<(), Error> {
+    let state = session::state(client, &bucket.source).await?;
+
     // At a later stage, this mode would begin a rollback.
-    let stage = session::state(client, &bucket.source).await?.stage();
-    if matches!(stage, MigrationStage::Absent | MigrationStage::ReadOnly) {
+    if matches!(state.stage(), MigrationStage::Absent | MigrationStage::ReadOnly) {
         let request = admin::AdoptBucketRequest {
             owner: Some(format!("{USERS}{owner}")),
             mode: admin::AdoptionMode::Shared.into(),
@@ -45,7 +46,17 @@ async fn attempt(
         };
         client.call(request).await?;
         session.show(&bucket.source.name, "served from the source", "");
+    } else if needs_credentials(&state) {
+        client.call(session.source.adoption(&bucket.source)).await?;
     }
 
     client.call(bucket.import()).await.map(drop)
+}
+
+/// The key that the nodes have may be revoked, or lack a permission. A verification that has no
+/// problem is left alone, because a change of the bucket can restart it.
+fn needs_credentials(state: &admin::GetMigrationResponse) -> bool {
+    let stage = state.stage();
+    matches!(stage, MigrationStage::Shared | MigrationStage::Indexing | MigrationStage::Moving)
+        || stage == MigrationStage::Verifying && !state.problems.is_empty()
 }
