@@ -14,7 +14,7 @@ use super::source::{SourceBucket, failed};
 
 const HEADS_AT_ONCE: usize = 32;
 const SAMPLE_KEYS_MAX: usize = 64;
-pub const ARCHIVE_CLASSES: [&str; 2] = ["GLACIER", "DEEP_ARCHIVE"];
+const ARCHIVE_CLASSES: [&str; 2] = ["GLACIER", "DEEP_ARCHIVE"];
 
 /// Delete markers are not counted.
 #[derive(Clone, Copy, Debug, Default, Serialize)]

@@ -6,7 +6,7 @@ use std::path::Path;
 use futures::{StreamExt, stream};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::BucketName;
-use vaultaire_proto::row::CopyPolicy;
+use vaultaire_proto::row::{CopyPolicy, archive_class};
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::{BUCKETS, USERS};
 use vaultaire_storage::provider::{Provider, Support};
@@ -15,7 +15,6 @@ use super::drives::Drives;
 use super::estimate::Estimate;
 use super::identities::{self, Import};
 use super::inspection::{BucketPlan, Inspector};
-use super::inventory::ARCHIVE_CLASSES;
 use super::session::Session;
 use super::{Args, BUCKETS_AT_ONCE, archive, quotas};
 use crate::client::Client;
@@ -220,7 +219,7 @@ impl Plan {
             Error::Usage("choose a tier from `vaultaire tier list` with --to".to_owned())
         })?;
 
-        if ARCHIVE_CLASSES.contains(&self.tier.storage_class.as_str()) {
+        if archive_class(&self.tier.storage_class).is_some() {
             self.notes.push(format!(
                 "tier {} is an archive: --cut-over stops after the cutover of each bucket until you \
                  run `vaultaire archive rules BUCKET --allow`; then repeat it",
