@@ -231,7 +231,7 @@ mod tests {
     fn edited_cors_rules_do_not_follow_the_source() {
         let (mut control, bucket) = adopted();
         let mut edited = cors("*");
-        edited[0].methods.push("PUT".into());
+        edited.first_mut().unwrap().methods.push("PUT".into());
 
         import_cors(&mut control, bucket, edited.clone());
         assert_eq!(import_cors(&mut control, bucket, cors("*")), edited);
