@@ -359,7 +359,7 @@ def replace_seaweedfs(case):
 
 
 def migrate_customer_keys(case):
-    """A noncurrent version with SSE-C stops the cutover of a locked bucket. The advice works for both kinds of bucket."""
+    """A noncurrent version with SSE-C blocks the cutover of a locked bucket, and the advice works."""
     certificates = os.path.dirname(self_signed(case, "certificates"))
     minio = servers.minio_server(case, certificates=certificates)
     s3 = minio.s3
