@@ -14,7 +14,7 @@ use crate::error::code::Code;
 use crate::object_lock::{HOLD, MODE, UNTIL};
 use crate::operation::Operation;
 use crate::tags::{self, Tagged};
-use crate::{attributes, http_date};
+use crate::{attributes, http_date, limits};
 
 const TAGGING: &str = "x-amz-tagging";
 
@@ -22,6 +22,9 @@ const LOCK_BYTES_MAX: u64 = 4096;
 
 /// Enough for the longest tags, with every character escaped.
 const TAGGING_BYTES_MAX: u64 = 64 * 1024;
+
+/// Anonymous senders can reserve no more memory with tags than with a request to STS.
+const ANONYMOUS_BYTES_MAX: u64 = limits::STS_BODY_BYTES_MAX;
 
 type Headers = Vec<(&'static str, String)>;
 
@@ -35,6 +38,10 @@ pub fn applies_to(operation: Operation) -> bool {
 pub async fn load(ctx: &Context, call: &mut Call) -> Result<(), Error> {
     check_length(call)?;
     let document = xml::bytes(ctx, call).await?;
+    if document.len() as u64 > bytes_max(call) {
+        return Err(Error::new(Code::MaxMessageLengthExceeded));
+    }
+
     let found = match call.operation {
         Operation::PutObjectRetention => of_retention(&document),
         Operation::PutObjectLegalHold => of_legal_hold(&document),
@@ -60,18 +67,26 @@ pub fn remove(headers: &mut HeaderMap) {
 
 /// The sender may have no permission at all, and a body without a length reserves the most memory.
 fn check_length(call: &Call) -> Result<(), Error> {
-    let is_tagging = call.operation == Operation::PutObjectTagging;
-    let bytes_max = if is_tagging { TAGGING_BYTES_MAX } else { LOCK_BYTES_MAX };
-    let is_known_sender = call.identity.user.is_some() || call.identity.is_local;
-
     match verify::announced_length(call)? {
-        Some(bytes) if bytes > bytes_max => Err(Error::new(Code::MaxMessageLengthExceeded)),
-        None if !is_known_sender => {
+        Some(bytes) if bytes > bytes_max(call) => Err(Error::new(Code::MaxMessageLengthExceeded)),
+        None if !is_known_sender(call) => {
             let message = "Access Denied: sign the request, or send its Content-Length.";
             Err(Error::with(Code::AccessDenied, message))
         }
         Some(_) | None => Ok(()),
     }
+}
+
+fn bytes_max(call: &Call) -> u64 {
+    match call.operation {
+        Operation::PutObjectTagging if is_known_sender(call) => TAGGING_BYTES_MAX,
+        Operation::PutObjectTagging => ANONYMOUS_BYTES_MAX,
+        _ => LOCK_BYTES_MAX,
+    }
+}
+
+fn is_known_sender(call: &Call) -> bool {
+    call.identity.user.is_some() || call.identity.is_local
 }
 
 fn of_retention(document: &[u8]) -> Option<Headers> {

@@ -122,16 +122,19 @@ impl<'a> Cutover<'a> {
 
     async fn conclude(self, end: Result<Option<admin::SourceCheck>, Error>) -> BucketResult {
         let outcome = match end {
-            Ok(check) => self.compare(check).await,
+            Ok(check) => comparison::run(self.session, self.args, self.bucket, check).await,
             Err(error) => Err(error),
         };
-        BucketResult { stage: self.stage, notes: self.notes, outcome }
-    }
 
-    async fn compare(&self, check: Option<admin::SourceCheck>) -> Result<Comparison, Error> {
-        let comparison = comparison::run(self.session, self.args, self.bucket, check).await?;
-        self.import(None).await?;
-        Ok(comparison)
+        // An incomplete bucket is served too, so it must also follow a revocation.
+        let imported = self.import(None).await;
+        let mut notes = self.notes;
+        if let (Err(_), Err(why)) = (&outcome, &imported) {
+            notes.push(format!("its policy and CORS rules were not read again: {why}"));
+        }
+
+        let outcome = outcome.and_then(|comparison| imported.map(|()| comparison));
+        BucketResult { stage: self.stage, notes, outcome }
     }
 
     async fn begin(&self) -> Result<(), Error> {
