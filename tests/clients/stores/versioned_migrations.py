@@ -86,7 +86,7 @@ def minio_versions(case):
             written.wait(20)
 
     # MinIO lists the uploads of other buckets too.
-    store.new_bucket("unrelated").s3.create_multipart_upload(Bucket="unrelated", Key="abandoned")
+    source.s3.create_multipart_upload(**store.new_bucket("unrelated").address("abandoned"))
     upload = bucket.address("slow")
     upload["UploadId"] = here.s3.create_multipart_upload(**upload)["UploadId"]
 
