@@ -40,7 +40,7 @@ use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::ops::get_acl;
 use crate::reply::Reply;
-use crate::{access, functions, object_lock, s3};
+use crate::{access, extraction, functions, object_lock, s3};
 
 /// False for most requests to other buckets, which so pay nothing for adoption.
 pub fn may_concern(call: &Call) -> bool {
@@ -153,6 +153,9 @@ async fn may_have_locks(call: &Call, origin: &Origin, reply: &Reply) -> bool {
 
 async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let bucket = rights::to_write(ctx, &mut call).await?;
+    if call.operation == Operation::PutObject {
+        extraction::check(ctx, &call, &bucket).await?;
+    }
     let origin = ctx.origins.of(ctx, &bucket).await?;
 
     let mut permit = Permit::default();

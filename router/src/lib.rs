@@ -33,6 +33,7 @@ pub mod early_answer;
 pub mod encryption;
 pub mod epochs;
 pub mod error;
+mod extraction;
 pub mod form;
 pub mod functions;
 pub mod gate;

@@ -9,6 +9,7 @@ pub mod conformance;
 pub mod envelope;
 pub mod error;
 pub mod export;
+pub mod extraction;
 pub mod label;
 pub mod layer;
 pub mod origin;

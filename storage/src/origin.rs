@@ -265,9 +265,11 @@ impl OriginClient {
 
     async fn exchange(
         &self,
-        request: OriginRequest<'_>,
+        mut request: OriginRequest<'_>,
         effort: Effort,
     ) -> Result<Response<AnswerBody>, OriginError> {
+        request.headers.remove(crate::extraction::HEADER);
+
         match &self.dialect {
             Dialect::S3(signer) => self.transmit(self.signed(request, signer).await?, effort).await,
             // Boxed, so that requests to S3 do not carry its size.

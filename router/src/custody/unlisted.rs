@@ -54,7 +54,7 @@ impl OwnedBucket {
             return Ok(true);
         }
         if self.is_versioned() {
-            return self.is_discoverable(key, version).await;
+            return self.account_for(key, version).await;
         }
         if is_known(&self.beside(key, None).await?) {
             return Ok(true);

@@ -1,7 +1,8 @@
 //! Compares the history of one key at a versioned origin with its rows.
 //!
 //! MinIO lists no version of `a/b` while `a` has any, whatever the prefix. A HEAD still finds the current
-//! version of such a key, and a version whose id is known. Nothing finds the others.
+//! version of such a key, and a version whose id is known. Nothing finds the others. MinIO omits `a/b/c`
+//! too, but lists it for a prefix that begins with `a/b/`.
 
 use http::header::{CONTENT_LENGTH, LAST_MODIFIED};
 use http::{HeaderMap, Method, StatusCode};
@@ -131,7 +132,8 @@ impl OwnedBucket {
         }
 
         let seen = self.look_at_versions(key, named).await?;
-        if !seen.is_unlisted || self.compare_versions(&seen, Occasion::Unlisted).await? {
+        let was_omitted = seen.is_unlisted || seen.known.is_empty() && !seen.found.is_empty();
+        if !was_omitted || self.compare_versions(&seen, Occasion::Unlisted).await? {
             return Ok(());
         }
 
@@ -159,15 +161,17 @@ impl OwnedBucket {
         Ok(super::entry(&self.ctx, self.row.id, key, selector).await?.is_some())
     }
 
-    /// Whether a discovery can have found the named version of a key, or its current one.
-    pub(super) async fn is_discoverable(
+    /// Whether the shard accounts for the named version of a key at the origin, or for its current one. It
+    /// records a version that it does not know as an out-of-band write, which prevents the finish.
+    pub(super) async fn account_for(
         &self,
         key: &ObjectKey,
         version: Option<&str>,
     ) -> Result<bool, Error> {
-        Ok(is_plain(key)
-            && self.may_omit(key)
-            && matches!(self.presence(key, version).await?, Presence::Found(_)))
+        let seen = self.look_at_versions(key, version).await?;
+        let is_meant = |found: &SourceVersion| version.is_none_or(|name| found.name() == name);
+
+        Ok(seen.found.iter().any(is_meant) && self.compare_versions(&seen, Occasion::Doubt).await?)
     }
 
     fn may_omit(&self, key: &ObjectKey) -> bool {

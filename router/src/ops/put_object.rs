@@ -20,7 +20,7 @@ use crate::error::map::unexpected;
 use crate::new_version::{NewVersion, Source};
 use crate::reply::{self, Reply};
 use crate::request_id::FieldHasher;
-use crate::{access, attributes, checksum, condition, encryption, headers};
+use crate::{access, attributes, checksum, condition, encryption, extraction, headers};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -47,6 +47,8 @@ impl StoredObject {
 
 /// Stores the body of a request whose access to the bucket was checked.
 pub async fn put(ctx: &Context, call: &mut Call, bucket: &Bucket) -> Result<StoredObject, Error> {
+    extraction::check(ctx, call, bucket).await?;
+
     let key = call.object_key()?.clone();
     let condition = condition::parse_write(&call.headers)?;
     let mut attributes = attributes::of_any_class(&call.headers)?;

@@ -69,6 +69,7 @@ def minio_versions(case):
     source = store.new_bucket("source")
     oldest = write_history(source)
     hidden = [source.write("photo/thumb", body)["VersionId"] for body in (b"old", b"new")]
+    deep = [source.write("photo/a/deep", body)["VersionId"] for body in (b"old", b"new")]
     source.write("photo", b"photo")
     erased = source.write("erased", b"erased")["VersionId"]
 
@@ -109,6 +110,7 @@ def minio_versions(case):
     equal([entry for entry in history(bucket) if entry[0] != "photo/other"], at_source, "the history")
     equal(read(bucket, "doc", "null"), b"null", "the null version before its move")
     equal(read(bucket, "photo/thumb", hidden[0]), b"old", "an unlisted version")
+    equal(read(bucket, "photo/a/deep", deep[1]), b"new", "a version that only its own prefix lists")
 
     direct = source.write("photo/direct", b"direct")["VersionId"]
     with refused("NoSuchKey"):
@@ -128,6 +130,7 @@ def minio_versions(case):
         ("doc", forwarded): b"forwarded",
         ("photo/other", forwarded_hidden): b"other",
         ("photo/thumb", hidden[1]): b"new",
+        ("photo/a/deep", deep[0]): b"old",
         ("photo/direct", direct): b"direct",
     }
     equal({name: read(bucket, *name) for name in expected}, expected, "the versions")

@@ -83,11 +83,14 @@ pub fn notes(here: &BucketExtras, source: &ImportedSettings) -> Vec<String> {
     }
 
     if source.replaces_policy(&here.policy, !is_imported) && is_imported {
-        notes.push("its policy has changed at the source, and the cluster's follows it".to_owned());
+        notes.push(
+            "its policy has changed at the source; a run without blockers copies it".to_owned(),
+        );
     }
     if replaces_cors && is_imported {
         notes.push(
-            "its CORS rules have changed at the source, and the cluster's follow them".to_owned(),
+            "its CORS rules have changed at the source; a run without blockers copies them"
+                .to_owned(),
         );
     }
     if restricts(here) && source.public_access.is_some_and(|block| !block.restrict_buckets) {

@@ -144,6 +144,7 @@ impl ExportBucket {
                 "content-encoding" => Attribute::ContentEncoding,
                 "content-language" => Attribute::ContentLanguage,
                 "content-type" => Attribute::ContentType,
+                crate::extraction::HEADER => continue,
                 other => match other.strip_prefix("x-amz-meta-") {
                     Some(own) => Attribute::Metadata(attributes::name_at(self.kind, own)),
                     None => continue,

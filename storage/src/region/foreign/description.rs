@@ -158,6 +158,8 @@ pub fn of_attributes(attributes: &Attributes) -> Result<HeaderMap, RegionError> 
         let word = (!value.is_ascii()).then(|| format!("=?UTF-8?B?{}?=", BASE64.encode(value)));
         set(&mut headers, &format!("x-amz-meta-{name}"), word.as_ref().unwrap_or(value))?;
     }
+
+    headers.remove(crate::extraction::HEADER);
     Ok(headers)
 }
 
