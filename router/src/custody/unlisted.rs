@@ -50,6 +50,10 @@ impl OwnedBucket {
     /// deleted or replaced it, or it is an out-of-band write.
     pub async fn look_up(&self, key: &ObjectKey, version: Option<&str>) -> Result<bool, Error> {
         self.discover(key, version).await?;
+        if !self.is_versioned() {
+            self.report_direct_write(key).await?;
+        }
+
         if self.has_row(key, version).await? {
             return Ok(true);
         }
@@ -65,6 +69,15 @@ impl OwnedBucket {
             queries::strays(&*self.ctx.catalog, FRESH, shard, self.row.id, key.to_string(), 1)
                 .await?;
         Ok(strays.iter().any(|stray| stray.key == *key))
+    }
+
+    /// An audit compares only listed keys and those that have not moved, so it misses this write.
+    async fn report_direct_write(&self, key: &ObjectKey) -> Result<(), Error> {
+        let seen = self.look(key).await?;
+        if seen.is_explained() || self.tell(&seen, Occasion::Doubt).await? {
+            return Ok(());
+        }
+        Err(changing())
     }
 
     /// Rules out most keys without a listing, which costs more than a HEAD.

@@ -406,12 +406,33 @@ def migrate_refusals(case):
     s3.abort_multipart_upload(Bucket="photos", Key="unfinished", UploadId=unfinished)
 
     operator.line += ["--bucket", "photos"]
+    check_deleted_bucket(operator, s3)
     check_proxy(operator, Proxy(case, source))
     check_replaced_key(operator, source.endpoint)
+    check_extraction(operator)
     operator.here.s3.delete_bucket_tagging(Bucket="photos")
     set_expiry(s3, "photos", "Disabled")
     check_problems(operator, s3, photos, os.path.join(case.folder, "minio"))
     check_changed_policy(operator, s3)
+    check_extraction(operator)
+
+
+def check_deleted_bucket(operator, s3):
+    s3.create_bucket(Bucket="gone")
+    line = operator.line
+    operator.line = [*line[:-1], "gone"]
+    operator.run()
+
+    operator.line = line
+    s3.delete_bucket(Bucket="gone")
+    says(operator.run("--dry-run")["notes"], "vaultaire unadopt gone")
+    operator.here.cli("unadopt", "gone")
+
+
+def check_extraction(operator):
+    """MinIO would extract the archive with the cluster's key, and the cluster would only store it."""
+    with refused("NotImplemented"):
+        operator.here.s3.put_object(Bucket="photos", Key="files.tar", Body=b"", Metadata={"snowball-auto-extract": "true"})
 
 
 def check_replaced_key(operator, endpoint):
@@ -501,7 +522,14 @@ def check_problems(operator, s3, photos, drive):
     says(problem(), "cannot prove", "--source-drive")
     equal(public_keys(operator), ["old/0001"], "the policy that was narrowed at the source")
 
+    here.s3.head_object(Bucket="photos", Key="photo/thumb")
+    says(problem(), "cannot prove")
+
     operator.line += ["--source-drive", drive]
+    photos.put(s3, "photo/thumb", b"overwritten after its move")
+    says(problem(), "1 key(s)", "directly")
+    here.cli("adopt", "resolve", "photos", "--keep", "source")
+
     photos.put(s3, "direct", b"written after the cutover")
     photos.put(s3, "direct-too", b"also written after the cutover")
     says(problem(), "2 key(s)", "directly", "adopt resolve photos --keep source")

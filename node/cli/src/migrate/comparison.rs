@@ -177,7 +177,8 @@ impl Comparison {
 
         let unlisted = match self.completeness {
             Completeness::DrivesSearched => {
-                "MinIO's drives were searched for objects that it does not list. None is left behind."
+                "MinIO's drives were searched for objects that it does not list, and all of them were \
+                 moved. Direct writes to such keys after the search were not checked."
             }
             Completeness::ListingsComplete => "The provider's listings are taken to be complete.",
             Completeness::NotProven => {

@@ -21,7 +21,7 @@ use super::session::{self, Session};
 use super::source::{SourceBucket, failed, required};
 use super::{Args, BUCKETS_AT_ONCE, policy};
 use crate::client::{Client, refused};
-use crate::output::bytes;
+use crate::output::{bytes, print_note};
 
 /// A bucket needs about eight, and more if it must return to moving.
 const STEPS_MAX: usize = 50;
@@ -204,6 +204,8 @@ impl<'a> Cutover<'a> {
             return self.report_direct_writes().await;
         }
         if custody.originals > 0 {
+            // The search comes last, since it also finds direct writes to keys that have moved.
+            self.left_behind = None;
             return self.move_objects(custody.originals).await;
         }
 
@@ -360,6 +362,8 @@ impl<'a> Cutover<'a> {
                 let has_history = is_versioned && hidden.may_have_older_versions;
                 let is_missing = missing.iter().any(|object| object.key == hidden.key);
                 if has_history || is_missing && exists(self.source(), &hidden.key).await? {
+                    let name = &self.source().name;
+                    print_note(&format!("{name}: {:?} may have unlisted versions", hidden.key));
                     left_behind.add(&hidden.key);
                 }
             }
@@ -377,9 +381,9 @@ impl<'a> Cutover<'a> {
             Some(Finding { count: 0, .. }) => Ok(true),
             Some(Finding { count, example }) => {
                 let what = format!(
-                    "{count} key(s) that MinIO does not list, such as {example:?}, have versions \
-                     that are not in the cluster. Only the current version of such a key can be \
-                     migrated"
+                    "{count} key(s) that MinIO does not list, such as {example:?}, may have \
+                     versions that are not in the cluster. A noncurrent version of such a key cannot \
+                     always be found, and one with SSE-C cannot be read"
                 );
                 if !accepts {
                     return Err(Error::Unmet(format!(

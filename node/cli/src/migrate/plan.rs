@@ -53,6 +53,9 @@ impl Plan {
         let inspector = Inspector { session, args, cluster_id: &ring.cluster_id, can_encrypt };
         plan.add_buckets(&inspector, &selected, &quotas.unwrap_or_default()).await;
 
+        if let Some(listed) = &listed {
+            plan.note_deleted_buckets(session, listed).await?;
+        }
         plan.add_identities(session, args, &listed.unwrap_or(selected)).await?;
         plan.add_tier(session, args).await?;
         plan.check_encryption(&ring, args.export_keys.as_deref());
@@ -83,6 +86,28 @@ impl Plan {
                 )),
             }
         }
+    }
+
+    /// Such a bucket keeps its policy and the source's key in the cluster.
+    async fn note_deleted_buckets(
+        &mut self,
+        session: &Session,
+        listed: &[String],
+    ) -> Result<(), Error> {
+        let request = admin::ListAdoptionsRequest::default();
+        let answer =
+            session.retry(async |client: Client| client.call(request.clone()).await).await?;
+
+        for adoption in answer.adoptions {
+            if adoption.url == session.source.origin.url && !listed.contains(&adoption.origin) {
+                let name = bare(&adoption.name);
+                self.notes.push(format!(
+                    "the source no longer lists bucket {name}, which the cluster has adopted; if it \
+                     was deleted on purpose, run `vaultaire unadopt {name}`"
+                ));
+            }
+        }
+        Ok(())
     }
 
     async fn add_identities(
