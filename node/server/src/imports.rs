@@ -112,6 +112,13 @@ async fn import(
     let source = source_of(&request.url, &name);
     let found = find(ctx, &name).await?.filter(|(_, extras)| is_from(extras, &source));
     let former = found.as_ref().and_then(|(_, extras)| extras.import.clone());
+    if let Some(former) = former.as_ref().filter(|former| former.source != source) {
+        return Err(Error::Unmet(format!(
+            "its migration began from {}, and must end with that address; make the address lead to \
+             the source, and set it again with `vaultaire adopt {name} --endpoint URL`",
+            former.source
+        )));
+    }
     let mut record = former.clone().unwrap_or_default();
 
     let asked = request.settings.unwrap_or_default();

@@ -208,8 +208,9 @@ impl BucketPlan {
         let stage = self.state.stage();
         if stage == MigrationStage::NameTaken {
             self.blockers.push(format!(
-                "the cluster has another bucket of this name; delete that bucket, or leave this \
-                 one out with --bucket and migrate it with `vaultaire adopt s3://{name} --as NAME`"
+                "the cluster has another bucket of this name. If an earlier run created it, use the \
+                 same URL as that run. Otherwise, leave this one out with --bucket and migrate it \
+                 with `vaultaire adopt s3://{name} --as NAME`"
             ));
         }
         if stage == MigrationStage::RollingBack {

@@ -317,6 +317,10 @@ pub fn not_proven(provider: Provider) -> String {
     let advice = if provider == Provider::Minio {
         "MinIO does not list `a/b` while `a` exists. Pass --source-drive DIR to find such objects \
          on its drives, or --accept-unlisted to finish without them"
+    } else if provider == Provider::Unknown {
+        "this store may serve objects that it does not list, as MinIO does with `a/b` while `a` \
+         exists. If it is a MinIO, pass --source-drive DIR to find such objects on its drives. \
+         Pass --accept-unlisted to finish without them"
     } else {
         "this store may serve objects that it does not list. Pass --accept-unlisted to finish \
          without such objects"

@@ -184,7 +184,8 @@ impl Report {
             Outcome::Planned => "Nothing was changed. Next: repeat the command without --dry-run.",
             Outcome::Serving => {
                 "The cluster serves these buckets. Next: point all applications at the cluster's S3 \
-                 endpoint, including those that only read. Then repeat the command with --cut-over."
+                 endpoint, including those that only read. The source's URL must keep leading to the \
+                 source. Then repeat the command with --cut-over."
             }
             Outcome::Incomplete => "Resolve the problems, and repeat the command.",
             Outcome::Complete if self.buckets.iter().all(is_proven) => {
