@@ -216,7 +216,10 @@ impl<'a> Fetch<'a> {
             let value = checksum::decode(algorithm, value.split('-').next()?).ok()?;
             Some(Checksum { algorithm, scope, value })
         });
-        Ok(Description { version: version.in_tier(Some(self.tier)), checksum })
+
+        // Salvage orders blobs by this time, so a move must not make a version newer.
+        let version = version.created_at(self.original.modified).in_tier(Some(self.tier));
+        Ok(Description { version, checksum })
     }
 
     /// AWS omits the header that counts tags for a key that may not read them. MinIO and SeaweedFS send it

@@ -1,6 +1,7 @@
 """Migrations of versioned and locked buckets from MinIO and SeaweedFS."""
 
 import datetime
+import os
 import threading
 
 import estate
@@ -11,6 +12,7 @@ from cluster import BUCKET
 from estate import go_home, move_line, own, until_custody, until_problem
 from harness import check
 from locations import Bucket
+from mishaps import restore
 from stores import HERE
 from trial import Route, Trial
 
@@ -154,6 +156,30 @@ def minio_versions(case):
         read(replica, "doc", oldest)
     with refused("InvalidArgument"):
         there.s3.list_object_versions(Bucket=HERE, KeyMarker="doc", VersionIdMarker="8" * 32)
+
+
+def minio_versions_restored(case):
+    """After a restore, the copies of earlier moves are kept, and salvage takes none of them for a newer version."""
+    store = servers.minio(case)
+    source = store.new_bucket("source")
+    set_versioning(source, "Enabled")
+    for key, body in (("doc", b"old"), ("doc", b"new"), ("deleted", b"deleted")):
+        source.write(key, body)
+    source.s3.delete_object(**source.address("deleted"))
+
+    here, bucket = share(case, store, source)
+    backup = os.path.join(here.folder, "backup")
+    sealed = here.file("passphrase", "correct horse battery staple")
+    own(here).cli("backup", "create", backup, "--passphrase-file", sealed)
+    here.cli(*move_line())
+    restore(here, backup, sealed)
+
+    here.refuses("catalog", "salvage", f"s3://{HERE}/", saying=["move it again"])
+    equal(history(bucket), history(source), "the history after the refused salvage")
+
+    own(here).cli(*move_line())
+    here.cli("catalog", "salvage", f"s3://{HERE}/", "--replace-older")
+    equal(history(bucket), history(source), "the history after the second move")
 
 
 def minio_locks(case):

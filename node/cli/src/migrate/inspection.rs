@@ -399,7 +399,8 @@ fn expiry_advice(rules: &[String], state: &admin::GetMigrationResponse) -> Strin
     format!(
         "the lifecycle rules {rules:?} delete objects, and must be off during the move: {first}\
          disable them at the source before --cut-over (MinIO: `mc ilm rule edit --disable --id ID \
-         ALIAS/BUCKET`). Do not remove them: the cluster enables its copy when the bucket is complete"
+         ALIAS/BUCKET`, or put the configuration again with the status Disabled). Do not remove them: \
+         the cluster enables its copy when the bucket is complete"
     )
 }
 

@@ -299,6 +299,10 @@ impl Verifier {
         let fresh = Consistency::Linearizable;
         let modified =
             match queries::version_without_parts(catalog, fresh, bucket.id, key, None).await? {
+                // The source may be gone, and then this is the only copy.
+                Some(VersionEntry::Object(version)) if version.is_original() => {
+                    return Ok(version.modified <= written);
+                }
                 Some(VersionEntry::Object(version)) => version.modified,
                 Some(VersionEntry::DeleteMarker(marker)) => marker.modified,
                 None => return Ok(true),

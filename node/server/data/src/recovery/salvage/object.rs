@@ -129,7 +129,9 @@ impl Salvage<'_> {
             }
             VersionEntry::DeleteMarker(marker) => {
                 let why = "it was deleted later; --allow-stale salvages it";
-                let is_deleted = marker.modified.0 > newest.written_ms;
+                // The dates of another store may have whole seconds.
+                let is_tie = marker.id.is_imported() && marker.modified.0 == newest.written_ms;
+                let is_deleted = marker.modified.0 > newest.written_ms || is_tie;
                 return is_deleted.then(|| Outcome::Superseded(why.to_owned()));
             }
         };
@@ -137,6 +139,13 @@ impl Salvage<'_> {
         if self.is_chosen() {
             let why = format!("{EXISTS}; --replace-older overwrites it with the chosen content");
             return (!self.request.replace_older).then_some(Outcome::Unrecovered(why));
+        }
+
+        if current.is_original() && newest.written_ms == current.modified.0 {
+            let why = "this is a copy from a migration, and the metadata expects the object in the \
+                source bucket: move it again. Only if the source no longer has it, pass \
+                --replace-older, which recreates it without its metadata and tags";
+            return (!self.request.replace_older).then(|| Outcome::Unrecovered(why.to_owned()));
         }
 
         if !newest.is_newer_than(current) {
