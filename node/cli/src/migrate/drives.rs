@@ -3,12 +3,14 @@
 //! MinIO stores each key as a directory with a file `xl.meta`, on every drive of one erasure set. Its
 //! listings do not enter such a directory, so `photo/thumb` is *hidden* while `photo` exists.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, ReadDir};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::BucketName;
 use vaultaire_storage::origin::listing;
 
 use super::inventory::{Finding, Versions};
@@ -82,6 +84,21 @@ impl Drives {
             }
         }
         Ok(Some(Self(chosen)))
+    }
+
+    /// The buckets on the drives. MinIO lists only those that the key may use.
+    pub fn buckets(&self) -> Result<BTreeSet<String>, Error> {
+        let mut names = BTreeSet::new();
+        for drive in &self.0 {
+            let unreadable = |error| Error::Usage(format!("{}: {error}", drive.display()));
+            for entry in fs::read_dir(drive).map_err(unreadable)? {
+                let name = entry.map_err(unreadable)?.file_name().to_string_lossy().into_owned();
+                if BucketName::parse(&name).is_ok() && drive.join(&name).is_dir() {
+                    names.insert(name);
+                }
+            }
+        }
+        Ok(names)
     }
 
     /// Fails unless the drives have every object that the source lists. Drives of another server,

@@ -55,6 +55,7 @@ impl Plan {
 
         if let Some(listed) = &listed {
             plan.note_deleted_buckets(session, listed).await?;
+            plan.note_unlisted_buckets(listed)?;
         }
         plan.add_identities(session, args, &listed.unwrap_or(selected)).await?;
         plan.add_tier(session, args).await?;
@@ -106,6 +107,18 @@ impl Plan {
                      was deleted on purpose, run `vaultaire unadopt {name}`"
                 ));
             }
+        }
+        Ok(())
+    }
+
+    fn note_unlisted_buckets(&mut self, listed: &[String]) -> Result<(), Error> {
+        let on_drives = self.drives.as_ref().map(Drives::buckets).transpose()?.unwrap_or_default();
+
+        for name in on_drives.iter().filter(|name| !listed.contains(name)) {
+            self.notes.push(format!(
+                "bucket {name} is on the drives, but is not migrated, because the source does not \
+                 list it for this key; use MinIO's root key"
+            ));
         }
         Ok(())
     }
