@@ -432,7 +432,9 @@ def check_deleted_bucket(operator, s3):
 def check_extraction(operator):
     """MinIO would extract the archive with the cluster's key, and the cluster would only store it."""
     with refused("NotImplemented"):
-        operator.here.s3.put_object(Bucket="photos", Key="files.tar", Body=b"", Metadata={"snowball-auto-extract": "true"})
+        operator.here.s3.put_object(
+            Bucket="photos", Key="files.tar", Body=b"", Metadata={"snowball-auto-extract": "true"}
+        )
 
 
 def check_replaced_key(operator, endpoint):
