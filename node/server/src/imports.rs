@@ -112,12 +112,8 @@ async fn import(
     let source = source_of(&request.url, &name);
     let found = find(ctx, &name).await?.filter(|(_, extras)| is_from(extras, &source));
     let former = found.as_ref().and_then(|(_, extras)| extras.import.clone());
-    if let Some(former) = former.as_ref().filter(|former| former.source != source) {
-        return Err(Error::Unmet(format!(
-            "its migration began from {}, and must end with that address; make the address lead to \
-             the source, and set it again with `vaultaire adopt {name} --endpoint URL`",
-            former.source
-        )));
+    if let Some(former) = &former {
+        check_same_source(&name, former, &source)?;
     }
     let mut record = former.clone().unwrap_or_default();
 
@@ -163,6 +159,20 @@ async fn import(
     Ok(response)
 }
 
+/// `adopt --endpoint` can change the address, but a complete bucket is recognized only by its record.
+fn check_same_source(name: &BucketName, record: &ImportRecord, source: &str) -> Result<(), Error> {
+    if record.source == source {
+        return Ok(());
+    }
+
+    let url = record.source.rsplit_once('/').map_or(record.source.as_str(), |(url, _)| url);
+    Err(Error::Unmet(format!(
+        "its migration began from {url}, and must end with that address; make that address lead to \
+         the source, run `vaultaire adopt {name} --endpoint {url}`, and repeat `vaultaire migrate` \
+         with it"
+    )))
+}
+
 fn setting_names(settings: &ImportedSettings) -> Vec<String> {
     let names = [
         ("tags", settings.tags.is_empty()),
@@ -181,4 +191,24 @@ async fn ensure_supported(ctx: &AdoptionContext) -> Result<(), Error> {
     };
     let operation = Operation::ChangeBucket { bucket: BucketId::default(), change };
     ctx.control.ensure_supported(&operation).await
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use super::*;
+
+    #[test]
+    fn a_changed_address_is_refused_with_the_command_that_restores_it() {
+        let name = BucketName::parse("photos").unwrap();
+        let first = source_of("https://old.example.com:9000", &name);
+        let record = ImportRecord { source: first.clone(), ..ImportRecord::default() };
+        assert!(check_same_source(&name, &record, &first).is_ok());
+
+        let changed = source_of("https://new.example.com", &name);
+        let message = check_same_source(&name, &record, &changed).unwrap_err().to_string();
+        let command = "`vaultaire adopt photos --endpoint https://old.example.com:9000`";
+        assert!(message.contains(command), "{message}");
+    }
 }
