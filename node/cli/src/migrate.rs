@@ -11,6 +11,7 @@ mod identities;
 mod policy;
 mod quotas;
 mod drives;
+mod coverage;
 mod inventory;
 mod inspection;
 mod estimate;
@@ -53,7 +54,7 @@ pub struct Args {
     buckets: Vec<String>,
     #[command(flatten)]
     identities: IdentityArgs,
-    /// The file from `mc admin cluster bucket export`, for the quotas of MinIO's buckets.
+    /// The file from `mc admin cluster bucket export`, for the names and quotas of MinIO's buckets.
     #[arg(long, value_name = "FILE")]
     bucket_export: Option<PathBuf>,
     /// Do not copy the policy of this bucket, and keep the one that you set in the cluster. Repeatable.
@@ -76,6 +77,10 @@ pub struct Args {
     /// Finish even if the source may have objects that it does not list. Those are not migrated.
     #[arg(long)]
     accept_unlisted: bool,
+    /// Match versions that were written to the source after the migration with your copies of them
+    /// by size and date, if their ETags differ.
+    #[arg(long)]
+    accept_different_etags: bool,
     /// How long to wait for a node or a source that is down, or for a migration that does not advance.
     #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = humantime::parse_duration)]
     timeout: Duration,

@@ -261,6 +261,7 @@ def replace_minio(case):
 
     equal(report["outcome"], "complete", "the third command")
     equal({bucket["completeness"] for bucket in report["buckets"]}, {"drives-searched"}, "the proof")
+    equal(report["coverage"], "matches-drives", "the proof that no bucket is missing")
     shown = json.dumps([plan, served, report]) + command.output()
     check(not any(secret in shown for secret in people.secrets), "a report shows a secret")
 
@@ -386,6 +387,24 @@ def migrate_customer_keys(case):
     says([by_name(report)["versioned"]["problem"]], "by its version ID")
     operator.here.s3.delete_object(**versions["versioned"])
     equal(operator.run("--cut-over")["outcome"], "complete", "after the versions were deleted")
+    check_late_version(operator, s3)
+
+
+def check_late_version(operator, s3):
+    """A newer version of the same size is not a copy."""
+    late = {"Bucket": "versioned", "Key": "late"}
+    s3.put_object(**late, Body=b"source")
+    operator.here.s3.put_object(**late, Body=b"second")
+
+    report = operator.fails("--cut-over", outcome="incomplete")
+    says([by_name(report)["versioned"]["problem"]], '"late"', "--accept-different-etags")
+
+    accepted = by_name(operator.run("--cut-over", "--accept-different-etags"))["versioned"]
+    says(accepted["notes"], "1 version(s)", "only by size")
+
+    operator.here.s3.put_object(**late, Body=b"source")
+    counts = by_name(operator.run("--cut-over"))["versioned"]["late_writes"]
+    equal(counts, {"copied": 1, "replaced": 0, "matched_by_size": 0}, "the late writes after the copy")
 
 
 def migrate_refusals(case):
@@ -403,6 +422,7 @@ def migrate_refusals(case):
 
     operator = Operator(case, source.endpoint)
     check_blockers(operator, s3)
+    check_limited_key(operator, source.endpoint)
     s3.abort_multipart_upload(Bucket="photos", Key="unfinished", UploadId=unfinished)
 
     operator.line += ["--bucket", "photos"]
@@ -415,6 +435,33 @@ def migrate_refusals(case):
     check_problems(operator, s3, photos, os.path.join(case.folder, "minio"))
     check_changed_policy(operator, s3)
     check_extraction(operator)
+
+
+def add_user(people, name, statements):
+    """The user has the same secret key as the root user."""
+    people.admin("user add", name, people.endpoint.secret_key)
+    people.put_policy(name, statements)
+    people.admin("policy attach", name, "--user", name)
+
+
+def check_limited_key(operator, endpoint):
+    """MinIO hides the other buckets from such a key, without an error."""
+    people = minio_identities.People(operator.case, endpoint)
+    add_user(people, "limited", [minio_identities.statement("Allow", "*", "photos photos/*")])
+
+    line = operator.line
+    operator.line = [*line[:3], "limited", *line[4:]]
+    plan = operator.run("--dry-run")
+    equal((list(by_name(plan)), plan["coverage"]), (["photos"], "listed-for-key"), "the plan of a limited key")
+
+    drive = os.path.join(operator.case.folder, "minio")
+    export = people.export_buckets()
+    for option in (["--source-drive", drive], ["--bucket-export", export]):
+        says(operator.fails(*option, outcome="blocked")["blockers"], BUCKET, "root key")
+
+    plan = operator.run("--dry-run", "--bucket-export", export, "--bucket", "photos")
+    equal(plan["coverage"], "selected", "the plan for one bucket")
+    operator.line = line
 
 
 def check_deleted_bucket(operator, s3):
@@ -541,6 +588,8 @@ def check_problems(operator, s3, photos, drive):
     here.s3.delete_bucket_lifecycle(Bucket="photos")
     s3.put_object(Bucket="photos", Key="late", Body=b"written after the end")
     says(problem(), "late", "copy")
+    photos.put(here.s3, "late", b"another object")
+    says(by_name(operator.run("--cut-over"))["photos"]["notes"], "1 object(s)", '"late"', "only copy")
     photos.put(here.s3, "late", b"written after the end")
     equal(operator.run("--cut-over")["outcome"], "complete", "after the object was copied")
 

@@ -6,8 +6,9 @@
 
 use serde::Serialize;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::TimeMs;
+use vaultaire_proto::row::custody::Fingerprint;
 use vaultaire_runtime::admin;
-use vaultaire_storage::origin::listing::ListedOriginal;
 use vaultaire_storage::provider::Support;
 
 use super::Args;
@@ -34,9 +35,37 @@ pub struct Comparison {
     pub completeness: Completeness,
     /// The source's time before the nodes' comparison. None: `adopt finish` ended the migration.
     pub compared_ms: Option<u64>,
+    pub late: LateWrites,
     has_object_lock: bool,
     /// The source is of a kind that normalizes keys.
     may_normalize_keys: bool,
+}
+
+/// What the cluster has for a version that the source received after the comparison.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Counterpart {
+    Copy,
+    /// A newer object with another ETag, in an unversioned bucket.
+    Replacement,
+    /// A version with another ETag, which `--accept-different-etags` counts as a copy.
+    SameSize,
+    Missing,
+}
+
+/// The versions that the source received after the comparison, by their counterparts.
+#[derive(Default)]
+pub struct LateWrites {
+    copied: Finding,
+    replaced: Finding,
+    matched_by_size: Finding,
+    missing: Finding,
+}
+
+#[derive(Clone, Copy, Serialize)]
+pub struct LateCounts {
+    pub copied: u64,
+    pub replaced: u64,
+    pub matched_by_size: u64,
 }
 
 /// The cluster's versions of one key that have not been matched with a late version yet.
@@ -68,37 +97,46 @@ pub async fn run(
     }
 
     let compared_ms = check.map(|check| check.compared_ms);
-    let scanned =
-        session.retry(async |client: Client| scan(session, &client, bucket, compared_ms).await);
+    let scanned = session
+        .retry(async |client: Client| scan(session, &client, args, bucket, compared_ms).await);
     let (totals, late) = scanned.await?;
-    if late.count > 0 {
+
+    if let Finding { count: count @ 1.., example } = &late.missing {
+        let hint = if bucket.versioning.is_empty() {
+            ""
+        } else {
+            ". A multipart or encrypted copy can have another ETag: compare such copies yourself, \
+             and pass --accept-different-etags"
+        };
         return Err(Error::Unmet(format!(
-            "{} object(s) or version(s), such as {:?}, were written directly to the source after {}, and are not \
-             in the cluster. Point that application at the cluster, copy its objects there with an \
-             S3 client or delete them at the source, and repeat the command",
-            late.count,
-            late.example,
+            "{count} object(s) or version(s), such as {example:?}, were written directly to the \
+             source after {}, and have no copy in the cluster. Point that application at the \
+             cluster, copy its objects there with an S3 client or delete them at the source, and \
+             repeat the command{hint}",
             time(compared_ms.unwrap_or_default())
         )));
     }
+
     Ok(Comparison {
         totals,
         completeness,
         compared_ms,
+        late,
         has_object_lock: bucket.has_object_lock,
         may_normalize_keys: bucket.source.capabilities().has_folders(),
     })
 }
 
-/// Returns the source's totals, and its objects that are newer than both the comparison and the cluster's.
+/// Returns the source's totals, and its versions that are newer than the comparison.
 async fn scan(
     session: &Session,
     client: &Client,
+    args: &Args,
     bucket: &BucketPlan,
     compared_ms: Option<u64>,
-) -> Result<(Totals, Finding), Error> {
+) -> Result<(Totals, LateWrites), Error> {
     let mut totals = Totals::default();
-    let mut late = Finding::default();
+    let mut late = LateWrites::default();
     let mut versions = Versions::new(&bucket.source, &bucket.versioning);
     let mut copies = Copies::default();
 
@@ -106,44 +144,59 @@ async fn scan(
         for listed in &page {
             totals.count(listed);
 
-            let modified_ms = listed.fingerprint().map_err(failed)?.modified.0;
-            let is_late = compared_ms.is_some_and(|compared_ms| modified_ms > compared_ms);
+            let written = listed.fingerprint().map_err(failed)?;
+            let is_late = compared_ms.is_some_and(|compared_ms| written.modified.0 > compared_ms);
             if !is_late {
                 continue;
             }
 
-            let has_copy = if bucket.versioning.is_empty() {
-                is_copied(client, bucket, listed, modified_ms).await?
+            let counterpart = if bucket.versioning.is_empty() {
+                let current = current_object(client, bucket, &listed.key).await?;
+                current.map_or(Counterpart::Missing, |object| compare_current(&object, &written))
             } else {
                 copies.load(client, bucket, &listed.key).await?;
-                copies.take(listed.size_bytes, modified_ms)
+                copies.take(&written, args.accept_different_etags)
             };
-            if !has_copy {
-                late.add(&listed.key);
-            }
+            late.add(&listed.key, counterpart);
         }
         session.show(&bucket.source.name, "comparing", &format!("{} versions", totals.versions));
     }
     Ok((totals, late))
 }
 
-async fn is_copied(
+async fn current_object(
     client: &Client,
     bucket: &BucketPlan,
-    listed: &ListedOriginal,
-    modified_ms: u64,
-) -> Result<bool, Error> {
+    key: &str,
+) -> Result<Option<admin::ObjectSummary>, Error> {
     let request = admin::ListObjectsRequest {
         bucket: bucket.source.resource(),
-        prefix: listed.key.clone(),
+        prefix: key.to_owned(),
         page_token: String::new(),
     };
     let page = client.call(request).await?.objects;
+    Ok(page.into_iter().find(|object| object.key == key))
+}
 
+/// Without versions, the newer of two writes replaces the other.
+fn compare_current(object: &admin::ObjectSummary, written: &Fingerprint) -> Counterpart {
+    if is_copy(object, written) {
+        Counterpart::Copy
+    } else if written.is_older_than(TimeMs(object.modified_at_ms)) {
+        Counterpart::Replacement
+    } else {
+        Counterpart::Missing
+    }
+}
+
+fn is_copy(object: &admin::ObjectSummary, written: &Fingerprint) -> bool {
+    may_be_copy(object, written) && object.etag == written.etag.to_string()
+}
+
+fn may_be_copy(object: &admin::ObjectSummary, written: &Fingerprint) -> bool {
     // Some dates have whole seconds.
-    let is_newer =
-        |object: &admin::ObjectSummary| object.modified_at_ms / 1000 >= modified_ms / 1000;
-    Ok(page.first().is_some_and(|object| object.key == listed.key && is_newer(object)))
+    let is_recent = object.modified_at_ms / 1000 >= written.modified.0 / 1000;
+    is_recent && object.size_bytes == written.size_bytes
 }
 
 impl Copies {
@@ -159,12 +212,58 @@ impl Copies {
         Ok(())
     }
 
-    /// A newer version replaces nothing, so each late one needs its own copy. A copy may have another ETag.
-    fn take(&mut self, size_bytes: u64, modified_ms: u64) -> bool {
-        let place = self.versions.iter().position(|copy| {
-            copy.size_bytes == size_bytes && copy.modified_at_ms / 1000 >= modified_ms / 1000
-        });
-        place.map(|place| self.versions.remove(place)).is_some()
+    /// A newer version replaces nothing, so each late one needs its own copy.
+    fn take(&mut self, written: &Fingerprint, accepts_different_etags: bool) -> Counterpart {
+        if let Some(place) = self.versions.iter().position(|copy| is_copy(copy, written)) {
+            self.versions.remove(place);
+            return Counterpart::Copy;
+        }
+
+        let place = self.versions.iter().position(|copy| may_be_copy(copy, written));
+        let Some(place) = place.filter(|_| accepts_different_etags) else {
+            return Counterpart::Missing;
+        };
+        self.versions.remove(place);
+        Counterpart::SameSize
+    }
+}
+
+impl LateWrites {
+    fn add(&mut self, key: &str, counterpart: Counterpart) {
+        let finding = match counterpart {
+            Counterpart::Copy => &mut self.copied,
+            Counterpart::Replacement => &mut self.replaced,
+            Counterpart::SameSize => &mut self.matched_by_size,
+            Counterpart::Missing => &mut self.missing,
+        };
+        finding.add(key);
+    }
+
+    pub fn counts(&self) -> LateCounts {
+        LateCounts {
+            copied: self.copied.count,
+            replaced: self.replaced.count,
+            matched_by_size: self.matched_by_size.count,
+        }
+    }
+
+    pub fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        if let Finding { count: count @ 1.., example } = &self.replaced {
+            notes.push(format!(
+                "{count} object(s), such as {example:?}, were written directly to the source after \
+                 the migration. The cluster has newer objects with other ETags under those keys, \
+                 so the source may have the only copy of that data"
+            ));
+        }
+        if let Finding { count: count @ 1.., example } = &self.matched_by_size {
+            notes.push(format!(
+                "{count} version(s), such as one of {example:?}, were written directly to the \
+                 source after the migration, and match versions in the cluster only by size and \
+                 date (--accept-different-etags)"
+            ));
+        }
+        notes
     }
 }
 
@@ -192,8 +291,10 @@ impl Comparison {
             "The cluster's copies were read back and verified; archived ones only by size.",
             "Every listed version was compared with the cluster by key, ETag, size and date, except \
              for what clients have since replaced or deleted in the cluster.",
-            "A last listing of the source showed no newer object or version that the cluster \
-             lacks, by size and date. It cannot show later deletions.",
+            "A last listing of the source was searched for versions with later dates. Each has a \
+             copy in the cluster with the same ETag and size, except for those that the notes count. \
+             It cannot show later deletions, or a multipart upload that has the date of an earlier \
+             start.",
             "Tags and metadata were copied when each version moved, and not compared afterwards. \
              Tags that were set directly at the source after that are not in the cluster.",
             unlisted,
@@ -213,17 +314,55 @@ impl Comparison {
 
 #[cfg(test)]
 mod tests {
+    use vaultaire_proto::ETag;
+
+    use super::Counterpart::{Missing, Replacement, SameSize};
     use super::*;
+
+    fn written(content: u8, size_bytes: u64, modified_ms: u64) -> Fingerprint {
+        Fingerprint {
+            etag: ETag::whole([content; 16]),
+            size_bytes,
+            modified: TimeMs(modified_ms),
+            storage_class: String::new(),
+        }
+    }
+
+    fn object(content: u8) -> admin::ObjectSummary {
+        admin::ObjectSummary {
+            key: "k".to_owned(),
+            size_bytes: 3,
+            modified_at_ms: 5100,
+            etag: ETag::whole([content; 16]).to_string(),
+        }
+    }
 
     #[test]
     fn each_late_version_needs_its_own_copy() {
-        let copy =
-            admin::ObjectSummary { key: "k".to_owned(), size_bytes: 3, modified_at_ms: 5000 };
-        let mut copies = Copies { key: "k".to_owned(), versions: vec![copy] };
+        let mut copies = Copies { key: "k".to_owned(), versions: vec![object(1)] };
 
-        assert!(!copies.take(3, 6000), "the copy is older");
-        assert!(!copies.take(4, 4000), "the copy has another size");
-        assert!(copies.take(3, 4000));
-        assert!(!copies.take(3, 3000), "the copy belongs to another version");
+        assert_eq!(copies.take(&written(1, 3, 6000), true), Missing, "the copy is older");
+        assert_eq!(copies.take(&written(1, 4, 4000), true), Missing, "the size differs");
+        assert_eq!(copies.take(&written(1, 3, 4000), false), Counterpart::Copy);
+        assert_eq!(copies.take(&written(1, 3, 3000), true), Missing, "the copy is taken");
+    }
+
+    #[test]
+    fn a_version_with_another_etag_counts_only_if_that_is_accepted() {
+        let mut copies = Copies { key: "k".to_owned(), versions: vec![object(1), object(2)] };
+
+        assert_eq!(copies.take(&written(3, 3, 4000), false), Missing);
+        assert_eq!(copies.take(&written(2, 3, 4000), true), Counterpart::Copy);
+        assert_eq!(copies.take(&written(3, 3, 4000), true), SameSize);
+        assert_eq!(copies.take(&written(3, 3, 4000), true), Missing);
+    }
+
+    #[test]
+    fn a_newer_object_replaces_a_late_one_and_is_no_copy() {
+        let current = object(1);
+
+        assert_eq!(compare_current(&current, &written(1, 3, 4000)), Counterpart::Copy);
+        assert_eq!(compare_current(&current, &written(2, 3, 4000)), Replacement);
+        assert_eq!(compare_current(&current, &written(2, 3, 5900)), Missing, "the same second");
     }
 }

@@ -18,7 +18,7 @@ use super::inspection::BucketPlan;
 use super::inventory::Finding;
 use super::plan::{self, Plan};
 use super::session::{self, Session};
-use super::source::{SourceBucket, failed, required};
+use super::source::{SourceBucket, required};
 use super::{Args, BUCKETS_AT_ONCE, policy};
 use crate::client::{Client, refused};
 use crate::output::{bytes, print_note};
@@ -458,6 +458,6 @@ async fn exists(bucket: &SourceBucket, key: &str) -> Result<bool, Error> {
         Err(error) if error.has_status(StatusCode::NOT_FOUND) => Ok(false),
         // It uses SSE-C.
         Err(error) if error.has_status(StatusCode::BAD_REQUEST) => Ok(true),
-        Err(error) => Err(failed(error)),
+        Err(error) => Err(Error::Unmet(format!("{key:?} cannot be read: the source {error}"))),
     }
 }

@@ -148,7 +148,7 @@ impl Drives {
         }
         if histories.count > 0 {
             notes.push(format!(
-                "{} of them, such as {:?}, have older versions, which cannot be migrated",
+                "{} of them, such as {:?}, may have older versions, which cannot be migrated",
                 histories.count, histories.example
             ));
         }

@@ -1,6 +1,5 @@
 //! Everything that a run finds out before it changes anything. `inspection` does this for each bucket.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use futures::{StreamExt, stream};
@@ -11,10 +10,12 @@ use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::{BUCKETS, USERS};
 use vaultaire_storage::provider::{Provider, Support};
 
+use super::coverage::{Coverage, KnownBuckets};
 use super::drives::Drives;
 use super::estimate::Estimate;
 use super::identities::{self, Import};
 use super::inspection::{BucketPlan, Inspector};
+use super::quotas::BucketExport;
 use super::session::Session;
 use super::{Args, BUCKETS_AT_ONCE, archive, quotas};
 use crate::client::Client;
@@ -26,6 +27,7 @@ const ACCEPT_OUTDATED: &str = "--accept-outdated-identities";
 #[derive(Default)]
 pub struct Plan {
     pub buckets: Vec<BucketPlan>,
+    pub coverage: Coverage,
     pub owner: String,
     pub tier: admin::Tier,
     pub drives: Option<Drives>,
@@ -39,7 +41,7 @@ pub struct Plan {
 
 impl Plan {
     pub async fn make(session: &Session, args: &Args) -> Result<Self, Error> {
-        let quotas = args.bucket_export.as_deref().map(quotas::read).transpose()?;
+        let export = args.bucket_export.as_deref().map(quotas::read).transpose()?;
         let mut plan = Self { drives: Drives::open(&args.source_drive)?, ..Self::default() };
 
         // No retry: a wrong address or certificate looks like an outage.
@@ -51,12 +53,12 @@ impl Plan {
             .await?;
         let can_encrypt = ring.exported > 0 || args.export_keys.is_some();
         let inspector = Inspector { session, args, cluster_id: &ring.cluster_id, can_encrypt };
-        plan.add_buckets(&inspector, &selected, &quotas.unwrap_or_default()).await;
+        plan.add_buckets(&inspector, &selected, export.as_ref()).await;
 
         if let Some(listed) = &listed {
             plan.note_deleted_buckets(session, listed).await?;
-            plan.note_unlisted_buckets(listed)?;
         }
+        plan.check_coverage(args, &selected, export)?;
         plan.add_identities(session, args, &listed.unwrap_or(selected)).await?;
         plan.add_tier(session, args).await?;
         plan.check_encryption(&ring, args.export_keys.as_deref());
@@ -73,9 +75,10 @@ impl Plan {
         &mut self,
         inspector: &Inspector<'_>,
         names: &[String],
-        quotas: &BTreeMap<String, u64>,
+        export: Option<&BucketExport>,
     ) {
-        let work = names.iter().map(|name| inspector.inspect(name, quotas.get(name).copied()));
+        let quota = |name: &str| export.and_then(|export| export.quotas.get(name).copied());
+        let work = names.iter().map(|name| inspector.inspect(name, quota(name)));
         let outcomes: Vec<_> =
             stream::iter(Vec::from_iter(work)).buffered(BUCKETS_AT_ONCE).collect().await;
 
@@ -85,6 +88,15 @@ impl Plan {
                 Err(error) => self.blockers.push(format!(
                     "bucket {name:?}: {error}. To migrate the others, name them with --bucket"
                 )),
+            }
+        }
+
+        let Some(export) = export else { return };
+        for bucket in &mut self.buckets {
+            if !export.names.contains(&bucket.source.name) {
+                let note = "it is not in the bucket export, so its quota is not known; pass a new \
+                            --bucket-export";
+                bucket.notes.push(note.to_owned());
             }
         }
     }
@@ -103,23 +115,31 @@ impl Plan {
             if adoption.url == session.source.origin.url && !listed.contains(&adoption.origin) {
                 let name = bare(&adoption.name);
                 self.notes.push(format!(
-                    "the source no longer lists bucket {name}, which the cluster has adopted; if it \
-                     was deleted on purpose, run `vaultaire unadopt {name}`"
+                    "the source does not list bucket {name} for this key, but the cluster has \
+                     adopted it; if it was deleted on purpose, run `vaultaire unadopt {name}`"
                 ));
             }
         }
         Ok(())
     }
 
-    fn note_unlisted_buckets(&mut self, listed: &[String]) -> Result<(), Error> {
-        let on_drives = self.drives.as_ref().map(Drives::buckets).transpose()?.unwrap_or_default();
-
-        for name in on_drives.iter().filter(|name| !listed.contains(name)) {
-            self.notes.push(format!(
-                "bucket {name} is on the drives, but is not migrated, because the source does not \
-                 list it for this key; use MinIO's root key"
-            ));
+    fn check_coverage(
+        &mut self,
+        args: &Args,
+        selected: &[String],
+        export: Option<BucketExport>,
+    ) -> Result<(), Error> {
+        if !args.buckets.is_empty() {
+            self.coverage = Coverage::Selected;
+            return Ok(());
         }
+
+        let known = KnownBuckets {
+            on_drives: self.drives.as_ref().map(Drives::buckets).transpose()?,
+            in_export: export.map(|export| export.names),
+        };
+        self.coverage = known.coverage(selected);
+        self.blockers.extend(known.blockers(selected));
         Ok(())
     }
 
@@ -227,11 +247,18 @@ impl Plan {
         }
 
         let listed = session.retry(async |_: Client| session.source.bucket_names().await).await;
-        let Ok(Some(names)) = listed else {
+        let Ok(Some(mut names)) = listed else {
             return Some(
                 "the source's buckets cannot be listed again; repeat the command".to_owned(),
             );
         };
+
+        // The key may not be allowed to list a new bucket.
+        match self.drives.as_ref().map(Drives::buckets) {
+            Some(Ok(on_drives)) => names.extend(on_drives),
+            Some(Err(error)) => return Some(format!("{error}; repeat the command")),
+            None => {}
+        }
 
         let is_planned = |name: &String| self.buckets.iter().any(|one| one.source.name == *name);
         let name = names.into_iter().find(|name| !is_planned(name))?;
@@ -364,12 +391,14 @@ async fn migrated_names(session: &Session, names: &[String]) -> Result<Vec<Strin
 fn select(listed: Option<&[String]>, args: &Args) -> Result<Vec<String>, Error> {
     let mut named = args.buckets.iter().chain(&args.skip_policy);
     if let Some(name) = named.find(|name| listed.is_some_and(|listed| !listed.contains(name))) {
-        return Err(Error::Usage(format!("the source has no bucket {name:?}")));
+        return Err(Error::Usage(format!("the source lists no bucket {name:?} for this key")));
     }
 
     let mut selected = match listed {
         _ if !args.buckets.is_empty() => args.buckets.clone(),
-        Some([]) => return Err(Error::Unmet("the source has no buckets".to_owned())),
+        Some([]) => {
+            return Err(Error::Unmet("the source lists no buckets for this key".to_owned()));
+        }
         Some(listed) => listed.to_vec(),
         None => {
             let why =

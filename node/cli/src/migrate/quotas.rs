@@ -1,6 +1,7 @@
-//! Reads the quotas in MinIO's bucket export. All other settings come from the S3 API, which is current.
+//! Reads the names and quotas in MinIO's bucket export. All other settings come from the S3 API, which
+//! is current.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::Deserialize;
@@ -20,8 +21,14 @@ struct QuotaFile {
     quotatype: String,
 }
 
-/// The limit in bytes of each bucket that has one.
-pub fn read(path: &Path) -> Result<BTreeMap<String, u64>, Error> {
+#[derive(Default)]
+pub struct BucketExport {
+    pub names: BTreeSet<String>,
+    /// The limit in bytes of each bucket that has one.
+    pub quotas: BTreeMap<String, u64>,
+}
+
+pub fn read(path: &Path) -> Result<BucketExport, Error> {
     let archive = Archive::open(path)?;
     let malformed = |why: String| {
         Error::Usage(format!(
@@ -30,24 +37,25 @@ pub fn read(path: &Path) -> Result<BTreeMap<String, u64>, Error> {
         ))
     };
 
-    let mut quotas = BTreeMap::new();
-    let mut is_export = false;
+    let mut export = BucketExport::default();
     for name in archive.names() {
         let mut components = name.rsplit('/');
         let (Some(file), Some(bucket)) = (components.next(), components.next()) else { continue };
-        is_export |= BUCKET_FILES.contains(&file);
+        if BUCKET_FILES.contains(&file) {
+            export.names.insert(bucket.to_owned());
+        }
 
         if file == "quota.json" {
             let limit = limit_of(archive.get(name).unwrap_or_default());
             let limit = limit.map_err(|why| malformed(format!("{name:?} is malformed: {why}")))?;
-            quotas.extend(limit.map(|limit| (bucket.to_owned(), limit)));
+            export.quotas.extend(limit.map(|limit| (bucket.to_owned(), limit)));
         }
     }
 
-    if !is_export {
+    if export.names.is_empty() {
         return Err(malformed("it has no settings of buckets".to_owned()));
     }
-    Ok(quotas)
+    Ok(export)
 }
 
 fn limit_of(json: &[u8]) -> Result<Option<u64>, String> {

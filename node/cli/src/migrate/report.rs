@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use vaultaire_cluster::error::Error;
 
-use super::comparison::Completeness;
+use super::comparison::{Completeness, LateCounts};
+use super::coverage::Coverage;
 use super::cutover::BucketResult;
 use super::estimate::Estimate;
 use super::identities;
@@ -33,6 +34,7 @@ pub struct Report {
     provider: String,
     owner: String,
     tier: String,
+    coverage: Coverage,
     buckets: Vec<BucketReport>,
     identities: Option<identities::Report>,
     estimate: Option<Estimate>,
@@ -50,6 +52,7 @@ struct BucketReport {
     listed: Option<Totals>,
     settings: Vec<&'static str>,
     completeness: Option<Completeness>,
+    late_writes: Option<LateCounts>,
     checks: Vec<&'static str>,
     notes: Vec<String>,
     blockers: Vec<String>,
@@ -71,6 +74,7 @@ impl Report {
             provider: session.source.capabilities().provider.to_string(),
             owner: plan.owner.clone(),
             tier: bare(&plan.tier.name).to_owned(),
+            coverage: plan.coverage,
             buckets: plan.buckets.iter().map(BucketReport::new).collect(),
             identities: plan.identities.clone(),
             estimate: plan.estimate.clone(),
@@ -112,6 +116,8 @@ impl Report {
                 Ok(comparison) => {
                     report.listed = Some(comparison.totals);
                     report.completeness = Some(comparison.completeness);
+                    report.late_writes = Some(comparison.late.counts());
+                    report.notes.extend(comparison.late.notes());
                     report.checks = comparison.statements();
                 }
                 Err(error) => report.problem = Some(error.to_string()),
@@ -138,6 +144,7 @@ impl Report {
 
         let mut sections = vec![
             format!("Source: {source} ({provider}). Owner: {owner}. Tier: {tier}."),
+            self.coverage.statement().to_owned(),
             table(&header, self.buckets.iter().map(BucketReport::row)),
         ];
         sections.extend(self.identities.as_ref().map(identities::Report::text));
@@ -176,21 +183,21 @@ impl Report {
     }
 
     fn next_step(&self, outcome: Outcome) -> &'static str {
-        let is_proven =
-            |bucket: &BucketReport| bucket.completeness != Some(Completeness::NotProven);
-
         match outcome {
             Outcome::Blocked => "Resolve the blockers, and repeat the command.",
-            Outcome::Planned => "Nothing was changed. Next: repeat the command without --dry-run.",
+            Outcome::Planned => {
+                "Nothing was changed, so the key's permission to write was not checked. Next: repeat \
+                 the command without --dry-run."
+            }
             Outcome::Serving => {
                 "The cluster serves these buckets. Next: point all applications at the cluster's S3 \
                  endpoint, including those that only read. The source's URL must keep leading to the \
                  source. Then repeat the command with --cut-over."
             }
             Outcome::Incomplete => "Resolve the problems, and repeat the command.",
-            Outcome::Complete if self.buckets.iter().all(is_proven) => {
+            Outcome::Complete if self.buckets.iter().all(BucketReport::is_proven) => {
                 "These buckets no longer use the source. Back up the cluster with `vaultaire backup \
-                 create` before you delete the source's data."
+                 create` before you delete these buckets at the source."
             }
             Outcome::Complete => {
                 "These buckets no longer use the source. Keep its data until your applications have \
@@ -221,11 +228,19 @@ impl BucketReport {
             listed: plan.inventory.as_ref().map(|inventory| inventory.totals),
             settings: settings.into_iter().filter(|(has, _)| *has).map(|(_, name)| name).collect(),
             completeness: None,
+            late_writes: None,
             checks: Vec::new(),
             notes: plan.notes.clone(),
             blockers: plan.blockers.clone(),
             problem: None,
         }
+    }
+
+    /// Whether the source is known to have no data that the cluster lacks.
+    fn is_proven(&self) -> bool {
+        let has_other_data = |late: LateCounts| late.replaced > 0 || late.matched_by_size > 0;
+        self.completeness != Some(Completeness::NotProven)
+            && !self.late_writes.is_some_and(has_other_data)
     }
 
     fn row(&self) -> Vec<String> {

@@ -50,6 +50,7 @@ async fn list(
         key: object.key.as_str().to_owned(),
         size_bytes: object.version.size_bytes,
         modified_at_ms: object.version.modified.0,
+        etag: object.version.etag.to_string(),
     };
     Ok(ListObjectsResponse {
         next_page_token: pages.continues_after().unwrap_or_default().to_owned(),
@@ -80,6 +81,7 @@ async fn list_versions(
         key: request.key.clone(),
         size_bytes: version.size_bytes,
         modified_at_ms: version.modified.0,
+        etag: version.etag.to_string(),
     });
     Ok(ListKeyVersionsResponse { versions: summaries.collect() })
 }
@@ -104,7 +106,12 @@ async fn send(
     let header = |(name, value)| ObjectHeader { name, value };
     let OpenObject { size_bytes, modified, headers, mut bytes } = object;
     let first = ReadObjectResponse {
-        object: Some(ObjectSummary { key, size_bytes, modified_at_ms: modified.0 }),
+        object: Some(ObjectSummary {
+            key,
+            size_bytes,
+            modified_at_ms: modified.0,
+            etag: String::new(),
+        }),
         headers: headers.into_iter().map(header).collect(),
         chunk: Bytes::new(),
     };
