@@ -1,6 +1,7 @@
 //! Why an origin has not done what it was asked. Only a refusal of the very request is the client's affair.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use http::{HeaderMap, Response, StatusCode};
 
@@ -37,7 +38,7 @@ pub enum OriginError {
     /// An operator has to act. `region` is where the store says that the bucket is.
     #[error("is not accepting requests: {why}")]
     Unfit { why: String, region: Option<String> },
-    #[error("refuses: {} ({})", .0.message, .0.code)]
+    #[error("refuses: {0}")]
     Refused(Box<Refusal>),
     #[error("cannot be sent the request: {0}")]
     Unsendable(String),
@@ -67,6 +68,15 @@ pub struct Refusal {
     /// The other elements of its document.
     pub details: BTreeMap<String, String>,
     pub headers: HeaderMap,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.code.is_empty() {
+            return write!(formatter, "HTTP {}", self.status);
+        }
+        write!(formatter, "{} ({})", self.message, self.code)
+    }
 }
 
 pub(super) async fn of(answer: Response<AnswerBody>) -> OriginError {
@@ -129,7 +139,7 @@ mod tests {
             (404, error("NoSuchKey"), "refuses: A & B. (NoSuchKey)"),
             (403, error("AccessDenied"), "refuses"),
             (503, error("SlowDown"), "refuses"),
-            (404, String::new(), "refuses"),
+            (404, String::new(), "refuses: HTTP 404 Not Found"),
             (404, error("NoSuchBucket"), "is not accepting requests"),
             (400, error("ExpiredToken"), "is not accepting requests"),
             (301, String::new(), "is not accepting requests"),

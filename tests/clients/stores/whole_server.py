@@ -368,6 +368,7 @@ def migrate_customer_keys(case):
 
     operator = Operator(case, minio.endpoint, "--accept-unlisted")
     operator.run()
+    check_read_only_key(operator, minio.endpoint)
 
     versions = {}
     for record in records:
@@ -388,6 +389,19 @@ def migrate_customer_keys(case):
     operator.here.s3.delete_object(**versions["versioned"])
     equal(operator.run("--cut-over")["outcome"], "complete", "after the versions were deleted")
     check_late_version(operator, s3)
+
+
+def check_read_only_key(operator, endpoint):
+    """The advice names a command that has the option."""
+    people = minio_identities.People(operator.case, endpoint)
+    statement = minio_identities.statement
+    add_user(people, "reader", [statement("Allow", "*", "*"), statement("Deny", "PutObject", "*")])
+
+    line = operator.line
+    operator.line = [*line[:3], "reader", *line[4:]]
+    report = operator.fails("--cut-over", "--bucket", "versioned", outcome="incomplete")
+    says([by_name(report)["versioned"]["problem"]], "s3:PutObject", "adopt versioned --mode own --exact-keys")
+    operator.line = line
 
 
 def check_late_version(operator, s3):

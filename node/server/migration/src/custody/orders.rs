@@ -142,7 +142,13 @@ impl Estate<'_> {
             KeyRules::default()
         } else if versions.is_some() {
             key_probe::rules_by_upload(self.bucket.client()).await.map_err(|error| {
-                unreadable(&error, "s3:PutObject and s3:ListMultipartUploadParts, or --exact-keys")
+                let needed = format!(
+                    "s3:PutObject and s3:ListMultipartUploadParts. To do without the source's \
+                     normalization of keys instead, first run `vaultaire adopt {} --mode own \
+                     --exact-keys`",
+                    self.row().name
+                );
+                unreadable(&error, &needed)
             })?
         } else {
             self.bucket.origin_key_rules().await.map_err(failed)?
@@ -245,7 +251,10 @@ impl Estate<'_> {
 
     async fn look_up_one(&self, key: &ObjectKey, version: Option<&str>) -> Result<bool, Error> {
         let key = self.row().rules.keys.normalize(key);
-        self.bucket.look_up(&key, version).await.map_err(failed)
+        let found = self.bucket.look_up(&key, version).await;
+        found.map_err(|error| {
+            Error::Unmet(format!("{:?} cannot be read: {}", key.as_str(), failed(error)))
+        })
     }
 
     /// Lets the bucket finish although its origin may still have unlisted objects.
