@@ -1,5 +1,8 @@
 //! Lists all objects of an origin, a page at a time.
 
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
 use chrono::DateTime;
 use percent_encoding::percent_decode_str;
 use vaultaire_proto::row::custody::Fingerprint;
@@ -8,6 +11,7 @@ use vaultaire_proto::{ETag, TimeMs};
 use super::OriginClient;
 use super::documents::{records, texts};
 use super::refusal::OriginError;
+use crate::provider::Provider;
 
 /// The codes with which a store says that no object can have a key.
 pub(super) const IMPOSSIBLE_KEY: [&str; 3] =
@@ -23,6 +27,8 @@ pub struct ListedOriginal {
     pub etag: String,
     pub storage_class: String,
     pub is_latest: bool,
+    /// The listing shows that it is not encrypted. See [`Listing::with_metadata`].
+    pub is_unencrypted: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,12 +58,16 @@ pub(super) struct FolderPage {
 /// The parameters that a page begins after.
 pub(crate) type Markers = Vec<(&'static str, String)>;
 
+/// With the markers of the next page, if there is one.
+type Page = (Vec<ListedOriginal>, Option<Markers>);
+
 #[derive(Debug)]
 pub struct Listing<'a> {
     client: &'a OriginClient,
     scope: Scope<'a>,
     /// None: it has ended.
     next: Option<Markers>,
+    has_metadata: bool,
 }
 
 impl ListedOriginal {
@@ -128,12 +138,17 @@ pub(super) async fn folder_page(
 
 impl<'a> Listing<'a> {
     pub fn new(client: &'a OriginClient, scope: Scope<'a>) -> Self {
-        Self { client, scope, next: Some(Vec::new()) }
+        Self { client, scope, next: Some(Vec::new()), has_metadata: false }
+    }
+
+    /// Asks MinIO for each version's encryption too, which otherwise takes a HEAD.
+    pub fn with_metadata(self) -> Self {
+        Self { has_metadata: self.client.capabilities().provider == Provider::Minio, ..self }
     }
 
     pub async fn next_page(&mut self) -> Result<Option<Vec<ListedOriginal>>, OriginError> {
         let Some(markers) = self.next.take() else { return Ok(None) };
-        let (mut page, mut next) = parse(&self.fetch(&markers).await?, self.scope)?;
+        let (mut page, mut next) = self.read(&markers).await?;
         if next.as_ref() == Some(&markers) {
             return Err(garbled());
         }
@@ -152,9 +167,22 @@ impl<'a> Listing<'a> {
         Ok(Some(page))
     }
 
-    async fn fetch(&self, markers: &Markers) -> Result<bytes::Bytes, OriginError> {
+    async fn read(&self, markers: &Markers) -> Result<Page, OriginError> {
+        // MinIO uses the names of user metadata as element names, which need not be valid XML.
+        if self.has_metadata
+            && let Ok(document) = self.fetch(markers, true).await
+            && let Ok(page) = parse(&document, self.scope)
+        {
+            return Ok(page);
+        }
+
+        parse(&self.fetch(markers, false).await?, self.scope)
+    }
+
+    async fn fetch(&self, markers: &Markers, has_metadata: bool) -> Result<Bytes, OriginError> {
         // XML cannot hold every key.
         let mut query = vec![("encoding-type", "url")];
+        query.extend(has_metadata.then_some(("metadata", "true")));
         match self.scope {
             Scope::CurrentObjects(KeyRange { prefix, after, .. }) => {
                 query.extend([("list-type", "2"), ("prefix", prefix)]);
@@ -182,10 +210,7 @@ pub(super) fn key_decoder(document: &[u8]) -> Result<impl Fn(String) -> String, 
     })
 }
 
-pub(crate) fn parse(
-    document: &[u8],
-    scope: Scope<'_>,
-) -> Result<(Vec<ListedOriginal>, Option<Markers>), OriginError> {
+pub(crate) fn parse(document: &[u8], scope: Scope<'_>) -> Result<Page, OriginError> {
     let decoded = key_decoder(document)?;
     let entries =
         records(document, &[if scope == Scope::AllVersions { "Version" } else { "Contents" }])?;
@@ -197,10 +222,18 @@ pub(crate) fn parse(
             etag: entry.remove("ETag").unwrap_or_default(),
             storage_class: entry.remove("StorageClass").unwrap_or_default(),
             is_latest: entry.get("IsLatest").is_none_or(|latest| latest == "true"),
+            is_unencrypted: shows_no_encryption(&entry),
         })
     });
     let page = page.collect::<Option<_>>().ok_or_else(garbled)?;
     Ok((page, next_markers(document, scope)?))
+}
+
+/// MinIO omits the metadata that the key may not read. Releases without `Internal` may omit the encryption.
+fn shows_no_encryption(entry: &BTreeMap<String, String>) -> bool {
+    let Some(metadata) = entry.get("UserMetadata") else { return false };
+    let is_encrypted = metadata.to_ascii_lowercase().contains("<x-amz-server-side-encryption");
+    entry.contains_key("Internal") && !is_encrypted
 }
 
 /// None: this is the last page.
@@ -253,5 +286,27 @@ mod tests {
             ("a b+", Some(vec![("key-marker", "m n".to_owned())]))
         );
         assert!(page("<IsTruncated>true</IsTruncated>").is_err() && page("").is_err());
+    }
+
+    #[test]
+    fn only_complete_metadata_shows_that_a_version_is_not_encrypted() {
+        const INTERNAL: &str = "<Internal><K>1</K></Internal>";
+        let plain = "<UserMetadata><content-type>a/b</content-type></UserMetadata>";
+        let name = "X-Amz-Server-Side-Encryption-Customer-Algorithm";
+        let encrypted = format!("<UserMetadata><{name}>AES256</{name}></UserMetadata>");
+
+        for (metadata, internal, expected) in [
+            (plain, INTERNAL, true),
+            (plain, "", false),
+            ("", INTERNAL, false),
+            (&encrypted, INTERNAL, false),
+        ] {
+            let fields = "<Key>a</Key><Size>3</Size><LastModified>T</LastModified>";
+            let document = format!(
+                "<R><Version>{fields}{metadata}{internal}</Version><IsTruncated>false</IsTruncated></R>"
+            );
+            let (page, _) = parse(document.as_bytes(), Scope::AllVersions).unwrap();
+            assert_eq!(page[0].is_unencrypted, expected, "{document}");
+        }
     }
 }

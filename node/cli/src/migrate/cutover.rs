@@ -143,10 +143,12 @@ impl<'a> Cutover<'a> {
             keeps_originals: Some(true),
             ..self.session.source.adoption(self.source())
         };
-        self.session
-            .retry(async |client: Client| client.call(request.clone()).await)
-            .await
-            .map(drop)
+        let begin = async |client: Client| {
+            client.call(request.clone()).await?;
+            wake(&client, "custody").await;
+            Ok(())
+        };
+        self.session.retry(begin).await
     }
 
     async fn import(&self, check: Option<admin::SourceCheck>) -> Result<(), Error> {
@@ -316,7 +318,12 @@ impl<'a> Cutover<'a> {
         loop {
             match timeout(SECOND, updates.message()).await {
                 Ok(Ok(Some(update))) if update.done => return Ok(None),
-                Ok(Ok(Some(update))) => queued = update.objects + update.there_objects,
+                Ok(Ok(Some(update))) => {
+                    if queued == 0 {
+                        wake(client, "transitions").await;
+                    }
+                    queued = update.objects + update.there_objects;
+                }
                 Ok(Ok(None)) => return Err(Error::Admin("the node has stopped".to_owned())),
                 Ok(Err(status)) => return refusal(status),
                 Err(_) => {}
@@ -429,6 +436,11 @@ impl<'a> Cutover<'a> {
         };
         client.call(request).await.map(drop)
     }
+}
+
+/// Saves the rest of a worker's pause for each bucket. If this fails, the worker only starts later.
+async fn wake(client: &Client, worker: &str) {
+    let _woken = client.call(admin::RunWorkerRequest { name: worker.to_owned() }).await;
 }
 
 /// A precondition is for the operator. Any other failure is tried again.

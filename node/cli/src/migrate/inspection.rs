@@ -97,9 +97,13 @@ impl Inspector<'_> {
         // A listing takes long, so a run that only repeats an earlier one leaves it out.
         let cuts_over = self.args.cut_over && plan.is_before_cutover();
         if self.args.dry_run || cuts_over || plan.state.stage() == MigrationStage::Absent {
-            let may_block = plan.has_object_lock || !self.can_encrypt;
-            let reads_headers = self.args.dry_run || cuts_over && may_block;
-            let depth = if reads_headers { Depth::Headers } else { Depth::Listing };
+            let depth = if self.args.dry_run || cuts_over && plan.has_object_lock {
+                Depth::Headers
+            } else if cuts_over && !self.can_encrypt {
+                Depth::Encryption
+            } else {
+                Depth::Listing
+            };
             let inventory = Inventory::take(self.session, &plan.source, &plan.versioning, depth);
             let inventory = inventory.await?;
             plan.check_objects(&inventory);

@@ -1,5 +1,5 @@
 //! Counts what a source bucket lists, a page at a time. It can also send a HEAD for each version, since
-//! a listing does not show encryption.
+//! a standard listing does not show encryption.
 
 use futures::{StreamExt, TryStreamExt, stream};
 use reqwest::{Method, StatusCode};
@@ -54,6 +54,8 @@ pub struct Finding {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
     Listing,
+    /// A HEAD only where the listing does not rule out encryption.
+    Encryption,
     Headers,
 }
 
@@ -112,6 +114,9 @@ impl Inventory {
     ) -> Result<Self, Error> {
         let mut inventory = Self::default();
         let mut versions = Versions::new(bucket, versioning);
+        if depth == Depth::Encryption {
+            versions = Versions(versions.0.with_metadata());
+        }
         let mut reads_histories = false;
 
         while let Some(page) = versions.next_page().await? {
@@ -119,9 +124,8 @@ impl Inventory {
                 inventory.count(listed);
             }
 
-            let keys = page.iter().map(|listed| listed.key.as_str());
-            let keys = keys.filter(|key| depth.needs_head(key));
-            let names: Vec<VersionName<'_>> = keys.map(|key| (key, None)).collect();
+            let unclear = page.iter().filter(|one| depth.needs_head(&one.key, one.is_unencrypted));
+            let names: Vec<VersionName<'_>> = unclear.map(|one| (one.key.as_str(), None)).collect();
             if versioning.is_empty() {
                 inventory.read_headers(bucket, &names).await?;
             } else {
@@ -153,7 +157,8 @@ impl Inventory {
 
         while let Some(histories) = listing.next_page().await.map_err(failed)? {
             let mut names = Vec::new();
-            for history in histories.iter().filter(|one| depth.needs_head(one.key.as_str())) {
+            for history in histories.iter().filter(|one| depth.needs_head(one.key.as_str(), false))
+            {
                 for version in history.versions.iter().filter(|version| version.etag.is_some()) {
                     let id = version.id.as_deref().unwrap_or("null");
                     names.push((history.key.as_str(), Some(id)));
@@ -224,8 +229,12 @@ impl Inventory {
 }
 
 impl Depth {
-    fn needs_head(self, key: &str) -> bool {
-        self == Self::Headers || may_be_mislisted(key)
+    fn needs_head(self, key: &str, is_unencrypted: bool) -> bool {
+        match self {
+            Self::Headers => true,
+            Self::Encryption if !is_unencrypted => true,
+            Self::Encryption | Self::Listing => may_be_mislisted(key),
+        }
     }
 }
 
