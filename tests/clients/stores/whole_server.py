@@ -28,6 +28,7 @@ from writers import Record, history, writing
 OBJECTS = 150
 # Moves then last long enough to be interrupted.
 SLOW_MOVES = "[tiering]\ncommands_per_second = 40\n"
+KMS_KEY = f"own-key:{base64.b64encode(os.urandom(32)).decode()}"
 TAGS = [{"Key": "team", "Value": "blue"}]
 SECRET_TEXT = b"a text that no disk of the cluster may show"
 
@@ -208,8 +209,7 @@ def old_entries(histories):
 def replace_minio(case):
     """Three commands replace a MinIO under load, although the node, MinIO and the command are killed."""
     certificates = os.path.dirname(self_signed(case, "certificates"))
-    kms_key = f"own-key:{base64.b64encode(os.urandom(32)).decode()}"
-    minio = servers.minio_server(case, certificates=certificates, MINIO_KMS_SECRET_KEY=kms_key)
+    minio = servers.minio_server(case, certificates=certificates, MINIO_KMS_SECRET_KEY=KMS_KEY)
     source = minio.s3
 
     until = datetime.datetime.now(datetime.UTC).replace(microsecond=0) + datetime.timedelta(days=1)
@@ -362,12 +362,13 @@ def replace_seaweedfs(case):
 def migrate_customer_keys(case):
     """A noncurrent version with SSE-C blocks the cutover of a locked bucket, and the advice works."""
     certificates = os.path.dirname(self_signed(case, "certificates"))
-    minio = servers.minio_server(case, certificates=certificates)
+    minio = servers.minio_server(case, certificates=certificates, MINIO_KMS_SECRET_KEY=KMS_KEY)
     s3 = minio.s3
     records = [new_bucket(s3, "locked", ObjectLockEnabledForBucket=True), add_history(s3, "versioned")]
 
     operator = Operator(case, minio.endpoint, "--accept-unlisted")
     operator.run()
+    check_encrypted_version(operator, s3)
     check_read_only_key(operator, minio.endpoint)
 
     versions = {}
@@ -389,6 +390,20 @@ def migrate_customer_keys(case):
     operator.here.s3.delete_object(**versions["versioned"])
     equal(operator.run("--cut-over")["outcome"], "complete", "after the versions were deleted")
     check_late_version(operator, s3)
+
+
+def check_encrypted_version(operator, s3):
+    """One noncurrent version blocks an unencrypted cluster, even if metadata makes MinIO's listing invalid XML."""
+    name = {"Bucket": "versioned", "Key": "encrypted"}
+    versions = [s3.put_object(**name, Body=b"old", ServerSideEncryption="AES256")]
+
+    for metadata in ({}, {"o'clock": "noon"}):
+        versions.append(s3.put_object(**name, Body=b"new", Metadata=metadata))
+        report = operator.fails("--cut-over", outcome="blocked")
+        says(by_name(report)["versioned"]["blockers"], "--export-keys")
+
+    for version in versions:
+        s3.delete_object(**name, VersionId=version["VersionId"])
 
 
 def check_read_only_key(operator, endpoint):
