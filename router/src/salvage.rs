@@ -89,6 +89,11 @@ impl Salvager {
         Ok(digests.finish().crc64nvme)
     }
 
+    /// Gives a key its row if the source of a migration has it without listing it.
+    pub async fn discover(&self, bucket: &Bucket, key: &ObjectKey) -> Result<(), Error> {
+        adopted::owned::discover(&self.0, bucket, key, None).await
+    }
+
     /// Fails as creating the object would because of its bucket, key or lock. Reads no content.
     pub async fn check(&self, to: Destination<'_>, copies: &[FoundBlob]) -> Result<(), Error> {
         decide(&self.0, to, copies).await.map(drop)

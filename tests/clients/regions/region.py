@@ -42,11 +42,12 @@ class Region:
         return json.loads(ended.stdout) if ended.stdout.strip() else None
 
     def refuses(self, *line, saying=(), code=1):
-        """Runs a command that must fail with all of these words."""
+        """Runs a command that must fail with all of these words, and returns its output."""
         ended = self.attempt(*line)
         said = ended.stderr + ended.stdout
         check(ended.returncode == code, f"{self.name}: {line} ended with {ended.returncode}, not with {code}: {said}")
         check(all(word in said for word in saying), f"{self.name}: {line} does not say {saying}: {said}")
+        return said
 
     def file(self, name, text):
         """Writes a file of the operator's, and returns its path."""

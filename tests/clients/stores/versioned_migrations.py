@@ -2,6 +2,7 @@
 
 import datetime
 import os
+import re
 import threading
 
 import estate
@@ -180,6 +181,39 @@ def minio_versions_restored(case):
     own(here).cli(*move_line())
     here.cli("catalog", "salvage", f"s3://{HERE}/", "--replace-older")
     equal(history(bucket), history(source), "the history after the second move")
+
+
+def minio_hidden_restored(case):
+    """Salvage asks the source about keys that it does not list, and no migrated date hides a client's write."""
+    store = servers.minio(case)
+    source = store.new_bucket("source")
+    set_versioning(source, "Enabled")
+    source.s3.put_object(**source.address("photo/thumb"), Body=b"thumb", ContentType="image/png")
+    source.write("photo/deleted", b"deleted")
+    source.s3.delete_object(**source.address("photo/deleted"))
+    source.write("photo", b"hides the others")
+
+    here, bucket = share(case, store, source)
+    backup = os.path.join(here.folder, "backup")
+    sealed = here.file("passphrase", "correct horse battery staple")
+    own(here).cli("backup", "create", backup, "--passphrase-file", sealed)
+
+    here.s3.head_object(**bucket.address("photo/thumb"))
+    here.cli(*move_line())
+    bucket.write("photo/deleted", b"written after the cutover")
+    restore(here, backup, sealed)
+    own(here)
+
+    here.refuses("catalog", "salvage", f"s3://{HERE}/photo/thumb", saying=["move it again"])
+    equal(here.s3.head_object(**bucket.address("photo/thumb"))["ContentType"], "image/png", "the hidden object")
+
+    # The delete marker is found again now, and gets a later date than the write.
+    salvage = ("catalog", "salvage", f"s3://{HERE}/photo/deleted")
+    refusal = here.refuses(*salvage, saying=["which is newer", "--content"])
+    here.cli(*salvage, "--content", re.search(r"content ([0-9a-f]{12})", refusal)[1])
+    equal(
+        here.s3.get_object(**bucket.address("photo/deleted"))["Body"].read(), b"written after the cutover", "the write"
+    )
 
 
 def minio_locks(case):

@@ -6,6 +6,7 @@
 mod blocks;
 pub mod compare;
 pub mod orphans;
+pub mod imported;
 mod unindexed;
 mod missing;
 mod duplicates;

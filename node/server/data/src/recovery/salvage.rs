@@ -7,7 +7,7 @@ mod known_parts;
 mod object;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use candidates::{Candidate, Candidates};
 use object::Salvage;
@@ -63,7 +63,13 @@ async fn run(
     let bucket = names::find_bucket_with_rows(&ctx.proposer, &request.bucket).await?;
     let mut search = search(ctx, &bucket, &request.prefix).await?;
     let objects = std::mem::take(&mut search.objects);
-    let salvage = Salvage { ctx, bucket: &bucket, request: &request, search: &search };
+    let salvage = Salvage {
+        ctx,
+        bucket: &bucket,
+        request: &request,
+        search: &search,
+        source_outage: OnceLock::new(),
+    };
 
     let mut is_content_found = request.content_id.is_empty();
     for (key, found) in objects {

@@ -21,7 +21,7 @@ use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pack::index::PackIndex;
 
 use crate::verify::reunion::Reunion;
-use crate::verify::{Finding, Options, Verifier};
+use crate::verify::{Finding, Options, Verifier, imported};
 
 const PAGE: usize = 1000;
 
@@ -285,7 +285,7 @@ impl Verifier {
         .await
     }
 
-    /// Whether the key in a label has no version or delete marker from this time or later.
+    /// Whether the key in a label has no version or delete marker that is known to be from this time or later.
     async fn is_newest(&self, label: &BlobAttributes, written: TimeMs) -> Result<bool, Error> {
         let catalog = self.proposer.catalog();
         let (Ok(name), Ok(key)) = (BucketName::parse(&label.bucket), ObjectKey::parse(&label.key))
@@ -297,17 +297,20 @@ impl Verifier {
         };
 
         let fresh = Consistency::Linearizable;
-        let modified =
-            match queries::version_without_parts(catalog, fresh, bucket.id, key, None).await? {
-                // The source may be gone, and then this is the only copy.
-                Some(VersionEntry::Object(version)) if version.is_original() => {
-                    return Ok(version.modified <= written);
-                }
-                Some(VersionEntry::Object(version)) => version.modified,
-                Some(VersionEntry::DeleteMarker(marker)) => marker.modified,
-                None => return Ok(true),
-            };
-        Ok(modified < written)
+        let current = queries::version_without_parts(catalog, fresh, bucket.id, key, None).await?;
+        let Some(current) = current else { return Ok(true) };
+
+        if imported::is_from_client(&label.version, label.envelope)
+            && imported::may_precede_write(&current, written)
+        {
+            return Ok(true);
+        }
+
+        Ok(match current {
+            // The source may be gone, and then this is the only copy.
+            VersionEntry::Object(version) if version.is_original() => version.modified <= written,
+            VersionEntry::Object(_) | VersionEntry::DeleteMarker(_) => current.modified() < written,
+        })
     }
 
     pub(super) fn place(

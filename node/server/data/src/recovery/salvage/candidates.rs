@@ -9,7 +9,7 @@ use vaultaire_proto::row::UploadPart;
 use vaultaire_storage::envelope::Envelope;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::verify::Finding;
+use crate::verify::{Finding, imported};
 
 /// The most blobs of one object or part. Older ones are forgotten.
 const CANDIDATES_MAX: usize = 64;
@@ -75,6 +75,16 @@ impl Candidate {
     pub fn may_differ_from(&self, current: &Version) -> bool {
         let checksum = self.envelope.and_then(|envelope| envelope.crc64nvme);
         !matches!(&current.body, Body::Whole(blob) if checksum == Some(blob.crc64nvme))
+    }
+
+    pub fn is_from_client(&self) -> bool {
+        imported::is_from_client(&self.version, self.envelope)
+    }
+
+    /// Uploads are also ordered by their keys. The keys of moved blobs show only the order of the moves.
+    fn is_tied_with(&self, other: &Self) -> bool {
+        let is_moved = |one: &Self| one.envelope.is_some_and(|own| !own.is_upload_start);
+        self.written_ms == other.written_ms && is_moved(self) && is_moved(other)
     }
 
     fn has_time_of_move(&self) -> bool {
@@ -260,8 +270,13 @@ impl Candidates {
 
     /// Why the newest content may not be the one that clients saw last.
     pub fn doubt(&self, newest: &Content) -> Option<&'static str> {
-        let has_rival = self.has_several_uploads() || !self.whole.0.is_empty();
+        let is_tied =
+            |other: &Content| other.id != newest.id && other.newest().is_tied_with(newest.newest());
+        if self.contents().iter().any(is_tied) {
+            return Some("several of its contents have the same date");
+        }
 
+        let has_rival = self.has_several_uploads() || !self.whole.0.is_empty();
         match newest.form {
             Form::Whole => self.whole.doubt(),
             // A move labels parts with their version, batch by batch. The others still name the upload.
@@ -349,6 +364,21 @@ mod tests {
         let touched = Candidate { written_ms: 9, ..blobs.0.pop().unwrap() };
         blobs.add(touched);
         assert!(blobs.doubt().is_some());
+    }
+
+    #[test]
+    fn moved_contents_with_the_same_date_have_no_order() {
+        for labels in [["", ""], ["part 1 of version a", "part 1 of version b"]] {
+            let mut found = candidates(&labels);
+            assert_eq!(found.doubt(&found.contents()[0]), None, "{labels:?}");
+
+            let parts = found.uploads.values_mut().flat_map(BTreeMap::values_mut);
+            for blob in parts.chain([&mut found.whole]).flat_map(|blobs| &mut blobs.0) {
+                blob.written_ms = 7;
+                blob.envelope = Some(Envelope::new(TimeMs(7)));
+            }
+            assert!(found.doubt(&found.contents()[0]).is_some(), "{labels:?}");
+        }
     }
 
     #[test]

@@ -1,18 +1,20 @@
 //! Decides whether one key is salvaged, and from which blobs.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{Consistency, ObjectKey};
+use vaultaire_proto::{Consistency, ObjectKey, TimeMs};
 use vaultaire_router::salvage::{Destination, FoundBlob};
 use vaultaire_runtime::admin;
 
 use super::candidates::{Blobs, Candidate, Candidates, Content, Form, MAY_BE_ABORTED};
 use super::{Search, known_parts};
 use crate::recovery::RecoveryContext;
+use crate::verify::imported;
 
 const FRESH: Consistency = Consistency::Linearizable;
 const EXISTS: &str = "an object with this key exists";
@@ -34,6 +36,15 @@ pub(super) struct Salvage<'run> {
     pub bucket: &'run Bucket,
     pub request: &'run admin::TakeBackRequest,
     pub search: &'run Search,
+    /// Why the source of a migration is unavailable. It is not asked again in this run.
+    pub source_outage: OnceLock<String>,
+}
+
+/// The present state of a key.
+struct KeyState {
+    current: Option<VersionEntry>,
+    /// Why it is not known whether the source of a migration has the key.
+    source_failure: Option<String>,
 }
 
 impl Salvage<'_> {
@@ -50,11 +61,10 @@ impl Salvage<'_> {
 
         known_parts::add(self.ctx, (self.bucket.id, key), &mut found).await?;
         let contents = found.contents();
-        let is_wanted =
-            |content: &&Content| !self.is_chosen() || content.id == self.request.content_id;
-        let Some(content) = contents.iter().find(is_wanted) else { return Ok(None) };
+        let state = self.read_state(key).await?;
+        let Some(content) = self.select(&contents, &state) else { return Ok(None) };
 
-        let (refusal, is_unrecovered) = match self.salvage(key, &found, content).await? {
+        let (refusal, is_unrecovered) = match self.salvage(key, state, &found, content).await? {
             Outcome::Salvaged => (String::new(), false),
             Outcome::Superseded(why) => (why, false),
             Outcome::Unrecovered(why) => (why, true),
@@ -85,18 +95,65 @@ impl Salvage<'_> {
         !self.request.content_id.is_empty()
     }
 
+    async fn read_state(&self, key: &ObjectKey) -> Result<KeyState, Error> {
+        let catalog = self.ctx.proposer.catalog();
+        let read =
+            || queries::version_without_parts(catalog, FRESH, self.bucket.id, key.clone(), None);
+
+        let current = read().await?;
+        if current.is_some() || self.bucket.rules.adoption.is_none() {
+            return Ok(KeyState { current, source_failure: None });
+        }
+
+        let source_failure = self.discover(key).await.err();
+        Ok(KeyState { current: read().await?, source_failure })
+    }
+
+    /// During a migration, a key that the source does not list has no row until a request needs it.
+    async fn discover(&self, key: &ObjectKey) -> Result<(), String> {
+        if let Some(why) = self.source_outage.get() {
+            return Err(why.clone());
+        }
+
+        let Err(error) = self.ctx.salvager.discover(self.bucket, key).await else { return Ok(()) };
+        if error.status().is_server_error() {
+            self.source_outage.get_or_init(|| error.message().to_owned());
+        }
+        Err(error.message().to_owned())
+    }
+
+    fn select<'found>(
+        &self,
+        contents: &'found [Content],
+        state: &KeyState,
+    ) -> Option<&'found Content> {
+        if self.is_chosen() {
+            return contents.iter().find(|content| content.id == self.request.content_id);
+        }
+
+        // The date of a copy from a migration must not hide a client's write.
+        let is_imported = state.current.as_ref().is_some_and(imported::is_imported);
+        let written = contents.iter().find(|one| is_imported && one.newest().is_from_client());
+        written.or(contents.first())
+    }
+
     async fn salvage(
         &self,
         key: &ObjectKey,
+        KeyState { current, source_failure }: KeyState,
         found: &Candidates,
         content: &Content,
     ) -> Result<Outcome, Error> {
-        let Self { ctx, bucket, request, .. } = *self;
-        let catalog = ctx.proposer.catalog();
-        let current =
-            queries::version_without_parts(catalog, FRESH, bucket.id, key.clone(), None).await?;
+        let Self { bucket, request, .. } = *self;
         if let Some(outcome) = self.compare(found, content, current.as_ref()) {
             return Ok(outcome);
+        }
+
+        if let Some(failure) = source_failure.filter(|_| !request.allow_stale) {
+            return Ok(Outcome::Unrecovered(format!(
+                "the source bucket may have this key, and cannot be checked ({failure}); if the \
+                 source is lost, --allow-stale salvages it"
+            )));
         }
 
         let pieces = match self.usable_copies(found, content) {
@@ -122,7 +179,15 @@ impl Salvage<'_> {
         current: Option<&VersionEntry>,
     ) -> Option<Outcome> {
         let newest = content.newest();
-        let current = match current? {
+        let current = current?;
+        if self.has_unknown_order(newest, current) {
+            return Some(Outcome::Unrecovered(format!(
+                "a client wrote it to the cluster, and the date of the source bucket's version or \
+                 delete marker does not show which is newer: {CHOOSE}"
+            )));
+        }
+
+        let current = match current {
             VersionEntry::Object(current) => current,
             VersionEntry::DeleteMarker(_) if self.request.allow_stale || self.is_chosen() => {
                 return None;
@@ -174,6 +239,12 @@ impl Salvage<'_> {
         } else {
             Some(Outcome::Superseded(EXISTS.to_owned()))
         }
+    }
+
+    fn has_unknown_order(&self, blob: &Candidate, current: &VersionEntry) -> bool {
+        !self.is_chosen()
+            && blob.is_from_client()
+            && imported::may_precede_write(current, TimeMs(blob.written_ms))
     }
 
     /// The copies of each piece, or why the object cannot be recreated from them.
