@@ -210,7 +210,7 @@ def minio_hidden_restored(case):
     # The delete marker is found again now, and gets a later date than the write.
     salvage = ("catalog", "salvage", f"s3://{HERE}/photo/deleted")
     refusal = here.refuses(*salvage, saying=["which is newer", "--content"])
-    here.cli(*salvage, "--content", re.search(r"content ([0-9a-f]{12})", refusal)[1])
+    here.cli(*salvage, "--content", re.search(r'"content_id": ?"(\w+)"', refusal)[1])
     equal(
         here.s3.get_object(**bucket.address("photo/deleted"))["Body"].read(), b"written after the cutover", "the write"
     )
