@@ -2,14 +2,15 @@
 //! that is to do is in the rows and every command is a compare-and-set, so a steward may die, or have a twin.
 //!
 //! In reading order: `orders` (what operators ask for), `remaining` (lists what is left to do), `steward` (what
-//! follows in each mode), `audit` (makes the rows, and compares them with the origin), `cutover` (makes the rows the
-//! truth), `uploads` (delays that for multipart uploads), `copies` (verifies what has moved), `remains` (deletes
-//! there), `homeward` (writes back). Originals move to tiers by the `tiers::mover`. For a versioned bucket, `versions`
-//! has the audit and `rollback` the way back.
+//! follows in each mode), `audit` (makes the rows, and compares them with the origin's `listings`), `cutover` (makes the
+//! rows the truth), `uploads` (delays that for multipart uploads), `copies` (verifies what has moved), `remains`
+//! (deletes there), `homeward` (writes back). Originals move to tiers by the `tiers::mover`. For a versioned bucket,
+//! `versions` has the audit and `rollback` the way back.
 
 pub mod orders;
 pub mod remaining;
 mod steward;
+mod listings;
 mod audit;
 mod cutover;
 mod uploads;
@@ -66,6 +67,7 @@ pub struct Stewards {
 #[derive(Debug)]
 pub struct Estate<'a> {
     proposer: &'a Proposer,
+    custodian: Custodian,
     bucket: OwnedBucket,
     pub mode: AdoptionMode,
     pub custody: Custody,
@@ -141,7 +143,14 @@ impl<'a> Estate<'a> {
         let custody = extras.custody;
 
         let bucket = custodian.open(row).await.map_err(failed)?;
-        Ok(Self { proposer, bucket, mode, custody, keeps_origin_unchanged })
+        Ok(Self {
+            proposer,
+            custodian: custodian.clone(),
+            bucket,
+            mode,
+            custody,
+            keeps_origin_unchanged,
+        })
     }
 
     pub fn row(&self) -> &Bucket {

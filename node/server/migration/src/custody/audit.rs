@@ -17,13 +17,12 @@ use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::{ObjectKey, Operation, Rejection};
 use vaultaire_router::custody::Sighting;
 use vaultaire_storage::backoff::Backoff;
-use vaultaire_storage::origin::sorted::SortedListing;
-use vaultaire_storage::origin::{OriginClient, deed};
 
 use super::cutover::{self, Permits};
+use super::listings::{Listed, Objects, OpenListings, Pages};
 use super::steward::Progress;
 use super::uploads::UploadWait;
-use super::{Estate, KEYS_AT_ONCE, STEP_MAX, unanswered, versions};
+use super::{Estate, KEYS_AT_ONCE, STEP_MAX, versions};
 
 /// Most forwarded writes have got their rows by then, and need not count as differences.
 pub(super) const NOTED_AFTER: Duration = Duration::from_secs(2);
@@ -34,17 +33,15 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_sec
 /// So many keys are looked at singly in one step.
 pub(super) const SUSPECTS_MAX: usize = 1000;
 
-type Listed = (ObjectKey, Fingerprint);
-
-/// The objects of the origin after a key.
-struct Pages<'a> {
-    client: &'a OriginClient,
-    listing: SortedListing<'a>,
-    last: String,
-}
-
 /// Goes on for a while with the audit that is under way.
-pub async fn advance(estate: &Estate<'_>, uploads: &mut UploadWait) -> Result<Progress, Error> {
+pub async fn advance(
+    estate: &Estate<'_>,
+    listings: &mut OpenListings,
+    uploads: &mut UploadWait,
+) -> Result<Progress, Error> {
+    // Only a step that succeeds leaves its listing open.
+    let mut former = std::mem::take(listings);
+
     let Some(audit) = &estate.custody.audit else { return Ok(Progress::Idle) };
     if audit.holds_writes {
         return cutover::finish(estate, audit, uploads).await;
@@ -63,20 +60,30 @@ pub async fn advance(estate: &Estate<'_>, uploads: &mut UploadWait) -> Result<Pr
         estate.check_versioning().await?;
     }
     if estate.is_versioned() {
-        let change = versions::advance(estate, audit.clone()).boxed().await?;
+        let mut pages = match former.histories.resume(audit) {
+            Some(pages) => pages,
+            None => Pages::open(estate, audit.after.clone()).await?,
+        };
+
+        let mut reached = audit.clone();
+        let change = versions::advance(estate, &mut pages, &mut reached).boxed().await?;
+        if is_unfinished(&change) {
+            listings.histories.keep(&reached, pages);
+        }
         return record(estate, change, uploads).await;
     }
 
     let client = estate.bucket.client();
     let order = client.capabilities().sorted_listing;
-    let pages = Pages {
-        client,
-        listing: SortedListing::new(client, &audit.after),
-        last: audit.after.clone(),
+    let mut objects = match former.objects.resume(audit) {
+        Some(objects) => objects,
+        None => Objects::open(estate, audit.after.clone()).await?,
     };
+
+    let mut reached = audit.clone();
     let change = match audit.attempt {
-        0 => index(estate, pages, audit.clone()).await,
-        _ => compare(estate, pages, audit.clone()).await,
+        0 => index(estate, &mut objects, &mut reached).await,
+        _ => compare(estate, &mut objects, &mut reached).await,
     };
 
     // Earlier steps relied on the order, and may have passed over keys.
@@ -84,7 +91,15 @@ pub async fn advance(estate: &Estate<'_>, uploads: &mut UploadWait) -> Result<Pr
         return estate.change(CustodyChange::BeginAudit).await.map(|()| Progress::Made);
     }
 
-    record(estate, change?, uploads).await
+    let change = change?;
+    if is_unfinished(&change) {
+        listings.objects.keep(&reached, objects);
+    }
+    record(estate, change, uploads).await
+}
+
+fn is_unfinished(change: &CustodyChange) -> bool {
+    matches!(change, CustodyChange::Audited { is_over: false, .. })
 }
 
 async fn record(
@@ -98,21 +113,29 @@ async fn record(
     }
 }
 
+/// Leaves `audit` at the last key that it took from the listing, as `compare` does.
 async fn index(
     estate: &Estate<'_>,
-    mut pages: Pages<'_>,
-    mut audit: Audit,
+    objects: &mut Objects,
+    audit: &mut Audit,
 ) -> Result<CustodyChange, Error> {
-    let (mut next, until) = (pages.next().await?, Instant::now() + STEP_MAX);
-    while let Some(page) = next.take_if(|_| Instant::now() < until) {
-        audit.after.clone_from(&pages.last);
+    let mut until = None;
+
+    while until.is_none_or(|until| Instant::now() < until) {
+        let page = std::mem::take(objects.unread(estate).await?);
+        let Some((last, _)) = page.back() else {
+            return Ok(CustodyChange::Audited { audit: audit.clone(), is_over: true });
+        };
+        until.get_or_insert_with(|| Instant::now() + STEP_MAX);
+
+        last.as_str().clone_into(&mut audit.after);
         audit.objects += page.len() as u64;
-        (next, ()) = futures::try_join!(pages.next(), add(estate, page))?;
+        add(estate, page).await?;
     }
-    Ok(CustodyChange::Audited { audit, is_over: next.is_none() })
+    Ok(CustodyChange::Audited { audit: audit.clone(), is_over: false })
 }
 
-async fn add(estate: &Estate<'_>, page: Vec<Listed>) -> Result<(), Error> {
+async fn add(estate: &Estate<'_>, page: VecDeque<Listed>) -> Result<(), Error> {
     let (bucket, owner, shards) =
         (estate.row().id, estate.row().owner, estate.proposer.catalog().cluster().shards);
     let mut by_shard: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -131,11 +154,11 @@ async fn add(estate: &Estate<'_>, page: Vec<Listed>) -> Result<(), Error> {
 
 async fn compare(
     estate: &Estate<'_>,
-    pages: Pages<'_>,
-    mut audit: Audit,
+    objects: &mut Objects,
+    audit: &mut Audit,
 ) -> Result<CustodyChange, Error> {
     let former = audit.clone();
-    let (suspects, is_over) = merge(estate, pages, &mut audit).await?;
+    let (suspects, is_over) = merge(estate, objects, audit).await?;
     let mut differences =
         all(suspects.into_iter().map(|(key, listed)| examine(estate, key, listed))).await?;
     if !differences.is_empty() {
@@ -162,7 +185,7 @@ async fn compare(
     if told.len() < differences.len() && estate.mode.is_owned() {
         return Ok(CustodyChange::Audited { audit: former, is_over: false });
     }
-    Ok(conclude(estate, audit, is_over))
+    Ok(conclude(estate, audit.clone(), is_over))
 }
 
 /// What records a step of a comparison.
@@ -179,18 +202,16 @@ pub(super) fn conclude(estate: &Estate<'_>, mut audit: Audit, is_over: bool) -> 
 /// whether both have ended.
 async fn merge(
     estate: &Estate<'_>,
-    mut pages: Pages<'_>,
+    objects: &mut Objects,
     audit: &mut Audit,
 ) -> Result<(Vec<(ObjectKey, Option<Fingerprint>)>, bool), Error> {
     let mut rows = ObjectPages::new(estate.row().id, String::new()).after(audit.after.clone());
-    let (mut there, mut here, mut suspects, mut until) =
-        (VecDeque::new(), VecDeque::new(), Vec::new(), None);
+    let mut here = VecDeque::new();
+    let mut suspects = Vec::new();
+    let mut until = None;
+
     while suspects.len() < SUSPECTS_MAX && until.is_none_or(|until| Instant::now() < until) {
-        while there.is_empty()
-            && let Some(page) = pages.next().await?
-        {
-            there = page.into();
-        }
+        let there = objects.unread(estate).await?;
         if here.is_empty() {
             here = rows.next(estate.proposer.catalog()).await?.unwrap_or_default().into();
         }
@@ -278,33 +299,4 @@ pub(super) fn all<T, F: Future<Output = Result<Option<T>, Error>>>(
 ) -> impl Future<Output = Result<Vec<T>, Error>> {
     let outcomes = stream::iter(Vec::from_iter(work)).buffered(KEYS_AT_ONCE);
     outcomes.try_filter_map(futures::future::ok).try_collect()
-}
-
-impl Pages<'_> {
-    async fn next(&mut self) -> Result<Option<Vec<Listed>>, Error> {
-        let Some(page) = self.listing.next_page().await.map_err(unanswered)? else {
-            return Ok(None);
-        };
-        let mut rows = Vec::with_capacity(page.len());
-        for listed in page {
-            let unfit = |why: String| {
-                Error::Unmet(format!(
-                    "the source bucket lists {:?}{why}; such a bucket cannot be migrated",
-                    listed.key
-                ))
-            };
-            if listed.key <= self.last {
-                // A proxy may hide which store this is. The next listing goes folder by folder.
-                self.client.note_unsorted_listing();
-                return Err(unfit(format!(" after {:?}, which is not S3's order", self.last)));
-            }
-            if listed.key != deed::KEY {
-                let key =
-                    ObjectKey::parse(&listed.key).map_err(|error| unfit(format!(": {error}")))?;
-                rows.push((key, listed.fingerprint().map_err(unanswered)?));
-            }
-            self.last = listed.key;
-        }
-        Ok(Some(rows))
-    }
 }

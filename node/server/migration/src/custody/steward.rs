@@ -20,6 +20,7 @@ use vaultaire_runtime::workers::WorkerContext;
 use vaultaire_storage::backoff::Backoff;
 
 use super::copies::FinalCheck;
+use super::listings::OpenListings;
 use super::remains::Deleter;
 use super::rollback::SourceCheck;
 use super::uploads::UploadWait;
@@ -38,6 +39,7 @@ pub struct Steward {
     deleter: Deleter,
     final_check: FinalCheck,
     source_check: SourceCheck,
+    listings: OpenListings,
     upload_wait: UploadWait,
     limits: Arc<MoveLimits>,
     failures: u32,
@@ -58,6 +60,7 @@ impl Steward {
             deleter: Deleter::new(&context.garbage),
             final_check: FinalCheck::default(),
             source_check: SourceCheck::default(),
+            listings: OpenListings::default(),
             upload_wait: UploadWait::default(),
             limits,
             failures: 0,
@@ -102,7 +105,9 @@ impl Steward {
     ) -> Result<Progress, Error> {
         let outcome = match estate.mode {
             ReadOnly | Shared => Ok(Progress::Idle),
-            Indexing => audit::advance(estate, &mut self.upload_wait).boxed().await,
+            Indexing => {
+                audit::advance(estate, &mut self.listings, &mut self.upload_wait).boxed().await
+            }
             Owned => self.keep(context, estate).boxed().await,
             Parting => self.part(context, estate).boxed().await,
             Returning | Closing if estate.is_versioned() => {
@@ -136,7 +141,7 @@ impl Steward {
         {
             estate.change(CustodyChange::BeginAudit).await?;
         }
-        let audited = audit::advance(estate, &mut self.upload_wait).await?;
+        let audited = audit::advance(estate, &mut self.listings, &mut self.upload_wait).await?;
         let collected = match estate.totals().await?.strays {
             0 => self.deleter.collect(context, estate).await?,
             strays => Progress::Held(with_strays(estate.row(), strays)),
@@ -166,7 +171,7 @@ impl Steward {
                 return self.final_check.advance(estate).await;
             }
             Ok(()) if audit.is_some() => {
-                return audit::advance(estate, &mut self.upload_wait).await;
+                return audit::advance(estate, &mut self.listings, &mut self.upload_wait).await;
             }
             // The operator may have chosen to keep the originals after `finish`.
             Ok(()) => match estate.doubt_completeness(&totals).await? {

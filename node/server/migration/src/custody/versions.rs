@@ -17,11 +17,11 @@ use vaultaire_proto::row::history::{self, History};
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::{GroupId, ObjectKey, Operation, Rejection};
 use vaultaire_router::custody::versions::VersionsSighting;
-use vaultaire_storage::origin::histories::HistoryListing;
 
 use super::audit::{NOTED_AFTER, SUSPECTS_MAX, all, conclude};
 use super::cutover::Permits;
-use super::{Estate, FRESH, STEP_MAX, unanswered};
+use super::listings::Pages;
+use super::{Estate, FRESH, STEP_MAX};
 
 /// A key whose rows differ from the origin before the cutover.
 struct Mismatch {
@@ -30,17 +30,19 @@ struct Mismatch {
     digest: u64,
 }
 
-/// Continues an audit for a while, and returns what records that.
-pub async fn advance(estate: &Estate<'_>, audit: Audit) -> Result<CustodyChange, Error> {
-    let after = audit.after.clone();
-    let listing = HistoryListing::new(estate.bucket.client(), &after);
+/// Continues an audit for a while, and returns what records that. Leaves `audit` at the last key that it
+/// took from the listing.
+pub async fn advance(
+    estate: &Estate<'_>,
+    listing: &mut Pages<History>,
+    audit: &mut Audit,
+) -> Result<CustodyChange, Error> {
     if audit.attempt == 0 {
         return index(estate, listing, audit).await;
     }
 
     let former = audit.clone();
-    let mut audit = audit;
-    let (suspects, is_over) = merge(estate, listing, &mut audit).await?;
+    let (suspects, is_over) = merge(estate, listing, audit).await?;
 
     let is_indexing = estate.mode == AdoptionMode::Indexing;
     let differences = if is_indexing {
@@ -62,32 +64,31 @@ pub async fn advance(estate: &Estate<'_>, audit: Audit) -> Result<CustodyChange,
     if is_indexing {
         all(differences.into_iter().map(|key| follow(estate, key))).await?;
     }
-    Ok(conclude(estate, audit, is_over))
+    Ok(conclude(estate, audit.clone(), is_over))
 }
 
 async fn index(
     estate: &Estate<'_>,
-    mut listing: HistoryListing<'_>,
-    mut audit: Audit,
+    listing: &mut Pages<History>,
+    audit: &mut Audit,
 ) -> Result<CustodyChange, Error> {
-    let mut next = next_page(&mut listing).await?;
-    let until = Instant::now() + STEP_MAX;
+    let mut until = None;
 
-    while let Some(page) = next.take_if(|_| Instant::now() < until) {
-        if let Some(last) = page.last() {
-            last.key.as_str().clone_into(&mut audit.after);
-        }
+    while until.is_none_or(|until| Instant::now() < until) {
+        let page = std::mem::take(listing.unread().await?);
+        let Some(last) = page.back() else {
+            return Ok(CustodyChange::Audited { audit: audit.clone(), is_over: true });
+        };
+        until.get_or_insert_with(|| Instant::now() + STEP_MAX);
+
+        last.key.as_str().clone_into(&mut audit.after);
         audit.objects += page.iter().map(|history| history.versions.len() as u64).sum::<u64>();
-        (next, ()) = futures::try_join!(next_page(&mut listing), add(estate, page))?;
+        add(estate, page).await?;
     }
-    Ok(CustodyChange::Audited { audit, is_over: next.is_none() })
+    Ok(CustodyChange::Audited { audit: audit.clone(), is_over: false })
 }
 
-async fn next_page(listing: &mut HistoryListing<'_>) -> Result<Option<Vec<History>>, Error> {
-    listing.next_page().await.map_err(unanswered)
-}
-
-async fn add(estate: &Estate<'_>, page: Vec<History>) -> Result<(), Error> {
+async fn add(estate: &Estate<'_>, page: VecDeque<History>) -> Result<(), Error> {
     let Bucket { id: bucket, owner, rules, .. } = *estate.row();
     let has_locks = rules.lock.is_some();
 
@@ -107,19 +108,16 @@ async fn add(estate: &Estate<'_>, page: Vec<History>) -> Result<(), Error> {
 /// have ended.
 async fn merge(
     estate: &Estate<'_>,
-    mut listing: HistoryListing<'_>,
+    listing: &mut Pages<History>,
     audit: &mut Audit,
 ) -> Result<(Vec<ObjectKey>, bool), Error> {
     let mut rows = ImportedPages::new(estate.row().id, String::new(), audit.after.clone());
-    let mut there: VecDeque<History> = VecDeque::new();
     let mut here: VecDeque<ImportedKey> = VecDeque::new();
     let mut suspects = Vec::new();
 
     let mut until: Option<Instant> = None;
     while suspects.len() < SUSPECTS_MAX && until.is_none_or(|until| Instant::now() < until) {
-        if there.is_empty() {
-            there.extend(next_page(&mut listing).await?.unwrap_or_default());
-        }
+        let there = listing.unread().await?;
         if here.is_empty() {
             here.extend(rows.next(estate.proposer.catalog()).await?.unwrap_or_default());
         }
