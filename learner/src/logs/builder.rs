@@ -13,6 +13,7 @@ use crate::logs::duplicates::{CopyFinder, IdentifiedAccess, RequestId};
 use crate::logs::inventory_stats::InventoryStats;
 use crate::logs::listings::{Listing, Listings};
 use crate::logs::names::{NameIndex, next_number};
+use crate::logs::numbers::AMBIGUOUS;
 use crate::logs::read_options::{LogDialect, ReadLimits};
 use crate::logs::read_stats::ReadStats;
 use crate::logs::requests::{OtherRequests, ParsedRequest, RequestSorter};
@@ -251,6 +252,11 @@ impl LogBuilder {
         let (first_s, last_s) = spanning(self.request_times_s, times_s);
         let mut requests = self.request_sums;
         self.requests.sum_up(&mut requests)?;
+        // These are the accesses to objects of certain sizes, so the rest would give a wrong bill.
+        let ambiguous_lines = stats.garbage_reasons.skipped_for(AMBIGUOUS);
+        if ambiguous_lines > 0 {
+            return Err(Error::AmbiguousNumbers { path, lines: ambiguous_lines });
+        }
         if is_most(stats.garbage, stats.lines) {
             return Err(garbage_error(path, stats, self.first_garbage_reason));
         }

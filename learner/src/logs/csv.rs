@@ -13,7 +13,7 @@ use crate::logs::access::Operation;
 use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::duplicates::RequestId;
 use crate::logs::input::Input;
-use crate::logs::numbers;
+use crate::logs::numbers::NumberFormat;
 use crate::logs::tables::{self, Header};
 use crate::logs::times::TimeColumn;
 
@@ -106,8 +106,10 @@ pub fn read_into(
         return Err(Error::Header { path, found, wanted: HEADER });
     };
     let mut times = TimeColumn::default();
+    let mut counts =
+        tables::number_format(file.first_text(), header, &[columns.size, columns.sent]);
     tables::read_rows(file, header, log, report, &mut |row, log| {
-        log.add_access(parsed(row, (header, columns), &mut times)?)
+        log.add_access(parsed(row, (header, columns), &mut times, &mut counts)?)
     })
 }
 
@@ -115,6 +117,7 @@ fn parsed<'a>(
     row: &'a StringRecord,
     (header, columns): (&Header, Columns),
     times: &mut TimeColumn,
+    counts: &mut NumberFormat,
 ) -> Result<ParsedAccess<'a>, &'static str> {
     let at_s = times.read(&row[columns.at])?;
     let operation = match row[columns.operation].trim() {
@@ -123,7 +126,7 @@ fn parsed<'a>(
         name if name.eq_ignore_ascii_case("DELETE") => Operation::Delete,
         _ => return Err("its operation is not PUT, GET or DELETE"),
     };
-    let number = |column: Option<usize>| numbers::whole(column.map_or("", |column| &row[column]));
+    let mut number = |column: Option<usize>| counts.read(column.map_or("", |column| &row[column]));
     let size_bytes =
         number(columns.size).map_err(|why| why.reason("its size is not an integer"))?;
     let sent_bytes =

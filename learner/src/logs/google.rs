@@ -13,7 +13,7 @@ use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::duplicates::RequestId;
 use crate::logs::input::Input;
 use crate::logs::keys::{self, Plus};
-use crate::logs::numbers;
+use crate::logs::numbers::{self, NumberFormat};
 use crate::logs::requests::{ParsedRequest, RequestKind};
 use crate::logs::tables::{self, Header};
 
@@ -52,9 +52,11 @@ pub fn read_into(
     let places = COLUMNS_NEEDED.map(|name| header.column(name).unwrap_or_default());
     let request = header.column("s_request_id");
     let (agent, client) = (header.column("cs_user_agent"), header.column("c_ip"));
+    let byte_columns = ["cs_bytes", "sc_bytes"].map(|name| header.column(name));
+    let counts = tables::number_format(file.first_text(), header, &byte_columns);
     tables::read_rows(file, header, log, report, &mut |row, log| {
         let of = |column: Option<usize>| column.map_or("", |column| &row[column]);
-        take_row(row, places, [request, agent, client].map(of), log)
+        take_row(row, places, [request, agent, client].map(of), counts, log)
     })
 }
 
@@ -62,12 +64,15 @@ fn take_row(
     row: &StringRecord,
     places: [usize; COLUMNS_NEEDED.len()],
     [request, agent, client]: [&str; 3],
+    mut counts: NumberFormat,
     log: &mut LogBuilder,
 ) -> Result<(), &'static str> {
     let [time, method, uri, status, received, sent, bucket, object] =
         places.map(|place| &row[place]);
     let number =
         |text| numbers::whole(text).map_err(|why| why.reason("one of its numbers is invalid"));
+    let mut byte_count =
+        |text| counts.read(text).map_err(|why| why.reason("one of its numbers is invalid"));
     let is_done = number(status)?.is_some_and(|status| (200..300).contains(&status));
     let effect = match effect(method, uri) {
         _ if object.is_empty() || !is_done => RequestEffect::Nothing,
@@ -75,8 +80,8 @@ fn take_row(
         effect => effect,
     };
     let (operation, size_bytes, sent_bytes) = match effect {
-        RequestEffect::Read => (Operation::Get, None, number(sent)?),
-        RequestEffect::Write => (Operation::Put, number(received)?, None),
+        RequestEffect::Read => (Operation::Get, None, byte_count(sent)?),
+        RequestEffect::Write => (Operation::Put, byte_count(received)?, None),
         RequestEffect::Assemble => (Operation::Put, None, None),
         RequestEffect::Delete => (Operation::Delete, None, None),
         RequestEffect::Nothing => {

@@ -1,5 +1,5 @@
 //! Reads numbers as programs and spreadsheets write them: `12`, `12.0`, `5E+12`, `1,234,567`. One
-//! that can be read in two ways, such as `12,345`, is refused.
+//! that can be read in two ways, such as `12,345`, needs the other numbers of its table.
 
 use std::borrow::Cow;
 
@@ -8,6 +8,9 @@ const NOTHING: [&str; 8] = ["", "-", "null", "none", "nan", "n/a", "na", "\\n"];
 
 /// What stands between groups of three digits where neither a comma nor a point does.
 const GROUP_SEPARATORS: [char; 5] = [' ', '\u{a0}', '\u{202f}', '\'', '\u{2019}'];
+
+/// Why a line with an ambiguous number cannot be read.
+pub const AMBIGUOUS: &str = "one of its numbers is ambiguous: write it without separators";
 
 /// Ten to the power of 38 is the largest that fits into 128 bits.
 const POWER_MAX: u32 = 38;
@@ -31,9 +34,69 @@ impl NoNumber {
     /// The reason for messages, which is `other` if the text is not ambiguous.
     pub fn reason(self, other: &'static str) -> &'static str {
         match self {
-            Self::Ambiguous => "one of its numbers is ambiguous: write it without separators",
+            Self::Ambiguous => AMBIGUOUS,
             Self::Other => other,
         }
+    }
+}
+
+/// How one table writes its byte counts. This decides whether `12.000` is twelve or twelve thousand.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NumberFormat {
+    /// The comma or point before the first fraction that was seen.
+    decimal_separator: Option<char>,
+    /// Whether any number was written without a fraction.
+    has_integers: bool,
+}
+
+impl NumberFormat {
+    /// Learns from a field without reading it.
+    pub fn observe(&mut self, text: &str) {
+        let text = text.trim();
+        if is_ambiguous(text) {
+            // A byte count has no fraction, so three digits other than zeros are a group.
+            self.has_integers |= !text.ends_with("000");
+            return;
+        }
+
+        // The separator of `5.1E+12` is independent of how smaller numbers are written.
+        let text = joined(text);
+        if text.contains(['e', 'E']) || Decimal::parse(&text).is_none() {
+            return;
+        }
+
+        let has_fraction = parts(&text, false).is_some_and(|(_, fraction)| !fraction.is_empty());
+        if has_fraction {
+            let separator = text.chars().rfind(|letter| matches!(letter, ',' | '.'));
+            self.decimal_separator = self.decimal_separator.or(separator);
+        } else {
+            self.has_integers = true;
+        }
+    }
+
+    /// Like [`whole`], but also reads the ambiguous numbers that the fields so far explain.
+    pub fn read(&mut self, text: &str) -> Result<Option<u64>, NoNumber> {
+        if let Ok(number) = text.parse() {
+            self.has_integers = true;
+            return Ok(Some(number));
+        }
+
+        self.observe(text);
+        match whole(text) {
+            Err(NoNumber::Ambiguous) => self.resolve(text.trim()).map(Some),
+            other => other,
+        }
+    }
+
+    fn resolve(self, text: &str) -> Result<u64, NoNumber> {
+        let (before, after) = text.split_once([',', '.']).ok_or(NoNumber::Other)?;
+        let digits = match self.decimal_separator {
+            Some(separator) if !text.contains(separator) => format!("{before}{after}"),
+            Some(_) if !self.has_integers => before.to_owned(),
+            None if self.has_integers => format!("{before}{after}"),
+            Some(_) | None => return Err(NoNumber::Ambiguous),
+        };
+        digits.parse().map_err(|_| NoNumber::Other)
     }
 }
 
@@ -187,6 +250,27 @@ mod tests {
         ] {
             assert_eq!(whole(text), Err(NoNumber::Other), "{text}");
         }
+    }
+
+    #[test]
+    fn the_other_numbers_of_a_table_explain_an_ambiguous_one() {
+        let read = |others: &[&str], text: &str| {
+            let mut format = NumberFormat::default();
+            others.iter().for_each(|other| format.observe(other));
+            format.read(text)
+        };
+
+        assert_eq!(read(&[], "3,786"), Ok(Some(3_786)));
+        assert_eq!(read(&[], " 3.786 "), Ok(Some(3_786)));
+        assert_eq!(read(&["155"], "12.000"), Ok(Some(12_000)));
+        assert_eq!(read(&["1,234,567"], "12,000"), Ok(Some(12_000)));
+        assert_eq!(read(&["1,234.00"], "12,000"), Ok(Some(12_000)));
+        assert_eq!(read(&["3200000.000", "5E+12"], "12.000"), Ok(Some(12)));
+
+        assert_eq!(read(&["", "size", "5,000"], "12,000"), Err(NoNumber::Ambiguous));
+        assert_eq!(read(&["0.123"], "3.786"), Err(NoNumber::Ambiguous));
+        assert_eq!(read(&["155", "3200000.000"], "12.000"), Err(NoNumber::Ambiguous));
+        assert_eq!(read(&["155"], "1.5"), Err(NoNumber::Other));
     }
 
     #[test]

@@ -16,6 +16,10 @@ impl SkipReasons {
     pub fn count(&mut self, why: &'static str) {
         *self.0.entry(why).or_default() += 1;
     }
+
+    pub fn skipped_for(&self, why: &str) -> u64 {
+        self.0.get(why).copied().unwrap_or(0)
+    }
 }
 
 impl fmt::Display for SkipReasons {

@@ -11,6 +11,7 @@ use crate::error::Error;
 use crate::logs::bounded::{BoundedReader, RECORD_BYTES_MAX};
 use crate::logs::builder::{LogBuilder, excerpt};
 use crate::logs::input::{Input, PROGRESS_LINES};
+use crate::logs::numbers::NumberFormat;
 
 /// The comma comes first, as a header of a single column has no separator to be found by.
 const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
@@ -120,6 +121,23 @@ pub fn separator(beginning: &str, columns: usize) -> u8 {
         Header::of(line, *separator).is_some_and(|header| header.count() == columns)
     };
     SEPARATORS.into_iter().find(fits).unwrap_or(SEPARATORS[0])
+}
+
+/// How the beginning of a table writes the numbers in some columns. Without this, an ambiguous number
+/// in the first row could not be read.
+pub fn number_format(beginning: &str, header: &Header, columns: &[Option<usize>]) -> NumberFormat {
+    // The last line may end in the middle of a number.
+    let complete_lines = beginning.rsplit_once('\n').map_or("", |(lines, _)| lines);
+    let mut rows = Rows::new(complete_lines.as_bytes(), header.separator);
+    let mut row = StringRecord::new();
+    let mut format = NumberFormat::default();
+
+    while matches!(rows.next(&mut row), Ok(RowKind::Text)) {
+        if header.fits(&row) {
+            columns.iter().flatten().for_each(|column| format.observe(&row[*column]));
+        }
+    }
+    format
 }
 
 /// The rows of a table. Nothing is trimmed, as keys may begin and end with blanks.

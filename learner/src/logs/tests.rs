@@ -145,6 +145,38 @@ fn tables_may_be_compressed_and_in_a_folder() {
 }
 
 #[test]
+fn thousands_separators_give_the_result_of_the_clean_log() {
+    // The first size can be read only with the help of later lines.
+    let sizes = ["12_000", "3_786", "155", "1_000", "1_234_567"];
+    let folder = Folder::new();
+    let write = |name: &str, separator: &str| {
+        let lines = sizes.iter().enumerate().map(|(number, size)| {
+            let size = size.replace('_', separator);
+            format!("{},b,k{number},GET,\"{size}\",\"{size}\"\n", START_S + number as u64)
+        });
+        let text = format!("{}\n{}", csv::HEADER, lines.collect::<String>());
+        read(&folder.file(name, text.as_bytes())).unwrap()
+    };
+
+    let clean = write("clean.csv", "");
+    assert_eq!(clean.accesses.len(), 5);
+
+    for log in [write("commas.csv", ","), write("points.csv", "."), write("blanks.csv", " ")] {
+        assert_eq!(content(&log), content(&clean));
+        assert_eq!(log.stats, clean.stats);
+    }
+}
+
+#[test]
+fn a_log_whose_numbers_stay_ambiguous_is_refused() {
+    let lines = "100,b,a,PUT,155,\n101,b,b,PUT,3200000.000,\n102,b,c,PUT,12.000,\n";
+    let folder = Folder::new();
+    let path = folder.file("mixed.csv", format!("{}\n{lines}", csv::HEADER).as_bytes());
+
+    assert!(matches!(read(&path), Err(Error::AmbiguousNumbers { lines: 1, .. })));
+}
+
+#[test]
 fn progress_is_told_in_bytes_as_they_are_stored() {
     let folder = Folder::new();
     let lines: String = (0..50).map(|second| line(second, "REST.GET.OBJECT", "k", 9, 9)).collect();

@@ -10,9 +10,10 @@ use crate::error::Error;
 use crate::lifecycle::provider::Provider;
 use crate::logs::keys::{self, Plus};
 use crate::logs::listings::{Listing, Listings};
-use crate::logs::tables::Header;
+use crate::logs::numbers::NumberFormat;
+use crate::logs::tables::{self, Header};
 use crate::logs::times::TimeColumn;
-use crate::logs::{SIZE_MAX, TIME_MAX_S, numbers};
+use crate::logs::{SIZE_MAX, TIME_MAX_S};
 
 /// With `Name`, any of these makes a table one of Azure.
 const AZURE_MARKS: [&str; 4] = ["content-length", "blobtype", "accesstier", "creation-time"];
@@ -112,6 +113,7 @@ pub struct Columns<'a> {
     bucket: &'a str,
     written: TimeColumn,
     moved: TimeColumn,
+    sizes: NumberFormat,
 }
 
 /// Finds the header in the beginning of a text, even if a column that is needed is missing.
@@ -164,7 +166,14 @@ impl<'a> Columns<'a> {
         }
         let (provider, bucket) = (is_betrayed.then_some(wording), bucket.unwrap_or_default());
         let (written, moved) = Default::default();
-        Ok(Self { header, provider, wording, places, keys, bucket, written, moved })
+        let sizes = NumberFormat::default();
+        Ok(Self { header, provider, wording, places, keys, bucket, written, moved, sizes })
+    }
+
+    /// Learns from the beginning of a text how it writes sizes.
+    pub fn preview(&mut self, beginning: &str) {
+        let size_column = self.places[Field::Size as usize];
+        self.sizes = tables::number_format(beginning, &self.header, &[size_column]);
     }
 
     pub fn used(&self) -> impl Iterator<Item = usize> {
@@ -179,7 +188,7 @@ impl<'a> Columns<'a> {
         if self.is(row, Field::IsNoObject) {
             return Ok(());
         }
-        let size_bytes = size_bytes(self.text(row, Field::Size))?;
+        let size_bytes = size_bytes(self.text(row, Field::Size), &mut self.sizes)?;
         let (written_s, moved_s) = self.times(row)?;
         let (bucket, key) = self.name(row)?;
         let class = self.class(row);
@@ -270,8 +279,8 @@ impl<'a> Columns<'a> {
     }
 }
 
-fn size_bytes(text: &str) -> Result<u64, &'static str> {
-    let size = numbers::whole(text);
+fn size_bytes(text: &str, format: &mut NumberFormat) -> Result<u64, &'static str> {
+    let size = format.read(text);
     let size = size.map_err(|why| why.reason("its size is not an integer"))?;
     possible_size(size.ok_or("it has no size")?)
 }

@@ -34,8 +34,11 @@ pub fn read_text(input: Input, context: &Context<'_>, log: &mut dyn Listings) ->
     let header = found.or_else(|| context.schema.clone()).unwrap_or_else(|| {
         Header::of_names(SCHEMA.split(','), tables::separator(text, SCHEMA.split(',').count()))
     });
+    let mut columns =
+        Columns::of(header.clone(), Keys::Encoded, context.bucket, &input.origin.path)?;
+    columns.preview(text);
+
     let Input { origin, reader, .. } = input;
-    let columns = Columns::of(header.clone(), Keys::Encoded, context.bucket, &origin.path)?;
     let mut rows = Rows::new(reader, header.separator);
     let mut next = |row: &mut StringRecord| loop {
         match rows.next(row).map_err(|source| origin.failed(source))? {
