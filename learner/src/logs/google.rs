@@ -53,10 +53,10 @@ pub fn read_into(
     let request = header.column("s_request_id");
     let (agent, client) = (header.column("cs_user_agent"), header.column("c_ip"));
     let byte_columns = ["cs_bytes", "sc_bytes"].map(|name| header.column(name));
-    let counts = tables::number_format(file.first_text(), header, &byte_columns);
+    let mut counts = tables::number_format(file.first_text(), header, &byte_columns);
     tables::read_rows(file, header, log, report, &mut |row, log| {
         let of = |column: Option<usize>| column.map_or("", |column| &row[column]);
-        take_row(row, places, [request, agent, client].map(of), counts, log)
+        take_row(row, places, [request, agent, client].map(of), &mut counts, log)
     })
 }
 
@@ -64,7 +64,7 @@ fn take_row(
     row: &StringRecord,
     places: [usize; COLUMNS_NEEDED.len()],
     [request, agent, client]: [&str; 3],
-    mut counts: NumberFormat,
+    counts: &mut NumberFormat,
     log: &mut LogBuilder,
 ) -> Result<(), &'static str> {
     let [time, method, uri, status, received, sent, bucket, object] =
