@@ -106,10 +106,10 @@ pub fn read_into(
         return Err(Error::Header { path, found, wanted: HEADER });
     };
     let mut times = TimeColumn::default();
-    let mut counts =
-        tables::number_format(file.first_text(), header, &[columns.size, columns.sent]);
+    let mut formats = [columns.size, columns.sent]
+        .map(|column| tables::number_format(file.first_text(), header, column));
     tables::read_rows(file, header, log, report, &mut |row, log| {
-        log.add_access(parsed(row, (header, columns), &mut times, &mut counts)?)
+        log.add_access(parsed(row, (header, columns), &mut times, &mut formats)?)
     })
 }
 
@@ -117,7 +117,7 @@ fn parsed<'a>(
     row: &'a StringRecord,
     (header, columns): (&Header, Columns),
     times: &mut TimeColumn,
-    counts: &mut NumberFormat,
+    [size_format, sent_format]: &mut [NumberFormat; 2],
 ) -> Result<ParsedAccess<'a>, &'static str> {
     let at_s = times.read(&row[columns.at])?;
     let operation = match row[columns.operation].trim() {
@@ -126,11 +126,13 @@ fn parsed<'a>(
         name if name.eq_ignore_ascii_case("DELETE") => Operation::Delete,
         _ => return Err("its operation is not PUT, GET or DELETE"),
     };
-    let mut number = |column: Option<usize>| counts.read(column.map_or("", |column| &row[column]));
-    let size_bytes =
-        number(columns.size).map_err(|why| why.reason("its size is not an integer"))?;
-    let sent_bytes =
-        number(columns.sent).map_err(|why| why.reason("its byte count is not an integer"))?;
+    let field = |column: Option<usize>| column.map_or("", |column| &row[column]);
+    let size_bytes = size_format
+        .read(field(columns.size))
+        .map_err(|why| why.reason("its size is not an integer"))?;
+    let sent_bytes = sent_format
+        .read(field(columns.sent))
+        .map_err(|why| why.reason("its byte count is not an integer"))?;
     Ok(ParsedAccess {
         at_s,
         bucket: row[columns.bucket].trim(),

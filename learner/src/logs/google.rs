@@ -53,10 +53,11 @@ pub fn read_into(
     let request = header.column("s_request_id");
     let (agent, client) = (header.column("cs_user_agent"), header.column("c_ip"));
     let byte_columns = ["cs_bytes", "sc_bytes"].map(|name| header.column(name));
-    let mut counts = tables::number_format(file.first_text(), header, &byte_columns);
+    let mut formats =
+        byte_columns.map(|column| tables::number_format(file.first_text(), header, column));
     tables::read_rows(file, header, log, report, &mut |row, log| {
         let of = |column: Option<usize>| column.map_or("", |column| &row[column]);
-        take_row(row, places, [request, agent, client].map(of), &mut counts, log)
+        take_row(row, places, [request, agent, client].map(of), &mut formats, log)
     })
 }
 
@@ -64,15 +65,16 @@ fn take_row(
     row: &StringRecord,
     places: [usize; COLUMNS_NEEDED.len()],
     [request, agent, client]: [&str; 3],
-    counts: &mut NumberFormat,
+    [received_format, sent_format]: &mut [NumberFormat; 2],
     log: &mut LogBuilder,
 ) -> Result<(), &'static str> {
     let [time, method, uri, status, received, sent, bucket, object] =
         places.map(|place| &row[place]);
     let number =
         |text| numbers::whole(text).map_err(|why| why.reason("one of its numbers is invalid"));
-    let mut byte_count =
-        |text| counts.read(text).map_err(|why| why.reason("one of its numbers is invalid"));
+    let byte_count = |format: &mut NumberFormat, text: &str| {
+        format.read(text).map_err(|why| why.reason("one of its numbers is invalid"))
+    };
     let is_done = number(status)?.is_some_and(|status| (200..300).contains(&status));
     let effect = match effect(method, uri) {
         _ if object.is_empty() || !is_done => RequestEffect::Nothing,
@@ -80,8 +82,8 @@ fn take_row(
         effect => effect,
     };
     let (operation, size_bytes, sent_bytes) = match effect {
-        RequestEffect::Read => (Operation::Get, None, byte_count(sent)?),
-        RequestEffect::Write => (Operation::Put, byte_count(received)?, None),
+        RequestEffect::Read => (Operation::Get, None, byte_count(sent_format, sent)?),
+        RequestEffect::Write => (Operation::Put, byte_count(received_format, received)?, None),
         RequestEffect::Assemble => (Operation::Put, None, None),
         RequestEffect::Delete => (Operation::Delete, None, None),
         RequestEffect::Nothing => {

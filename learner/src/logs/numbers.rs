@@ -1,5 +1,5 @@
 //! Reads numbers as programs and spreadsheets write them: `12`, `12.0`, `5E+12`, `1,234,567`. One
-//! that can be read in two ways, such as `12,345`, needs the other numbers of its table.
+//! that can be read in two ways, such as `12,345`, needs the other numbers of its column.
 
 use std::borrow::Cow;
 
@@ -40,7 +40,8 @@ impl NoNumber {
     }
 }
 
-/// How one table writes its byte counts. This decides whether `12.000` is twelve or twelve thousand.
+/// How one column writes its byte counts. This decides whether `12.000` is twelve or twelve thousand.
+/// Other columns prove nothing, because programs choose a format for each.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NumberFormat {
     /// The comma or point before the first fraction that was seen.
@@ -253,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn the_other_numbers_of_a_table_explain_an_ambiguous_one() {
+    fn the_other_numbers_of_a_column_explain_an_ambiguous_one() {
         let read = |others: &[&str], text: &str| {
             let mut format = NumberFormat::default();
             others.iter().for_each(|other| format.observe(other));

@@ -123,9 +123,11 @@ pub fn separator(beginning: &str, columns: usize) -> u8 {
     SEPARATORS.into_iter().find(fits).unwrap_or(SEPARATORS[0])
 }
 
-/// How the beginning of a table writes the numbers in some columns. Without this, an ambiguous number
+/// How the beginning of a table writes the numbers in one column. Without this, an ambiguous number
 /// in the first row could not be read.
-pub fn number_format(beginning: &str, header: &Header, columns: &[Option<usize>]) -> NumberFormat {
+pub fn number_format(beginning: &str, header: &Header, column: Option<usize>) -> NumberFormat {
+    let Some(column) = column else { return NumberFormat::default() };
+
     // The last line may end in the middle of a number.
     let complete_lines = beginning.rsplit_once('\n').map_or("", |(lines, _)| lines);
     let mut rows = Rows::new(complete_lines.as_bytes(), header.separator);
@@ -134,7 +136,7 @@ pub fn number_format(beginning: &str, header: &Header, columns: &[Option<usize>]
 
     while matches!(rows.next(&mut row), Ok(RowKind::Text)) {
         if header.fits(&row) {
-            columns.iter().flatten().for_each(|column| format.observe(&row[*column]));
+            format.observe(&row[column]);
         }
     }
     format

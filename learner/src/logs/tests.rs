@@ -177,6 +177,21 @@ fn a_log_whose_numbers_stay_ambiguous_is_refused() {
 }
 
 #[test]
+fn integers_in_another_column_do_not_make_a_fraction_thousands() {
+    let folder = Folder::new();
+    let read_lines = |name: &str, lines: &str| {
+        read(&folder.file(name, format!("{}\n{lines}", csv::HEADER).as_bytes()))
+    };
+
+    let undecided = read_lines("undecided.csv", "100,b,a,GET,12.000,12\n101,b,b,GET,7.000,7\n");
+    assert!(matches!(undecided, Err(Error::AmbiguousNumbers { lines: 2, .. })));
+
+    let fractions = read_lines("fractions.csv", "100,b,a,GET,12.000,12\n101,b,b,GET,7000.000,7\n");
+    let clean = read_lines("clean.csv", "100,b,a,GET,12,12\n101,b,b,GET,7000,7\n");
+    assert_eq!(content(&fractions.unwrap()), content(&clean.unwrap()));
+}
+
+#[test]
 fn progress_is_told_in_bytes_as_they_are_stored() {
     let folder = Folder::new();
     let lines: String = (0..50).map(|second| line(second, "REST.GET.OBJECT", "k", 9, 9)).collect();

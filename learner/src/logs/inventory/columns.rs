@@ -173,7 +173,7 @@ impl<'a> Columns<'a> {
     /// Learns from the beginning of a text how it writes sizes.
     pub fn preview(&mut self, beginning: &str) {
         let size_column = self.places[Field::Size as usize];
-        self.sizes = tables::number_format(beginning, &self.header, &[size_column]);
+        self.sizes = tables::number_format(beginning, &self.header, size_column);
     }
 
     pub fn used(&self) -> impl Iterator<Item = usize> {
