@@ -44,7 +44,8 @@ pub struct NewVersion<'a> {
     attributes: Attributes,
     sealing_key: Option<MasterKey>,
     tier: Option<&'a str>,
-    created: Option<TimeMs>,
+    /// None: the version is written now.
+    earlier: Option<Envelope>,
 }
 
 impl<'a> NewVersion<'a> {
@@ -68,7 +69,7 @@ impl<'a> NewVersion<'a> {
 
         source.lock(ctx, bucket, &mut attributes.guards)?;
 
-        Ok(Self { bucket, key, attributes, sealing_key, tier: None, created: None })
+        Ok(Self { bucket, key, attributes, sealing_key, tier: None, earlier: None })
     }
 
     /// The version that was decided when a multipart upload began.
@@ -81,7 +82,7 @@ impl<'a> NewVersion<'a> {
         let sealing_key = encryption::of_part(ctx, call, upload).await?;
         let attributes = upload.attributes.clone();
 
-        Ok(Self { bucket, key, attributes, sealing_key, tier: None, created: None })
+        Ok(Self { bucket, key, attributes, sealing_key, tier: None, earlier: None })
     }
 
     /// The same for the upload of a replica. The parts of an SSE-C object arrive without their key.
@@ -93,7 +94,7 @@ impl<'a> NewVersion<'a> {
     ) -> Result<Self, Error> {
         let attributes = upload.attributes.clone();
         let keyless =
-            Self { bucket, key, attributes, sealing_key: None, tier: None, created: None };
+            Self { bucket, key, attributes, sealing_key: None, tier: None, earlier: None };
         if keyless.has_customer_key() {
             return Ok(keyless);
         }
@@ -108,7 +109,12 @@ impl<'a> NewVersion<'a> {
 
     /// Replicas arrive in any order, so recovery needs the time of the original.
     pub fn created_at(self, created: TimeMs) -> Self {
-        Self { created: Some(created), ..self }
+        Self { earlier: Some(Envelope::new(created)), ..self }
+    }
+
+    /// The same for a version from the source of a migration, with the source's date.
+    pub fn migrated_from(self, created: TimeMs) -> Self {
+        Self { earlier: Some(Envelope { is_migrated: true, ..Envelope::new(created) }), ..self }
     }
 
     pub fn bucket(&self) -> &'a Bucket {
@@ -195,8 +201,8 @@ impl<'a> NewVersion<'a> {
     fn describe(&self, ctx: &Context, label: String, size_bytes: Option<u64>) -> BlobAttributes {
         let mut copy = describe_copy(self.bucket, self.key, &self.attributes, size_bytes);
         copy.version = label;
-        let envelope = match self.created {
-            Some(created) => Envelope::new(created),
+        let envelope = match self.earlier {
+            Some(envelope) => envelope,
             None => Envelope { is_upload_start: true, ..Envelope::new(ctx.clock.now()) },
         };
         copy.envelope = Some(envelope.with_settings(&self.attributes));

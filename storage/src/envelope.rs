@@ -4,7 +4,7 @@
 //! | Bytes, little-endian | |
 //! |---|---|
 //! | 0 | the format: 1, or 2 if the [`Settings`] follow |
-//! | 1 | flags: 1 compressed, 2 encrypted, 4 has a checksum, 8 the time is the start of the upload |
+//! | 1 | flags: 1 compressed, 2 encrypted, 4 has a checksum, 8 the time is the start of the upload, 16 migrated |
 //! | 2 to 7 | when the object was written, in milliseconds |
 //! | 8 to 15 | the CRC-64/NVME of the stored bytes |
 //! | 16 to 23 | the settings, unless they are the defaults |
@@ -24,6 +24,7 @@ const COMPRESSED: u8 = 1;
 const ENCRYPTED: u8 = 2;
 const HAS_CHECKSUM: u8 = 4;
 const UPLOAD_START: u8 = 8;
+const MIGRATED: u8 = 16;
 const TIME_BYTES: usize = 6;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +34,9 @@ pub struct Envelope {
     /// Whether `created` is the start of the upload. Overlapping uploads take effect in the order in
     /// which they end, which the backend's own time tells.
     pub is_upload_start: bool,
+    /// Whether the object came from the source of a migration, whose clock gave `created`. False: it
+    /// is not known. Readers that do not know this flag ignore it.
+    pub is_migrated: bool,
     pub is_compressed: bool,
     pub is_encrypted: bool,
     /// Of the stored bytes. A PUT does not know it in advance, so the backend adds it if it writes
@@ -47,6 +51,7 @@ impl Envelope {
         Self {
             created,
             is_upload_start: false,
+            is_migrated: false,
             is_compressed: false,
             is_encrypted: false,
             crc64nvme: None,
@@ -58,6 +63,7 @@ impl Envelope {
         Self {
             created,
             is_upload_start: false,
+            is_migrated: false,
             is_compressed: blob.compression.is_some(),
             is_encrypted: blob.sealing.is_some(),
             crc64nvme: Some(blob.crc64nvme),
@@ -79,7 +85,8 @@ impl Envelope {
         let flags = u8::from(self.is_compressed) * COMPRESSED
             + u8::from(self.is_encrypted) * ENCRYPTED
             + u8::from(self.crc64nvme.is_some()) * HAS_CHECKSUM
-            + u8::from(self.is_upload_start) * UPLOAD_START;
+            + u8::from(self.is_upload_start) * UPLOAD_START
+            + u8::from(self.is_migrated) * MIGRATED;
 
         let has_settings = self.settings != Settings::default();
 
@@ -113,6 +120,7 @@ impl Envelope {
         let envelope = Self {
             created: TimeMs(fields.get_uint_le(TIME_BYTES)),
             is_upload_start: flags & UPLOAD_START != 0,
+            is_migrated: flags & MIGRATED != 0,
             is_compressed: flags & COMPRESSED != 0,
             is_encrypted: flags & ENCRYPTED != 0,
             crc64nvme: (flags & HAS_CHECKSUM != 0).then(|| fields.get_u64_le()),
@@ -144,6 +152,7 @@ mod tests {
         let envelope = Envelope {
             created: TimeMs(258),
             is_upload_start: true,
+            is_migrated: false,
             is_compressed: false,
             is_encrypted: true,
             crc64nvme: Some(9),
@@ -153,6 +162,10 @@ mod tests {
         assert_eq!(envelope.encode(), stored);
         assert_eq!(Envelope::decode(&stored), Some(envelope));
         assert_eq!(Envelope::decode(&stored[..15]), None);
+
+        let migrated = Envelope { is_migrated: true, ..envelope };
+        assert_eq!(migrated.encode()[..2], [1, 30]);
+        assert_eq!(Envelope::decode(&migrated.encode()), Some(migrated));
     }
 
     #[test]

@@ -218,7 +218,7 @@ impl<'a> Fetch<'a> {
         });
 
         // Salvage orders blobs by this time, so a move must not make a version newer.
-        let version = version.created_at(self.original.modified).in_tier(Some(self.tier));
+        let version = version.migrated_from(self.original.modified).in_tier(Some(self.tier));
         Ok(Description { version, checksum })
     }
 

@@ -200,14 +200,16 @@ def minio_hidden_restored(case):
 
     here.s3.head_object(**bucket.address("photo/thumb"))
     here.cli(*move_line())
-    bucket.write("photo/deleted", b"written after the cutover")
+    bucket.write("photo/deleted", b"overwritten")
+    bucket.write("draft", b"written after the cutover")
+    here.s3.copy_object(**bucket.address("photo/deleted"), CopySource=bucket.address("draft"))
     restore(here, backup, sealed)
     own(here)
 
     here.refuses("catalog", "salvage", f"s3://{HERE}/photo/thumb", saying=["move it again"])
     equal(here.s3.head_object(**bucket.address("photo/thumb"))["ContentType"], "image/png", "the hidden object")
 
-    # The delete marker is found again now, and gets a later date than the write.
+    # The delete marker is found again now, and gets a later date than both writes.
     salvage = ("catalog", "salvage", f"s3://{HERE}/photo/deleted")
     refusal = here.refuses(*salvage, saying=["which is newer", "--content"])
     here.cli(*salvage, "--content", re.search(r'"content_id": ?"(\w+)"', refusal)[1])

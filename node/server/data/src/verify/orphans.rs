@@ -300,9 +300,7 @@ impl Verifier {
         let current = queries::version_without_parts(catalog, fresh, bucket.id, key, None).await?;
         let Some(current) = current else { return Ok(true) };
 
-        if imported::is_from_client(&label.version, label.envelope)
-            && imported::may_precede_write(&current, written)
-        {
+        if imported::may_be_newer(label.envelope, written, &current) {
             return Ok(true);
         }
 

@@ -4,7 +4,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use vaultaire_proto::object::{Body, Location, Version};
+use vaultaire_proto::TimeMs;
+use vaultaire_proto::object::{Body, Location, Version, VersionEntry};
 use vaultaire_proto::row::UploadPart;
 use vaultaire_storage::envelope::Envelope;
 use xxhash_rust::xxh3::xxh3_64;
@@ -77,8 +78,12 @@ impl Candidate {
         !matches!(&current.body, Body::Whole(blob) if checksum == Some(blob.crc64nvme))
     }
 
-    pub fn is_from_client(&self) -> bool {
-        imported::is_from_client(&self.version, self.envelope)
+    pub fn is_migrated(&self) -> bool {
+        self.envelope.is_some_and(|envelope| envelope.is_migrated)
+    }
+
+    pub fn may_be_newer_than_import(&self, current: &VersionEntry) -> bool {
+        imported::may_be_newer(self.envelope, TimeMs(self.written_ms), current)
     }
 
     /// Uploads are also ordered by their keys. The keys of moved blobs show only the order of the moves.
@@ -272,8 +277,16 @@ impl Candidates {
     pub fn doubt(&self, newest: &Content) -> Option<&'static str> {
         let is_tied =
             |other: &Content| other.id != newest.id && other.newest().is_tied_with(newest.newest());
-        if self.contents().iter().any(is_tied) {
+        let contents = self.contents();
+        if contents.iter().any(is_tied) {
             return Some("several of its contents have the same date");
+        }
+
+        let is_written_here = |other: &Content| !other.newest().is_migrated();
+        if newest.newest().is_migrated() && contents.iter().any(is_written_here) {
+            return Some(
+                "its latest date is from the source of a migration, whose clock may be ahead",
+            );
         }
 
         let has_rival = self.has_several_uploads() || !self.whole.0.is_empty();
@@ -301,7 +314,7 @@ fn gap(parts: &Parts) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use vaultaire_proto::id::form::BlobForm;
-    use vaultaire_proto::{BackendId, BlobKey, EpochId, GroupId, NodeId, TimeMs};
+    use vaultaire_proto::{BackendId, BlobKey, EpochId, GroupId, NodeId};
 
     use super::*;
 
@@ -378,6 +391,21 @@ mod tests {
                 blob.envelope = Some(Envelope::new(TimeMs(7)));
             }
             assert!(found.doubt(&found.contents()[0]).is_some(), "{labels:?}");
+        }
+    }
+
+    #[test]
+    fn a_migrated_content_displaces_only_other_migrated_ones() {
+        for (older, newer, is_doubtful) in
+            [(true, false, false), (true, true, false), (false, true, true)]
+        {
+            let mut found = candidates(&["", ""]);
+            for (blob, is_migrated) in found.whole.0.iter_mut().zip([newer, older]) {
+                blob.envelope = blob.envelope.map(|own| Envelope { is_migrated, ..own });
+            }
+
+            let doubt = found.doubt(&found.contents()[0]);
+            assert_eq!(doubt.is_some(), is_doubtful, "{older} {newer}");
         }
     }
 

@@ -7,7 +7,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{Consistency, ObjectKey, TimeMs};
+use vaultaire_proto::{Consistency, ObjectKey};
 use vaultaire_router::salvage::{Destination, FoundBlob};
 use vaultaire_runtime::admin;
 
@@ -133,7 +133,7 @@ impl Salvage<'_> {
 
         // The date of a copy from a migration must not hide a client's write.
         let is_imported = state.current.as_ref().is_some_and(imported::is_imported);
-        let written = contents.iter().find(|one| is_imported && one.newest().is_from_client());
+        let written = contents.iter().find(|one| is_imported && !one.newest().is_migrated());
         written.or(contents.first())
     }
 
@@ -180,10 +180,10 @@ impl Salvage<'_> {
     ) -> Option<Outcome> {
         let newest = content.newest();
         let current = current?;
-        if self.has_unknown_order(newest, current) {
+        if !self.is_chosen() && newest.may_be_newer_than_import(current) {
             return Some(Outcome::Unrecovered(format!(
-                "a client wrote it to the cluster, and the date of the source bucket's version or \
-                 delete marker does not show which is newer: {CHOOSE}"
+                "a client may have written it to the cluster, and the date of the source bucket's \
+                 version or delete marker does not show which is newer: {CHOOSE}"
             )));
         }
 
@@ -239,12 +239,6 @@ impl Salvage<'_> {
         } else {
             Some(Outcome::Superseded(EXISTS.to_owned()))
         }
-    }
-
-    fn has_unknown_order(&self, blob: &Candidate, current: &VersionEntry) -> bool {
-        !self.is_chosen()
-            && blob.is_from_client()
-            && imported::may_precede_write(current, TimeMs(blob.written_ms))
     }
 
     /// The copies of each piece, or why the object cannot be recreated from them.
