@@ -246,17 +246,19 @@ impl LogBuilder {
         self.check_room()?;
         let Self { dialect, accesses, bounds, listed, sources, logged_buckets, .. } = self;
         let (names, mut classes, mut stats) = (self.index.names, self.classes, self.stats);
+
+        // These are the accesses to objects of certain sizes, so the rest would give a wrong bill.
+        let ambiguous_lines = stats.garbage_reasons.skipped_for(AMBIGUOUS);
+        if ambiguous_lines > 0 {
+            return Err(Error::AmbiguousNumbers { path, lines: ambiguous_lines });
+        }
+
         let Some(times_s) = self.times_s else {
             return Err(no_access_error(path, stats, self.first_garbage_reason));
         };
         let (first_s, last_s) = spanning(self.request_times_s, times_s);
         let mut requests = self.request_sums;
         self.requests.sum_up(&mut requests)?;
-        // These are the accesses to objects of certain sizes, so the rest would give a wrong bill.
-        let ambiguous_lines = stats.garbage_reasons.skipped_for(AMBIGUOUS);
-        if ambiguous_lines > 0 {
-            return Err(Error::AmbiguousNumbers { path, lines: ambiguous_lines });
-        }
         if is_most(stats.garbage, stats.lines) {
             return Err(garbage_error(path, stats, self.first_garbage_reason));
         }
