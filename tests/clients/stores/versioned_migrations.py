@@ -183,6 +183,18 @@ def minio_versions_restored(case):
     equal(history(bucket), history(source), "the history after the second move")
 
 
+def write_ahead(bucket, key):
+    """Writes a version as a MinIO would whose clock is nine minutes ahead."""
+    date = datetime.datetime.now(datetime.UTC) + datetime.timedelta(minutes=9)
+
+    def add_date(request, **_):
+        request.headers["x-minio-source-mtime"] = date.strftime("%Y-%m-%dT%H:%M:%SZ")
+
+    bucket.s3.meta.events.register("before-sign.s3.PutObject", add_date)
+    bucket.write(key, b"older")
+    bucket.s3.meta.events.unregister("before-sign.s3.PutObject", add_date)
+
+
 def minio_hidden_restored(case):
     """Salvage asks the source about keys that it does not list, and no migrated date hides a client's write."""
     store = servers.minio(case)
@@ -192,11 +204,14 @@ def minio_hidden_restored(case):
     source.write("photo/deleted", b"deleted")
     source.s3.delete_object(**source.address("photo/deleted"))
     source.write("photo", b"hides the others")
+    write_ahead(source, "ahead")
 
     here, bucket = share(case, store, source)
     backup = os.path.join(here.folder, "backup")
     sealed = here.file("passphrase", "correct horse battery staple")
-    own(here).cli("backup", "create", backup, "--passphrase-file", sealed)
+    own(here)
+    bucket.write("ahead", b"newer")
+    here.cli("backup", "create", backup, "--passphrase-file", sealed)
 
     here.s3.head_object(**bucket.address("photo/thumb"))
     here.cli(*move_line())
@@ -208,6 +223,8 @@ def minio_hidden_restored(case):
 
     here.refuses("catalog", "salvage", f"s3://{HERE}/photo/thumb", saying=["move it again"])
     equal(here.s3.head_object(**bucket.address("photo/thumb"))["ContentType"], "image/png", "the hidden object")
+
+    here.refuses("catalog", "salvage", f"s3://{HERE}/ahead", "--replace-older", saying=["the source's clock"])
 
     # The delete marker is found again now, and gets a later date than both writes.
     salvage = ("catalog", "salvage", f"s3://{HERE}/photo/deleted")

@@ -215,7 +215,7 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
             .last_audit
             .iter()
             .filter(|audit| !audit.is_first)
-            .map(|audit| ("compared", findings(audit))),
+            .map(|audit| ("compared", findings(audit, &custody.stage))),
     );
     lines.extend(
         custody
@@ -223,7 +223,7 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
             .iter()
             // The final comparison begins only after the deletions.
             .filter(|audit| !audit.is_first && (audit.objects > 0 || custody.stage != "finishing"))
-            .map(|audit| ("comparing", findings(audit))),
+            .map(|audit| ("comparing", findings(audit, &custody.stage))),
     );
     if !custody.normalizes.is_empty() {
         let spellings = custody.normalizes.join(", ").replace('_', " ");
@@ -297,12 +297,16 @@ fn waiting(name: &str, custody: &Custody, until_ms: u64) -> String {
     )
 }
 
-fn findings(CustodyAudit { began_ms, objects, differences, example, .. }: &CustodyAudit) -> String {
+fn findings(audit: &CustodyAudit, stage: &str) -> String {
+    let CustodyAudit { began_ms, objects, differences, example, .. } = audit;
+
+    // The index can have a key that a client deleted through the cluster after it was listed.
+    let how = if stage == "indexing" { "during indexing or directly" } else { "directly" };
     let found = match differences {
         0 => "no difference".to_owned(),
-        1 => format!("{example:?} was changed directly in the source bucket"),
+        1 => format!("{example:?} was changed {how} in the source bucket"),
         _ => format!(
-            "{differences} keys were changed directly in the source bucket, such as {example:?}"
+            "{differences} keys were changed {how} in the source bucket, such as {example:?}"
         ),
     };
     format!("{objects} objects, started {}: {found}", time(*began_ms))

@@ -456,8 +456,8 @@ fn direct_writes(custody: &admin::Custody) -> Option<String> {
     let audit = custody.last_audit.as_ref().filter(|_| custody.stage == "indexing")?;
     (audit.differences > 0).then(|| {
         format!(
-            "an application still writes directly to the source, such as {:?}; point it at the \
-             cluster",
+            "keys such as {:?} changed during indexing; if an application still writes directly to \
+             the source, point it at the cluster",
             audit.example
         )
     })

@@ -187,6 +187,16 @@ impl Salvage<'_> {
             )));
         }
 
+        // The entry may also be from an earlier salvage, so the blob does not count as superseded.
+        let has_later_date = newest.written_ms > current.modified().0;
+        let may_be_older = newest.is_migrated() && !imported::is_imported(current);
+        if !self.is_chosen() && has_later_date && may_be_older {
+            return Some(Outcome::Unrecovered(format!(
+                "it is a copy from a migration, and only the source's clock says that it is newer \
+                 than the key's present state: keep that state, or {CHOOSE}"
+            )));
+        }
+
         let current = match current {
             VersionEntry::Object(current) => current,
             VersionEntry::DeleteMarker(_) if self.request.allow_stale || self.is_chosen() => {
