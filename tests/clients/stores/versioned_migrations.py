@@ -205,16 +205,19 @@ def minio_hidden_restored(case):
     source.s3.delete_object(**source.address("photo/deleted"))
     source.write("photo", b"hides the others")
     write_ahead(source, "ahead")
+    write_ahead(source, "rewritten")
 
     here, bucket = share(case, store, source)
     backup = os.path.join(here.folder, "backup")
     sealed = here.file("passphrase", "correct horse battery staple")
     own(here)
     bucket.write("ahead", b"newer")
+    bucket.write("rewritten", b"newer")
     here.cli("backup", "create", backup, "--passphrase-file", sealed)
 
     here.s3.head_object(**bucket.address("photo/thumb"))
     here.cli(*move_line())
+    bucket.write("rewritten", b"newest")
     bucket.write("photo/deleted", b"overwritten")
     bucket.write("draft", b"written after the cutover")
     here.s3.copy_object(**bucket.address("photo/deleted"), CopySource=bucket.address("draft"))
@@ -225,6 +228,8 @@ def minio_hidden_restored(case):
     equal(here.s3.head_object(**bucket.address("photo/thumb"))["ContentType"], "image/png", "the hidden object")
 
     here.refuses("catalog", "salvage", f"s3://{HERE}/ahead", "--replace-older", saying=["the source's clock"])
+    here.cli("catalog", "salvage", f"s3://{HERE}/rewritten", "--replace-older")
+    equal(here.s3.get_object(**bucket.address("rewritten"))["Body"].read(), b"newest", "the write after the backup")
 
     # The delete marker is found again now, and gets a later date than both writes.
     salvage = ("catalog", "salvage", f"s3://{HERE}/photo/deleted")

@@ -132,9 +132,13 @@ impl Salvage<'_> {
         }
 
         // The date of a copy from a migration must not hide a client's write.
-        let is_imported = state.current.as_ref().is_some_and(imported::is_imported);
-        let written = contents.iter().find(|one| is_imported && !one.newest().is_migrated());
-        written.or(contents.first())
+        let written = contents.iter().find(|content| !content.newest().is_migrated());
+        let may_be_missing = |content: &&Content| {
+            state.current.as_ref().is_some_and(|current| {
+                imported::is_imported(current) || content.newest().written_ms > current.modified().0
+            })
+        };
+        written.filter(may_be_missing).or(contents.first())
     }
 
     async fn salvage(
