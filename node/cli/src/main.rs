@@ -1,6 +1,9 @@
 //! The binary. All code is in the library, which the compiler can begin before the crates below it
 //! are finished.
 
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod allocator;
+
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
@@ -11,17 +14,6 @@ fn main() -> ExitCode {
         std::env::set_var("RAYON_NUM_THREADS", "1");
     }
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    return_freed_memory();
+    allocator::configure();
     vaultaire::main()
-}
-
-/// By itself, glibc raises both limits with each large block that is freed, until each thread may keep
-/// 64 MiB of a plan that is over. The buffers of requests stay below these limits.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-fn return_freed_memory() {
-    #[allow(unsafe_code, reason = "it takes numbers only, and no other thread allocates yet")]
-    unsafe {
-        libc::mallopt(libc::M_MMAP_THRESHOLD, 2 << 20);
-        libc::mallopt(libc::M_TRIM_THRESHOLD, 8 << 20);
-    }
 }
