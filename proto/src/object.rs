@@ -233,6 +233,9 @@ pub struct Version {
     pub checksum: Option<Checksum>,
     /// S3's Last-Modified.
     pub modified: TimeMs,
+    /// Whether a migration has moved it here, so that `modified` is from the source's clock. False: it
+    /// is not known. Replicas do not have this flag.
+    pub is_migrated: bool,
     /// Raised by every change of placement (I9).
     pub place_epoch: u64,
     pub attributes: Attributes,
@@ -258,6 +261,11 @@ impl Version {
 
     pub fn is_original(&self) -> bool {
         matches!(self.body, Body::Original { .. })
+    }
+
+    /// Whether it is known to come from the source of a migration, before or after its move.
+    pub fn is_imported(&self) -> bool {
+        self.is_original() || self.is_migrated || self.id.is_imported()
     }
 
     pub fn has_unread_locks(&self) -> bool {

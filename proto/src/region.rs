@@ -301,6 +301,7 @@ pub fn portable(entry: VersionEntry) -> VersionEntry {
         owner: UserId(0),
         spared_bytes: 0,
         place_epoch: 1,
+        is_migrated: false,
         attributes: Attributes { guards, ..version.attributes },
         body,
         tiered: None,

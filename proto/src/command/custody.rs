@@ -97,6 +97,8 @@ pub enum OriginalChange {
         checksum: Option<Checksum>,
         whole: Option<Part>,
         archive: Option<String>,
+        /// Sets `is_migrated` in the version, which older releases cannot store.
+        marks_version: bool,
     },
     /// Ends a move that cannot be made.
     Stay { transition: u64, reason: String },

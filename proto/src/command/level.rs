@@ -56,6 +56,9 @@ pub const FOREIGN_CONTACT_LEVEL: u32 = 22;
 /// From this level on, a cutover is fenced, and a migration handles keys that its source hides or normalizes.
 pub const FENCED_CUTOVER_LEVEL: u32 = 22;
 
+/// From this level on, a version records that a migration has moved it.
+pub const MIGRATED_VERSIONS_LEVEL: u32 = 22;
+
 /// The kinds that every release can apply.
 pub const COMMAND_LEVEL_MIN: u32 = 1;
 

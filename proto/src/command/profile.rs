@@ -506,10 +506,13 @@ fn level_of_custody(change: &CustodyChange) -> u32 {
 fn profile_of_original<'a>(key: &ObjectKey, change: &'a OriginalChange) -> CommandProfile<'a> {
     let profile = row(16, Shards, Harmless);
     match change {
-        OriginalChange::Move { attributes, whole, .. } => CommandProfile {
-            new_blob: whole.as_ref().map(|part| &part.blob),
-            ..profile.with_bytes(key.as_str().len() + attributes_bytes(attributes))
-        },
+        OriginalChange::Move { attributes, whole, marks_version, .. } => {
+            let profile = if *marks_version { row(22, Shards, Harmless) } else { profile };
+            CommandProfile {
+                new_blob: whole.as_ref().map(|part| &part.blob),
+                ..profile.with_bytes(key.as_str().len() + attributes_bytes(attributes))
+            }
+        }
         OriginalChange::Sighting { occasion: Occasion::Unlisted, .. } => {
             row(22, Shards, Harmless).with_bytes(key.as_str().len())
         }

@@ -77,7 +77,7 @@ choice!(
     records {
         Sighting { head, revision, found, occasion },
         BeginMove { transition, attributes },
-        Move { transition, attributes, checksum, whole, archive },
+        Move { transition, attributes, checksum, whole, archive, marks_version },
         Stay { transition, reason },
         Claim { revision, found, returning },
         Release { claim, found, returned, tags },

@@ -45,7 +45,7 @@ record!(
     Version, "version",
     {
         id, null, owner, size_bytes, etag, checksum, place_epoch, attributes, body, tiered,
-        archived, replication, spared_bytes, alias,
+        archived, replication, spared_bytes, alias, is_migrated,
     },
     renamed { modified: modified_ms }
 );

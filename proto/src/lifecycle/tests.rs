@@ -35,6 +35,7 @@ fn version(index: u64, modified: TimeMs) -> Version {
         modified,
         spared_bytes: 0,
         place_epoch: 1,
+        is_migrated: false,
         alias: None,
         tiered: None,
         archived: None,

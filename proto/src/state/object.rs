@@ -39,6 +39,7 @@ pub(crate) fn put(context: &mut Context<'_>, put: &PutVersion) -> Outcome {
         modified: context.now,
         spared_bytes: put.blob.spared_bytes(),
         place_epoch: 1,
+        is_migrated: false,
         alias: None,
         tiered: None,
         archived: None,

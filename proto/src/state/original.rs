@@ -98,9 +98,17 @@ pub(crate) fn change(
         OriginalChange::BeginMove { transition, attributes } => {
             rows.begin_move(context, *transition, attributes)?
         }
-        OriginalChange::Move { transition, attributes, checksum, whole, archive } => {
-            let described =
-                rows.described(*transition, attributes, checksum.as_ref(), archive.as_deref());
+        OriginalChange::Move {
+            transition,
+            attributes,
+            checksum,
+            whole,
+            archive,
+            marks_version,
+        } => {
+            let described = rows
+                .described(*transition, attributes, checksum.as_ref(), archive.as_deref())
+                .map(|version| Version { is_migrated: *marks_version, ..version });
             rows.finish_move(context, described, whole.as_ref())?;
         }
         OriginalChange::Stay { transition, reason } => rows.stay(context, *transition, reason)?,
@@ -227,6 +235,7 @@ fn row_of(context: &Context<'_>, owner: UserId, found: &Fingerprint) -> Version 
         modified: found.modified,
         spared_bytes: 0,
         place_epoch: 1,
+        is_migrated: false,
         alias: None,
         attributes: Attributes {
             storage_class: found.storage_class.clone(),

@@ -268,6 +268,7 @@ fn with_bytes(
         body,
         spared_bytes,
         place_epoch: 1,
+        is_migrated: false,
         tiered: None,
         archived: None,
         replication,

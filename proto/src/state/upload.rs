@@ -196,6 +196,7 @@ fn finish(
         modified: context.now,
         spared_bytes,
         place_epoch: 1,
+        is_migrated: false,
         alias: None,
         tiered: None,
         archived: None,

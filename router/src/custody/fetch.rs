@@ -11,6 +11,7 @@ use http::header::{IF_MATCH, RANGE};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::{Occasion, OriginalChange};
+use vaultaire_proto::command::level::MIGRATED_VERSIONS_LEVEL;
 use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::{Checksum, ChecksumAlgorithm, ChecksumScope, Part, Version};
 use vaultaire_proto::row::origin::AdoptionMode;
@@ -299,6 +300,7 @@ impl<'a> Fetch<'a> {
             checksum,
             whole,
             archive,
+            marks_version: self.bucket.ctx.catalog.supports(MIGRATED_VERSIONS_LEVEL),
         };
         self.bucket.change(self.key, change).await?.then_some(()).ok_or_else(overtaken)
     }

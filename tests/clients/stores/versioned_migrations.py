@@ -240,6 +240,27 @@ def minio_hidden_restored(case):
     )
 
 
+def minio_clock_ahead(case):
+    """In an unversioned bucket, the date of a moved object does not hide a client's write from recovery."""
+    store = servers.minio(case)
+    source = store.new_bucket("source")
+    write_ahead(source, "doc")
+
+    here, bucket = share(case, store, source)
+    backup = os.path.join(here.folder, "backup")
+    sealed = here.file("passphrase", "correct horse battery staple")
+    own(here).cli("backup", "create", backup, "--passphrase-file", sealed)
+    bucket.write("doc", b"written after the cutover")
+    restore(here, backup, sealed)
+    own(here).cli(*move_line())
+
+    here.refuses("catalog", "reconcile", "--discard", saying=["salvage"])
+    salvage = ("catalog", "salvage", f"s3://{HERE}/doc", "--replace-older")
+    refusal = here.refuses(*salvage, saying=["which is newer", "--content"])
+    here.cli(*salvage, "--content", re.search(r'"content_id": ?"(\w+)"', refusal)[1])
+    equal(here.s3.get_object(**bucket.address("doc"))["Body"].read(), b"written after the cutover", "the write")
+
+
 def minio_locks(case):
     """Locks protect a version before its move, a failure to read them protects it too, and changes here last."""
     store = servers.minio(case)

@@ -1,7 +1,6 @@
 //! Everything that a run finds out before it changes anything. `inspection` does this for each bucket.
 
 use std::path::Path;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures::{StreamExt, stream};
 use vaultaire_cluster::error::Error;
@@ -24,9 +23,6 @@ use crate::output::{STDOUT, bare, bytes};
 use crate::{keys, owner};
 
 const ACCEPT_OUTDATED: &str = "--accept-outdated-identities";
-
-/// Above the precision of the source's `Date` header.
-const CLOCK_LEAD_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub struct Plan {
@@ -68,7 +64,6 @@ impl Plan {
         plan.check_encryption(&ring, args.export_keys.as_deref());
         plan.check_drives(session, args).await?;
         plan.note_limits(session, args);
-        plan.note_clock().await;
 
         if args.dry_run {
             plan.estimate = Some(Estimate::make(&plan.buckets, &plan.tier).await);
@@ -103,23 +98,6 @@ impl Plan {
                             --bucket-export";
                 bucket.notes.push(note.to_owned());
             }
-        }
-    }
-
-    /// Migrated versions keep the source's dates, by which recovery orders blobs.
-    async fn note_clock(&mut self) {
-        let Some(bucket) = self.buckets.first() else { return };
-        let Ok(source_ms) = bucket.source.now_ms().await else { return };
-
-        let source_time = UNIX_EPOCH + Duration::from_millis(source_ms);
-        let lead = source_time.duration_since(SystemTime::now()).unwrap_or_default();
-        if lead > CLOCK_LEAD_MAX {
-            self.notes.push(format!(
-                "the source's clock is {} s ahead of this machine's; synchronize the clocks before \
-                 the cutover, or `vaultaire catalog salvage` may take a migrated version for newer \
-                 than a later write",
-                lead.as_secs()
-            ));
         }
     }
 

@@ -159,6 +159,7 @@ fn commands_of_custody() -> Vec<(&'static str, Operation)> {
                 checksum: None,
                 whole: None,
                 archive,
+                marks_version: false,
             }),
         ),
         ("original.stay", original(OriginalChange::Stay { transition, reason: "cold".into() })),

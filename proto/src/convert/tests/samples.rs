@@ -251,6 +251,7 @@ pub(super) fn version() -> Version {
         modified: NOW,
         spared_bytes: 0,
         place_epoch: 5,
+        is_migrated: false,
         alias: None,
         tiered: None,
         archived: None,

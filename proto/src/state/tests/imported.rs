@@ -127,8 +127,14 @@ fn move_with(shard: &mut Shard, letter: char, attributes: Attributes) {
     let Response::SentToTier { transition } = sent else { panic!("{sent:?}") };
 
     let whole = Some(Part { number: 1, md5: [1; 16], checksum: None, blob: shard.blob() });
-    let moved =
-        OriginalChange::Move { transition, attributes, checksum: None, whole, archive: None };
+    let moved = OriginalChange::Move {
+        transition,
+        attributes,
+        checksum: None,
+        whole,
+        archive: None,
+        marks_version: true,
+    };
     assert_eq!(change(shard, moved), Response::Done);
 }
 

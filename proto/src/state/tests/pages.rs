@@ -67,6 +67,7 @@ fn entry(id: VersionId, null: bool, marker: bool) -> VersionEntry {
         modified: TimeMs(0),
         spared_bytes: 0,
         place_epoch: 1,
+        is_migrated: false,
         alias: None,
         tiered: None,
         archived: None,

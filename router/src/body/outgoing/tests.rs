@@ -78,6 +78,7 @@ fn excerpt(blob: &Blob, range: Range<u64>) -> Excerpt {
         modified: TimeMs(0),
         spared_bytes: 0,
         place_epoch: 1,
+        is_migrated: false,
         alias: None,
         tiered: None,
         archived: None,

@@ -226,6 +226,7 @@ mod tests {
             modified: TimeMs(1000),
             spared_bytes: 0,
             place_epoch: 1,
+            is_migrated: false,
             alias: None,
             tiered: None,
             archived: None,

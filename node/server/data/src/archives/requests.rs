@@ -271,6 +271,7 @@ mod tests {
             modified: TimeMs(0),
             spared_bytes: 0,
             place_epoch: 1,
+            is_migrated: false,
             alias: None,
             attributes: Attributes::default(),
             body: Body::Whole(Blob::default()),

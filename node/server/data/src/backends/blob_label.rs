@@ -32,7 +32,7 @@ pub async fn complete(
         (format!("part {number} of upload {upload}"), envelope)
     } else if let Some(version) = version_of(catalog, Consistency::Stale, &owner).await? {
         let envelope = Envelope::of(blob, version.modified).with_settings(&version.attributes);
-        let is_migrated = version.id.is_imported();
+        let is_migrated = version.is_imported();
         (version_label(&version, copy), Envelope { is_migrated, ..envelope })
     } else {
         return Ok(BlobAttributes::default());

@@ -7,11 +7,12 @@ use vaultaire_proto::TimeMs;
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_storage::envelope::Envelope;
 
-/// Whether an entry came from the source of a migration. In an unversioned bucket, that shows only
-/// until its move.
+/// Whether an entry came from the source of a migration.
 pub fn is_imported(entry: &VersionEntry) -> bool {
-    let is_original = matches!(entry, VersionEntry::Object(version) if version.is_original());
-    is_original || entry.id().is_imported()
+    match entry {
+        VersionEntry::Object(version) => version.is_imported(),
+        VersionEntry::DeleteMarker(marker) => marker.id.is_imported(),
+    }
 }
 
 /// Whether a client may have written the blob after the entry, although the entry's date is later.

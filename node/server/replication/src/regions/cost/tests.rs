@@ -39,6 +39,7 @@ fn version(tier: &str, age_days: u64) -> Version {
         modified,
         spared_bytes: 0,
         place_epoch: 1,
+        is_migrated: false,
         alias: None,
         attributes: Attributes::default(),
         body: Body::Manifest { parts: 2 },
