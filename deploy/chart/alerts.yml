@@ -162,6 +162,13 @@ groups:
         annotations:
           summary: "{{ $value }} packs retain deleted data longer than their buckets allow"
           action: "`vaultaire info` names the nodes whose logs give the cause. Resume moves and deletions, repair the backend, or move the remaining objects to another tier."
+      - alert: VaultaireUnusualSpend
+        expr: sum by (cluster, job, namespace, service) (vaultaire_store_spend_last_hour_dollars) > max by (cluster, job, namespace, service) (vaultaire_store_spend_threshold_dollars)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cloud backends cost {{ $value | humanize }} dollars in the last hour, more than on an average day"
+          action: "`vaultaire savings --stores` shows the tier and the kind of charge. Move frequently read objects back with `vaultaire tier move`, or stop moves with `vaultaire tier pause`."
       - alert: VaultaireKeyUnusable
         expr: vaultaire_named_keys_unusable > 0
         for: 1m

@@ -138,6 +138,10 @@ pub enum Error {
     )]
     BillTime { billed: String, computed: String },
     #[error(
+        "no day can be compared: the bill covers {billed}, and costs are metered from {began} until today; give the bill of those days"
+    )]
+    BillNotMetered { billed: String, began: String },
+    #[error(
         "{bucket}/{key} ({place}) is {operation}, but this line does not give the object's size; \
          put it in the column `size`, or provide an inventory that lists it"
     )]

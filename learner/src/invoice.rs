@@ -8,6 +8,7 @@
 //!            a row -> what it is paid for, as `items` names it
 //! sums       rows -> sums by day, in which a report that is there twice counts once
 //! compare    those sums and ours -> lines; causes: why a line differs
+//! metered    the same for the metered costs of a cluster
 //! ```
 
 mod files;
@@ -19,6 +20,7 @@ mod google;
 mod sums;
 mod compare;
 mod causes;
+mod metered;
 
 #[cfg(test)]
 mod tests;
@@ -32,6 +34,7 @@ use vaultaire_proto::prices::Book;
 
 use crate::bill::pricing::ChargeKind;
 use crate::error::Error;
+use crate::invoice::causes::Basis;
 use crate::invoice::sums::{Day, Reports};
 use crate::lifecycle::provider::Provider;
 use crate::logs::folders;
@@ -105,6 +108,6 @@ impl Invoice {
             let (billed, priced) = (self.provider.name(), book.provider.clone());
             return Err(Error::BillProvider { billed, book: book.name.clone(), priced });
         }
-        compare::compare(self, book, days, computed)
+        compare::compare(self, book, days, computed, Basis::Simulated)
     }
 }

@@ -16,6 +16,7 @@
 //! invoice   a provider's real bill -> how it differs from what was worked out
 //! page      a bill as a page for people
 //! live      a growing log and recorded moves -> savings so far, and what should move next
+//! metering  measured requests and stored bytes -> what a cluster's cloud backends have cost
 //! ```
 
 pub mod advice;
@@ -27,6 +28,7 @@ pub mod invoice;
 pub mod lifecycle;
 pub mod live;
 pub mod logs;
+pub mod metering;
 pub mod model;
 pub mod objects;
 pub mod optimum;

@@ -12,6 +12,7 @@ pub mod export;
 pub mod extraction;
 pub mod label;
 pub mod layer;
+pub mod metering;
 pub mod origin;
 pub mod outbound;
 pub mod pack;

@@ -129,6 +129,8 @@ REPORTED = {
     'vaultaire_replication_skipped{bucket="photos",remote="us"}': ("1", "0"),
     "vaultaire_tier_moves_parked": ("1", "0"),
     "vaultaire_pack_erasures_overdue": ("1", "0"),
+    "vaultaire_store_spend_last_hour_dollars": ("3", "1"),
+    "vaultaire_store_spend_threshold_dollars": ("2", "2"),
     "vaultaire_named_keys_unusable": ("1", "0"),
     "vaultaire_key_manager_tokens_expiring": ("1", "0"),
     "vaultaire_quotas_nearly_used": ("1", "0"),

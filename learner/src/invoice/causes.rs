@@ -14,6 +14,13 @@ const EQUAL_PARTS: i128 = 50;
 
 const OTHER_PRICE: &str = "a discount, a free allowance or another region, so change --prices";
 
+/// Where the amounts beside the bill come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Basis {
+    Simulated,
+    Metered,
+}
+
 /// Both sides of one line.
 #[derive(Debug, Default)]
 pub struct Sides {
@@ -87,6 +94,66 @@ pub fn why(book: &Book, kind: ChargeKind, class: Option<&str>, sides: &Sides) ->
         }
         (true, _) => amount,
     })
+}
+
+/// The same for metered costs.
+pub fn why_metered(
+    book: &Book,
+    kind: ChargeKind,
+    class: Option<&str>,
+    sides: &Sides,
+) -> Option<String> {
+    let billed = sides.billed.nanousd();
+    let metered = sides.computed_nanousd;
+    if is_equal(billed, metered) {
+        return None;
+    }
+
+    let repriced = sides.repriced_nanousd();
+    let mut causes = Vec::new();
+    if !is_equal(repriced, billed) {
+        let price = price(book, kind, sides);
+        causes.push(format!("{price}: set your own prices with `vaultaire tier prices`"));
+    }
+    if !is_equal(repriced, metered) || causes.is_empty() {
+        let is_unused = metered == 0 && class.is_some() && kind == ChargeKind::Storage;
+        let cause = if is_unused {
+            "nothing was metered in this class: check the classes in `vaultaire tier list`, and \
+             leave out other buckets with --bill-bucket"
+        } else if repriced > metered {
+            more_than_metered(kind)
+        } else {
+            "less is billed than was metered, likely because of a free allowance, or because a \
+             tier is on another bill: choose tiers with --bill-tier"
+        };
+        causes.push(format!("{}{cause}", quantities(kind, sides)));
+    }
+    Some(causes.join("; also "))
+}
+
+fn more_than_metered(kind: ChargeKind) -> &'static str {
+    match kind {
+        ChargeKind::Storage => {
+            "the store holds more than the cluster's objects, such as backups, orphaned blobs or \
+             versions that the bucket keeps: run `vaultaire verify`"
+        }
+        ChargeKind::Requests | ChargeKind::Retrieval | ChargeKind::RestoreCopy => {
+            "other clients used the bucket, or a node crashed before it stored its usage: check \
+             the provider's access log"
+        }
+        ChargeKind::Transitions => {
+            "the cluster orders no transitions: remove the lifecycle rules of the backend's bucket"
+        }
+        ChargeKind::EarlyDelete => {
+            "backups, orphaned blobs or objects from before metering began were deleted early, \
+             which is not metered"
+        }
+        ChargeKind::Monitoring => "monitoring fees are not metered",
+        ChargeKind::Egress => {
+            "more was sent than was metered, or at a higher price: set the price book's egress \
+             price for `nodes`"
+        }
+    }
 }
 
 fn price(book: &Book, kind: ChargeKind, sides: &Sides) -> String {

@@ -8,7 +8,7 @@ use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
 use crate::bill::pricing::ChargeKind;
 use crate::error::Error;
-use crate::invoice::causes::{self, Sides};
+use crate::invoice::causes::{self, Basis, Sides};
 use crate::invoice::items::Item;
 use crate::invoice::sums::{Amount, Day};
 use crate::invoice::{Charge, Comparison, Invoice, Line};
@@ -23,6 +23,7 @@ pub fn compare(
     book: &Book,
     days: Range<u64>,
     computed: &[Charge],
+    basis: Basis,
 ) -> Result<Comparison, Error> {
     let covered = || invoice.days.iter().filter(|(_, day)| day.is_covered);
     let both: Days<'_> = covered()
@@ -41,8 +42,10 @@ pub fn compare(
         billed.entry(item).or_default().add(*amount);
     }
     let computed = computed.iter().filter(|charge| both.contains_key(&charge.day));
-    let mut lines = priced_lines(invoice.provider, book, &billed, computed)?;
-    lines.extend(billed.iter().filter_map(|(item, amount)| other_line(item, amount.nanousd())));
+    let mut lines = priced_lines(invoice.provider, book, &billed, computed, basis)?;
+    lines.extend(
+        billed.iter().filter_map(|(item, amount)| other_line(item, amount.nanousd(), basis)),
+    );
     lines.retain(|line| line.billed_nanousd != 0 || line.computed_nanousd != 0);
     lines.sort_by_key(|line| -(line.billed_nanousd - line.computed_nanousd).abs());
     Ok(Comparison {
@@ -55,7 +58,7 @@ pub fn compare(
     })
 }
 
-fn period(first_day: u64, last_day: u64) -> String {
+pub fn period(first_day: u64, last_day: u64) -> String {
     format!("{} to {}", Date::of_day(first_day), Date::of_day(last_day))
 }
 
@@ -65,6 +68,7 @@ fn priced_lines<'a>(
     book: &Book,
     billed: &BTreeMap<&Item, Amount>,
     computed: impl Iterator<Item = &'a Charge>,
+    basis: Basis,
 ) -> Result<Vec<Line>, Error> {
     let priced = billed.iter().filter_map(|(item, amount)| match item {
         Item::Priced { kind, class, measure } => Some((*kind, *class, *measure, *amount)),
@@ -92,7 +96,10 @@ fn priced_lines<'a>(
         what: what(provider, kind, class),
         billed_nanousd: sides.billed.nanousd(),
         computed_nanousd: sides.computed_nanousd,
-        why: causes::why(book, kind, class, &sides),
+        why: match basis {
+            Basis::Simulated => causes::why(book, kind, class, &sides),
+            Basis::Metered => causes::why_metered(book, kind, class, &sides),
+        },
     });
     Ok(lines.collect())
 }
@@ -120,9 +127,12 @@ fn what(provider: Provider, kind: ChargeKind, class: Option<&str>) -> String {
     class.map_or_else(|| name.to_owned(), |class| format!("{name} {link} {class}"))
 }
 
-fn other_line(item: &Item, billed_nanousd: i128) -> Option<Line> {
+fn other_line(item: &Item, billed_nanousd: i128, basis: Basis) -> Option<Line> {
     let (name, why) = match item {
         Item::Priced { .. } => return None,
+        Item::Feature(name) | Item::Adjustment(name) if basis == Basis::Metered => {
+            (name, "this is not metered: price books have list prices for objects only")
+        }
         Item::Feature(name) => (
             name,
             "this is not simulated, and no storage class changes it: see whether you still need it",

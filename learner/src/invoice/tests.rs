@@ -9,6 +9,8 @@ use vaultaire_proto::prices::books;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use super::*;
+use crate::metering::charges::Kind;
+use crate::metering::report::{DayCharge, StoreCosts};
 
 /// 2026-01-01.
 const DAY: u64 = 20_454;
@@ -319,4 +321,55 @@ fn what_cannot_be_compared_says_why() {
     assert_has(&compared(&bill, "azure-eastus", &[]).unwrap_err().to_string(), "is from Amazon S3");
     let mixed = read(&[("a", bill.as_bytes()), ("b", include_bytes!("samples/azure.parquet"))]);
     assert_has(&mixed.unwrap_err().to_string(), "of one provider");
+}
+
+/// Metering began on 1 January, and it is noon on the 4th. Each day has cost $23 for storage.
+fn metered() -> StoreCosts {
+    let charge = |day: u64| DayCharge {
+        day: format!("2026-01-{day:02}"),
+        tier: "cloud".to_owned(),
+        class: "STANDARD".to_owned(),
+        kind: Kind::Storage,
+        amount: 23_000_000_000,
+    };
+    StoreCosts {
+        from: DAY * DAY_S,
+        until: (DAY + 3) * DAY_S + DAY_S / 2,
+        whole_days_from: (DAY + 1) * DAY_S,
+        days: (1..=4).map(charge).collect(),
+        ..StoreCosts::default()
+    }
+}
+
+fn compared_with_metered(rows: &[String]) -> Result<Comparison, Error> {
+    let invoice = read(&[("bill", &report(rows))])?;
+    invoice.compare_metered(&books::named(AWS).unwrap(), &metered())
+}
+
+#[test]
+fn metered_costs_are_compared_on_whole_days() {
+    let more = row(3, "TimedStorage-ByteHrs,StandardStorage,2000,46");
+    let comparison = compared_with_metered(&[stored(1), stored(2), more, stored(4)]).unwrap();
+
+    assert_eq!(cents(&comparison), [("storage in STANDARD", 6900, 4600)]);
+    assert_has(comparison.lines[0].why.as_ref().unwrap(), "vaultaire verify");
+}
+
+#[test]
+fn a_metered_line_tells_another_price_from_another_quantity() {
+    let cheaper = row(2, "TimedStorage-ByteHrs,StandardStorage,1000,20");
+    let comparison = compared_with_metered(&[cheaper]).unwrap();
+
+    let why = comparison.lines[0].why.as_ref().unwrap();
+    assert_has(why, "$0.02 a GB-month");
+    assert!(why.ends_with("`vaultaire tier prices`"), "{why}");
+}
+
+#[test]
+fn a_bill_of_days_that_were_not_fully_metered_says_so() {
+    let notes = compared_with_metered(&[stored(4)]).unwrap().notes;
+    assert_has(&notes.concat(), "expect differences");
+
+    let error = compared_with_metered(&[stored(9)]).unwrap_err();
+    assert_has(&error.to_string(), "metered from 2026-01-01");
 }

@@ -55,6 +55,21 @@ pub struct Savings {
     /// None: time and traffic are real. The caller that carries out plans adds it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub demonstration: Option<Demonstration>,
+    /// The first midnight from which the costs of cloud backends are metered. None: all are estimates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metered_from: Option<u64>,
+    /// The part of the costs that metering replaces, by bucket, tier and day since 1970. Only a new
+    /// plan has it.
+    #[serde(skip)]
+    pub estimates: BTreeMap<(String, String, u64), Estimate>,
+}
+
+/// What the access log says that a bucket has cost in a cloud backend on one day.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Estimate {
+    pub storage: i64,
+    /// Including `storage`.
+    pub total: i64,
 }
 
 /// How far a demonstration has come, whose time and traffic are made up.
@@ -86,9 +101,15 @@ impl Savings {
 
     /// Adds to a bucket's bill what only the cluster has caused on some day since 1970, such as a listing.
     pub fn charge(&mut self, bucket: &str, day: u64, amount: i64) {
+        self.adjust(bucket, day, 0, amount);
+    }
+
+    /// Adds to both costs of a bucket on some day since 1970. The amounts may be negative.
+    pub fn adjust(&mut self, bucket: &str, day: u64, all_hot: i64, paid: i64) {
         let own = self.buckets.entry(bucket.to_owned()).or_default();
-        own.paid = own.paid.saturating_add(amount);
-        self.add_day(Day { day: Date::of_day(day).to_string(), all_hot: 0, paid: amount });
+        own.all_hot = own.all_hot.saturating_add(all_hot);
+        own.paid = own.paid.saturating_add(paid);
+        self.add_day(Day { day: Date::of_day(day).to_string(), all_hot, paid });
     }
 
     /// Adds the moves of a plan that is carried out to those before.

@@ -69,7 +69,7 @@ pub fn client_byte(book: &Book) -> ExactAmount {
 }
 
 /// Azure has a name of its own for the fastest restore.
-fn common_name(speed: &str) -> &str {
+pub(crate) fn common_name(speed: &str) -> &str {
     if speed == "high" { "expedited" } else { speed }
 }
 

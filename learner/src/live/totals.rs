@@ -7,14 +7,15 @@ use vaultaire_proto::prices::calendar::{MONTH_TICKS, Ticks};
 use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::ledger::Ledger;
+use crate::bill::ledger::{BillLine, Ledger};
+use crate::bill::pricing::ChargeKind;
 use crate::bill::report::Bill;
 use crate::error::Error;
 use crate::live::compared;
 use crate::live::day::{BucketRules, Day};
 use crate::live::placed::Place;
 use crate::live::proposals::Proposal;
-use crate::live::savings::{self, Move, OfBucket, OfTier, Savings, nano_usd, rounded};
+use crate::live::savings::{self, Estimate, Move, OfBucket, OfTier, Savings, nano_usd, rounded};
 use crate::logs::Names;
 use crate::objects::history::{Life, Window};
 
@@ -101,6 +102,7 @@ impl<'a> Totals<'a> {
             rules: compared::names().map(str::to_owned).zip(compared).collect(),
             tiers: tiers.collect::<Result<_, Error>>()?,
             unpriced_objects: self.unpriced_objects,
+            estimates: estimates(&self.paid, day)?,
             ..Savings::default()
         };
         savings.rules.retain(|name, _| compared::is_possible(name, day.book));
@@ -132,6 +134,42 @@ impl Stock {
         self.size_bytes = self.size_bytes.saturating_add(other.size_bytes);
         self.in_a_tick += other.in_a_tick;
     }
+}
+
+/// The charges in cloud backends that are metered too.
+fn estimates(
+    paid: &Ledger<'_>,
+    day: &Day<'_>,
+) -> Result<BTreeMap<(String, String, u64), Estimate>, Error> {
+    let mut estimates: BTreeMap<(String, String, u64), Estimate> = BTreeMap::new();
+    paid.lines(|line: BillLine| {
+        let bucket = &day.objects.buckets()[line.bucket as usize];
+        let tier = &day.book.tiers[line.tier];
+        let is_store = day.buckets.get(bucket).is_some_and(|rules| {
+            rules.in_place.is_none() && rules.terms.stores.contains(&tier.name)
+        });
+        let is_metered = match line.kind {
+            ChargeKind::Storage => tier.native.is_none(),
+            // This egress is to clients, not from the store.
+            ChargeKind::Monitoring | ChargeKind::Egress => false,
+            ChargeKind::Requests
+            | ChargeKind::Retrieval
+            | ChargeKind::Transitions
+            | ChargeKind::EarlyDelete
+            | ChargeKind::RestoreCopy => true,
+        };
+        if !is_store || !is_metered {
+            return;
+        }
+
+        let amount = i64::try_from(line.amount.0).unwrap_or(i64::MAX);
+        let estimate = estimates.entry((bucket.clone(), tier.name.clone(), line.day)).or_default();
+        estimate.total = estimate.total.saturating_add(amount);
+        if line.kind == ChargeKind::Storage {
+            estimate.storage = amount;
+        }
+    })?;
+    Ok(estimates)
 }
 
 /// Each day on which something was charged.

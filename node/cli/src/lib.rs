@@ -379,6 +379,8 @@ mod tests {
             "vaultaire tier move s3://photos/2023/ --prefix --to cold --dry-run --json",
             "vaultaire tier bucket photos --tiers hot,cold --live --risk 1month",
             "vaultaire savings --bucket photos --json",
+            "vaultaire savings --stores",
+            "vaultaire savings --bill report.csv --bill-tier cold --bill-bucket acme-cold",
             "vaultaire tier plan --compare",
             "vaultaire explain s3://photos/a.jpg",
             "vaultaire simulate --cluster --policies stay",

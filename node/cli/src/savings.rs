@@ -1,5 +1,7 @@
 //! `vaultaire savings` and `vaultaire tier plan`: what tiers have saved, net of every fee.
 
+mod stores;
+
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
@@ -8,6 +10,7 @@ use serde_json::json;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::live::savings::{Day, Demonstration, Planned, Savings};
 use vaultaire_learner::live::terms::COPIES_COUNTED;
+use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_runtime::admin;
 
 use crate::client::{NodeArgs, Target};
@@ -22,6 +25,11 @@ pub struct Args {
     /// Show only this bucket: its costs, tier usage and planned moves.
     #[arg(long)]
     bucket: Option<String>,
+    /// Show the metered costs of cloud backends in this month and the last, for all buckets together.
+    #[arg(long, conflicts_with = "bucket")]
+    stores: bool,
+    #[command(flatten)]
+    comparison: stores::BillArgs,
     #[command(flatten)]
     target: Target,
 }
@@ -50,6 +58,13 @@ struct AllSavings<'plan> {
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    if args.stores {
+        return stores::show(&args.target, output).await;
+    }
+    if !args.comparison.bill.is_empty() {
+        return stores::compare(&args.comparison, &args.target, output).await;
+    }
+
     let client = args.target.connect().await?;
     let request = admin::GetSavingsRequest {};
     let bucket = args.bucket.as_deref();
@@ -131,6 +146,12 @@ fn text(savings: &Savings) -> String {
             .iter()
             .map(|(bucket, why)| format!("objects of {bucket} are not moved, because {why}\n")),
     );
+    if let Some(from_s) = savings.metered_from {
+        text += &format!(
+            "the costs of cloud backends are metered from {}; `vaultaire savings --stores` shows them\n",
+            Date::of_day(from_s / DAY_S)
+        );
+    }
     if savings.owed > 0 {
         text += &format!(
             "{} in early deletion fees would be due if all objects were deleted now (minimum storage duration)\n",

@@ -57,6 +57,8 @@ fn savings() -> Savings {
         owed: 0,
         unpriced_objects: 0,
         demonstration: None,
+        metered_from: None,
+        estimates: BTreeMap::new(),
         book: "aws-us-east-1".to_owned(),
         days: (0..60).map(day).collect(),
         buckets: buckets.into_iter().map(|(name, of)| (name.to_owned(), of)).collect(),

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use futures::future::try_join_all;
@@ -12,7 +13,8 @@ use vaultaire_learner::live::quote::quotes;
 use vaultaire_learner::live::savings::OfTier;
 use vaultaire_proto::catalog::{ListItem, ListVersions, queries};
 use vaultaire_proto::command::VersionSelector;
-use vaultaire_proto::object::{Version, VersionEntry};
+use vaultaire_proto::id::form::MEMBER_OVERHEAD_BYTES;
+use vaultaire_proto::object::{Location, Version, VersionEntry};
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{Consistency, ObjectKey};
@@ -157,6 +159,7 @@ async fn of_folder(
         ..ListVersions::default()
     };
     let mut sums: BTreeMap<String, admin::StorageCost> = BTreeMap::new();
+    let mut known_packs: BTreeMap<Location, Option<admin::Pack>> = BTreeMap::new();
     for _ in 0..pages {
         let page = queries::list_versions(catalog, FRESH, list.clone()).await?;
         for item in page.items {
@@ -168,7 +171,16 @@ async fn of_folder(
                 .key_marker
                 .strip_prefix(prefix)
                 .and_then(|rest| rest.split_inclusive('/').next());
-            add(sums.entry(below.unwrap_or_default().to_owned()).or_default(), &version, &facts);
+            let pack = match version.pack().map(|pack| known_packs.entry(pack)) {
+                None => None,
+                Some(Entry::Occupied(known)) => known.into_mut().as_ref(),
+                Some(Entry::Vacant(unknown)) => {
+                    let pack = packs::describe(catalog, Some(*unknown.key())).await?;
+                    unknown.insert(pack).as_ref()
+                }
+            };
+            let sum = sums.entry(below.unwrap_or_default().to_owned()).or_default();
+            add(sum, &version, pack, &facts);
         }
         if !page.truncated {
             list.key_marker.clear();
@@ -180,7 +192,12 @@ async fn of_folder(
 }
 
 /// A tier without a price counts as the one of new objects.
-fn add(sum: &mut admin::StorageCost, version: &Version, facts: &BucketFacts) {
+fn add(
+    sum: &mut admin::StorageCost,
+    version: &Version,
+    pack: Option<&admin::Pack>,
+    facts: &BucketFacts,
+) {
     sum.size_bytes += version.size_bytes;
     sum.spared_bytes += version.spared_bytes;
     let Some(book) = &facts.book else { return };
@@ -195,8 +212,23 @@ fn add(sum: &mut admin::StorageCost, version: &Version, facts: &BucketFacts) {
     let month = price(version.billed_bytes());
     // A tier's minimum size may take back what compression spares.
     let spared = if version.spared_bytes > 0 { price(version.size_bytes) - month } else { 0 };
+    let month = match pack.zip(tier) {
+        Some((pack, tier)) => share_of_pack(book, tier, pack, version.billed_bytes()),
+        None => month,
+    };
     sum.month_nano_usd = Some(sum.month_nano_usd().saturating_add(month));
     sum.spared_month_nano_usd = Some(sum.spared_month_nano_usd().saturating_add(spared));
+}
+
+/// The members that are left pay for the whole pack, each by its size.
+fn share_of_pack(book: &Book, tier: usize, pack: &admin::Pack, size_bytes: u64) -> i64 {
+    let single = packs::book_as_stored(book, Some(tier), None);
+    let whole = quotes(&single, pack.size_bytes, None, 0).get(tier).map_or(0, |quote| quote.month);
+
+    let own_bytes = size_bytes + MEMBER_OVERHEAD_BYTES;
+    let all_bytes = pack.live_bytes + u64::from(pack.live_members) * MEMBER_OVERHEAD_BYTES;
+    let share = i128::from(whole) * i128::from(own_bytes) / i128::from(all_bytes.max(own_bytes));
+    i64::try_from(share).unwrap_or(i64::MAX)
 }
 
 async fn locate(

@@ -236,6 +236,16 @@ metrics! {
         "1 if the tier is above its watermark and cannot be relieved, reported by the control group leader";
     overdue_packs: Number = "pack_erasures_overdue",
         "Packs that retain deleted data longer than their bucket allows, in shards that this node leads";
+    store_spend: Family<TierLabel, Counter<f64, AtomicU64>> = "store_spend_dollars",
+        "Metered charges that this node caused at the cloud backend, without storage";
+    store_spend_hour: Gauge<f64, AtomicU64> = "store_spend_last_hour_dollars",
+        "Metered charges that this node caused at all cloud backends in the last hour, without storage";
+    store_spend_threshold: Gauge<f64, AtomicU64> = "store_spend_threshold_dollars",
+        "The cluster's spending in one hour above which it is unusual: the cost of an average day";
+    store_billed: TierNumbers = "store_billed_bytes",
+        "Bytes that the cloud backend bills, with garbage, unused pack space and minimum sizes, reported by the control group leader";
+    store_live: TierNumbers = "store_live_bytes",
+        "Bytes of existing versions and parts in the cloud backend, reported by the control group leader";
     logged_accesses: Counter = "logged_accesses",
         "Requests that this node stored in the access log";
     unlogged_accesses: Counter = "unlogged_accesses",
@@ -433,6 +443,27 @@ impl Metrics {
     pub fn copies_sent(&self, copies: usize, bytes: u64) {
         self.tiered_copies.inc_by(u64::try_from(copies).unwrap_or(u64::MAX));
         self.tiered_bytes.inc_by(bytes);
+    }
+
+    pub fn store_spent(&self, tier: &str, nano_usd: i64) {
+        let label = TierLabel { tier: tier.to_owned() };
+        self.store_spend.get_or_create(&label).inc_by(nano_usd as f64 / 1e9);
+    }
+
+    pub fn store_spend_checked(&self, last_hour_nano_usd: i64, threshold_nano_usd: i64) {
+        self.store_spend_hour.set(last_hour_nano_usd as f64 / 1e9);
+        self.store_spend_threshold.set(threshold_nano_usd as f64 / 1e9);
+    }
+
+    /// Replaces the tiers of cloud backends, each with its billed and its live bytes.
+    pub fn stores_scanned(&self, tiers: Vec<(String, u64, u64)>) {
+        self.store_billed.clear();
+        self.store_live.clear();
+        for (tier, billed_bytes, live_bytes) in tiers {
+            let label = TierLabel { tier };
+            self.store_billed.get_or_create(&label).set(billed_bytes);
+            self.store_live.get_or_create(&label).set(live_bytes);
+        }
     }
 
     pub fn accesses_stored(&self, count: usize) {

@@ -44,9 +44,9 @@ use vaultaire_keys::encryption::health::KeyHealth;
 use vaultaire_learner::live::savings::Savings;
 use vaultaire_notifications::webhooks;
 use vaultaire_notifications::webhooks::WebhooksContext;
-use vaultaire_planning::learning;
 use vaultaire_planning::learning::PlanningContext;
 use vaultaire_planning::learning::planner::Planner;
+use vaultaire_planning::{learning, metering};
 use vaultaire_replication::regions::ReplicationContext;
 use vaultaire_replication::{regions, sites};
 use vaultaire_router::custody::Custodian;
@@ -176,6 +176,7 @@ impl NodeParts<'_> {
             learning::routes(&planning),
             learning::log_files::routes(&planning),
             learning::adopted::routes(&planning),
+            metering::routes(&planning.planner.meter),
             costs::routes(&analytics),
             inventory::routes(&analytics),
             postgres::routes(&analytics),

@@ -28,6 +28,7 @@ use vaultaire_identity::roles::providers::OpenIdProviders;
 use vaultaire_keys::encryption::unsealer::SecretUnsealer;
 use vaultaire_notifications::webhooks::greeter::Greeter;
 use vaultaire_planning::learning::planner::Planner;
+use vaultaire_planning::metering::StoreMeter;
 use vaultaire_proto::catalog::WAIT_MAX;
 use vaultaire_replication::regions::homecoming::Homecoming;
 use vaultaire_replication::sites::service::SiteService;
@@ -87,6 +88,8 @@ pub struct Node {
     epochs: Arc<Epochs>,
     /// `None` if no access log is kept.
     log: Option<Arc<Mutex<AccessLogWriter>>>,
+    /// `None` until the node serves.
+    meter: Option<Arc<StoreMeter>>,
     ready: Arc<NodeReadiness>,
     live: Arc<LiveSettings>,
     pool: Arc<PeerPool>,
@@ -167,6 +170,7 @@ impl Node {
                 groups: Arc::clone(&engine.groups),
                 epochs: Arc::clone(&engine.epochs),
                 log: None,
+                meter: None,
                 ready: Arc::clone(&http_state.ready),
                 live,
                 pool: Arc::clone(&engine.pool),
@@ -256,7 +260,11 @@ impl Node {
             self.store_access_log(&engine, &metrics, (&notes, &objects), every);
         }
         let runner = Arc::new(Runner::new(settings.functions_socket.clone()));
+        let run = NodeRun { node: engine.node, incarnation: engine.incarnation };
+        let meter = Arc::new(StoreMeter::new(objects.clone(), Arc::clone(&metrics), run));
+        self.meter = Some(Arc::clone(&meter));
         let planner = Arc::new(Planner {
+            meter,
             functions: Arc::new(FunctionCaller { runner, objects: objects.clone() }),
             objects,
             notes: Arc::clone(&notes),
@@ -402,6 +410,11 @@ impl Node {
             if tokio::time::timeout(CLOSE_MAX, stored).await.is_err() {
                 tracing::warn!("the end of the access log could not be stored in time and is lost");
             }
+        }
+        if let Some(meter) = &self.meter
+            && !matches!(tokio::time::timeout(CLOSE_MAX, meter.close()).await, Ok(Ok(())))
+        {
+            tracing::warn!("the latest usage of cloud backends could not be stored and is lost");
         }
         if tokio::time::timeout(CLOSE_MAX, self.epochs.close_all()).await.is_err() {
             tracing::info!(

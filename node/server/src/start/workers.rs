@@ -41,6 +41,8 @@ use vaultaire_notifications::webhooks::sender::{self, EventSender};
 use vaultaire_planning::capacity::{self, WatermarkKeeper};
 use vaultaire_planning::learning::planner::Planner;
 use vaultaire_planning::learning::schedule::{self, DailyPlanner};
+use vaultaire_planning::metering;
+use vaultaire_planning::metering::scan::Scanner;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::PACKS_LEVEL;
 use vaultaire_proto::{Consistency, GroupId};
@@ -163,6 +165,10 @@ pub fn spawn_all(
             => |relinker, node| relinker.step(&node.recovery, &node.context);
         "scrub", scrub::PAUSE, Scrubber::new(settings.repair.scrub_every, data_dir)
             => |scrubber, node| scrubber.step(&node.data);
+
+        "metering", metering::PAUSE, Arc::clone(&planner.meter) => |meter, _| meter.step();
+        "stored-bytes", metering::PAUSE, Scanner::new(Arc::clone(&planner.meter))
+            => |scanner, node| scanner.step(&node.engine.groups);
 
         "watermarks", capacity::PAUSE, WatermarkKeeper::new(Arc::clone(&planner), Arc::clone(&live.moves))
             => |keeper, node| keeper.step(&node.data);

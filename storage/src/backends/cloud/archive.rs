@@ -1,6 +1,7 @@
 //! Archives of AWS and Azure, whose blobs must be restored before they can be read. AWS keeps a
 //! readable copy for some days. Azure moves the blob itself, so it has to be moved back later.
 
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use http::header::{HeaderName, HeaderValue};
@@ -15,6 +16,7 @@ use super::client::RawRequest;
 use super::observe::{Failure, watch};
 use crate::backend::{BackendKind, RestoreOrder, RestoreStatus};
 use crate::error::Error;
+use crate::metering::{self, Event, EventKind};
 
 /// Where blobs of Azure are while they can be read. Leaving it early costs nothing.
 const READABLE: &str = "Hot";
@@ -40,8 +42,23 @@ pub async fn restore(
         Err(failure) if failure.seen.status == Some(409) => Ok(RestoreStatus::Underway),
         Err(failure) => Err(cloud.subject("restore", key, Effect::Repeatable).classify(failure)),
         // A copy that was there stays readable, for longer. Some stores restore at once.
-        Ok(()) => Ok(status(cloud, key).await?.unwrap_or(RestoreStatus::Underway)),
+        Ok(()) => {
+            meter(cloud, key, order, before);
+            Ok(status(cloud, key).await?.unwrap_or(RestoreStatus::Underway))
+        }
     }
+}
+
+/// Records an accepted request. `before` is the blob's status before it.
+fn meter(cloud: &Cloud, key: &BackendKey, order: RestoreOrder, before: Option<RestoreStatus>) {
+    let Some(blob) = metering::blob_of(key.as_str()) else { return };
+    let kind = match before {
+        Some(RestoreStatus::Readable { until: Some(expires) }) => {
+            EventKind::Renewal { expires, days: order.days }
+        }
+        Some(_) | None => EventKind::Restore { speed: order.speed, days: order.days },
+    };
+    metering::record(Event { backend: Arc::from(cloud.name.as_str()), blob, kind });
 }
 
 /// Moves a blob of Azure back to the archive. At AWS the copy goes by itself.

@@ -124,7 +124,7 @@ impl Http {
         let adapter = |endpoint: &Endpoint, peer| {
             let client = outbound::client::HttpClient::new(endpoint, Role::Backend, name);
             let client = client.map_err(|error| wrong(error.to_string()))?;
-            Ok::<_, Error>(HttpClient::new(Adapter { client, peer }))
+            Ok::<_, Error>(HttpClient::new(Adapter { client, peer, backend: Arc::from(name) }))
         };
         let url_segments = url.path().split('/').filter(|segment| !segment.is_empty()).count();
         let store = Peer::Store { bucket_depth: url_segments + bucket_segments };

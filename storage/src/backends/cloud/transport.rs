@@ -2,6 +2,7 @@
 //! requests is sent once.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use async_trait::async_trait;
@@ -17,6 +18,7 @@ use object_store::client::{
 use parking_lot::Mutex;
 
 use crate::error::Source;
+use crate::metering::Attempt;
 use crate::outbound::client::{Body, HttpClient, SendOptions};
 use crate::outbound::failure::Failure;
 use crate::outbound::operation;
@@ -26,6 +28,8 @@ use crate::outbound::transport::Chunks;
 pub struct Adapter {
     pub client: HttpClient,
     pub peer: Peer,
+    /// The name under which requests to the store are metered.
+    pub backend: Arc<str>,
 }
 
 /// Who receives the requests, which decides the names that they are counted under.
@@ -49,6 +53,9 @@ impl HttpService for Adapter {
             Peer::CredentialService => "GetCredentials",
         };
 
+        let attempt = matches!(self.peer, Peer::Store { .. })
+            .then(|| Attempt::begin(&self.backend, operation, request.uri().path()));
+
         let (mut head, body) = request.into_parts();
         head.uri = normalized(head.uri);
         let body = match body.content_length() {
@@ -62,6 +69,10 @@ impl HttpService for Adapter {
 
         let request = http::Request::from_parts(head, body);
         let response = self.client.send(request, SendOptions::once(operation)).await;
+        let response = match attempt {
+            Some(attempt) => attempt.finish(response),
+            None => response,
+        };
         let response = response.map_err(to_library_error)?;
         Ok(response.map(|chunks| HttpResponseBody::new(ResponseBody(Mutex::new(chunks)))))
     }

@@ -19,6 +19,7 @@ use vaultaire_proto::row::Garbage;
 use vaultaire_proto::steps::{self, CrashPoint};
 use vaultaire_proto::{BackendId, Consistency, GroupId, Operation};
 use vaultaire_storage::backend::Backend;
+use vaultaire_storage::metering::{self, Event, EventKind};
 
 use crate::data::DataContext;
 use crate::garbage::deletions::{DELETES_IN_FLIGHT, Unreferenced, delete_all};
@@ -147,6 +148,7 @@ async fn collect_shard(
             context.proposer.commit_accepted("garbage", shard, operation).await?;
             steps::reach(CrashPoint::GarbageCollected);
             context.metrics.garbage_collected(collected);
+            meter_deletions(backend.as_ref(), &due, &deleted);
         }
 
         let postponed = check.postpone_rest(&deleted, context.collected_until().await?).await?;
@@ -156,6 +158,18 @@ async fn collect_shard(
         }
     }
     Ok(())
+}
+
+/// A store may charge for an early deletion. Call it after the commit, which happens once per blob.
+fn meter_deletions(backend: &dyn Backend, due: &[Garbage], deleted: &[Location]) {
+    if backend.kind().is_of_node() {
+        return;
+    }
+    let name: Arc<str> = Arc::from(backend.name());
+    for row in due.iter().filter(|row| deleted.contains(&row.location)) {
+        let kind = EventKind::Deletion { size_bytes: row.size_bytes };
+        metering::record(Event { backend: Arc::clone(&name), blob: row.location.key, kind });
+    }
 }
 
 /// Deletes the bytes of a page of garbage. Returns the blobs that are certainly deleted, and an

@@ -72,6 +72,13 @@ impl NightlyPlan<'_> {
         let compare = wanted.compare || month(former.until) != month(now_s);
         let mut planned = self.plan(book.clone(), rules.clone(), (planned_s, compare)).await?;
         let savings = &mut planned.savings;
+        if wanted.all {
+            planner.meter.rescan().await?;
+        }
+        // The days of a demonstration are not those of the meter.
+        if planner.notes.clock.haste.is_none() {
+            planner.meter.apply_to(savings, buckets, &book, &rules).await?;
+        }
         if !compare && !is_future {
             (savings.rules, savings.least, savings.compared) =
                 (former.rules, former.least, former.compared);

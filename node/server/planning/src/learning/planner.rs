@@ -23,6 +23,7 @@ use super::nightly::NightlyPlan;
 use crate::learning::adopted::ledger::AdoptionLedger;
 use crate::learning::adopted::night::AdoptedNight;
 use crate::learning::adopted::{journal, store_log};
+use crate::metering::StoreMeter;
 
 /// The ledger of the cluster's own buckets, in the internal bucket.
 pub const SAVINGS: &str = "learner/savings.json";
@@ -33,6 +34,7 @@ pub struct Planner {
     pub notes: Arc<AccessLogBuffer>,
     pub digests: Digests,
     pub functions: Arc<FunctionCaller>,
+    pub meter: Arc<StoreMeter>,
     /// Held while a plan is made or the log is tidied up.
     pub lock: Arc<Mutex<()>>,
 }

@@ -1,0 +1,214 @@
+//! Prices measured quantities. Money is in nano-dollars.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use vaultaire_proto::money::NanoUsd;
+use vaultaire_proto::prices::calendar::DAY_S;
+use vaultaire_proto::prices::exact::ExactAmount;
+use vaultaire_proto::prices::{Book, Tier};
+
+use crate::error::Error;
+use crate::lifecycle::provider::Provider;
+use crate::live::savings::rounded;
+use crate::live::terms::{self, TO_NODES};
+use crate::metering::quantities::{Records, Stored, Usage};
+
+/// The cluster's price book with the provider's names, and what its stores are in that book.
+#[derive(Clone, Debug)]
+pub struct StorePrices {
+    pub book: Book,
+    /// The index in the book of each tier of cloud backends. None: the tier has no price.
+    pub classes: BTreeMap<String, Option<usize>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kind {
+    Storage,
+    Requests,
+    Retrieval,
+    EarlyDeletion,
+    RestoredCopies,
+    Egress,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Charge {
+    pub kind: Kind,
+    /// The index in the book of the storage class under which the provider bills it.
+    pub class: usize,
+    pub amount: i64,
+}
+
+/// What one store has cost on one day.
+#[derive(Clone, Debug)]
+pub struct StoreDay {
+    pub day: u64,
+    pub tier: String,
+    pub class: usize,
+    /// False: some charges of the day are known to be missing.
+    pub is_complete: bool,
+    /// By the ID of a bucket, or `SHARED`.
+    pub accounts: BTreeMap<u64, Account>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Account {
+    pub charges: Vec<Charge>,
+    pub billed_byte_seconds: u128,
+    /// The part of the storage charge that is for live bytes.
+    pub live_storage: i64,
+}
+
+impl Account {
+    pub fn total(&self) -> i64 {
+        self.charges.iter().map(|charge| charge.amount).sum()
+    }
+}
+
+impl StorePrices {
+    /// None: the tier is not one of cloud backends, or has no price.
+    pub fn class_of(&self, tier: &str) -> Option<usize> {
+        self.classes.get(tier).copied().flatten()
+    }
+
+    /// Prices every store on each metered day within a time, which begins at a midnight.
+    pub fn days(&self, records: &Records, time_s: Range<u64>) -> Result<Vec<StoreDay>, Error> {
+        let Some(first_day) = records.first_day else { return Ok(Vec::new()) };
+        let mut days = Vec::new();
+
+        for day in first_day.max(time_s.start / DAY_S)..time_s.end.div_ceil(DAY_S) {
+            let is_recorded = day > first_day && !records.damaged_days.contains(&day);
+            let stored = records.stored_during(day, time_s.end);
+
+            for tier in self.classes.keys() {
+                let Some(class) = self.class_of(tier) else { continue };
+                let usage = records.usage.get(&day).and_then(|usage| usage.get(tier));
+                let is_priced =
+                    usage.is_none_or(|usage| usage.values().all(|one| one.unpriced_events == 0));
+
+                days.push(StoreDay {
+                    day,
+                    tier: tier.clone(),
+                    class,
+                    is_complete: is_recorded && is_priced,
+                    accounts: self.accounts(class, day, usage, stored.get(tier))?,
+                });
+            }
+        }
+        Ok(days)
+    }
+
+    pub fn of_usage(&self, class: usize, day: u64, usage: &Usage) -> Result<Vec<Charge>, Error> {
+        let book = &self.book;
+        let own = &book.tiers[class];
+        let default_class = self.default_class(class);
+        let default = &book.tiers[default_class];
+
+        let blob_requests = self.each(own.requests.put, usage.puts)
+            + self.each(own.requests.copy, usage.copies)
+            + self.each(own.requests.part, usage.parts)
+            + self.each(own.requests.get, usage.gets);
+        let bucket_requests = self.each(default.requests.list, usage.lists)
+            + self.each(default.requests.get, usage.bucket_gets);
+        let retrieval = book.for_bytes(own.retrieval, usage.read_bytes) + self.restores(own, usage);
+        let early_deletion = self.rent(own.storage, usage.early_byte_seconds, day);
+        let copies = self.rent(book.hot_tier().storage, usage.restored_byte_seconds, day);
+
+        let egress_price = terms::egress(book, TO_NODES).unwrap_or_default();
+        let egress = book.for_bytes(egress_price, usage.read_bytes + usage.other_bytes);
+
+        self.to_charges(&[
+            (Kind::Requests, class, blob_requests),
+            (Kind::Requests, default_class, bucket_requests),
+            (Kind::Retrieval, class, retrieval),
+            (Kind::EarlyDeletion, class, early_deletion),
+            (Kind::RestoredCopies, class, copies),
+            (Kind::Egress, class, egress),
+        ])
+    }
+
+    /// The cost of storing something for one tick. None: the class moves blobs between prices by
+    /// itself, so that only the provider knows.
+    pub fn storage(&self, class: usize, stored: &Stored) -> Option<ExactAmount> {
+        let own = &self.book.tiers[class];
+        let overhead_bytes = stored.blobs * u128::from(own.overhead_hot_bytes);
+        let amount = self.tick(own.storage, stored.billed_bytes)
+            + self.tick(self.book.hot_tier().storage, overhead_bytes);
+        own.native.is_none().then_some(amount)
+    }
+
+    fn accounts(
+        &self,
+        class: usize,
+        day: u64,
+        usage: Option<&BTreeMap<u64, Usage>>,
+        stored: Option<&BTreeMap<u64, Stored>>,
+    ) -> Result<BTreeMap<u64, Account>, Error> {
+        let mut accounts: BTreeMap<u64, Account> = BTreeMap::new();
+        for (bucket, usage) in usage.into_iter().flatten() {
+            accounts.entry(*bucket).or_default().charges = self.of_usage(class, day, usage)?;
+        }
+
+        for (bucket, sums) in stored.into_iter().flatten() {
+            let account = accounts.entry(*bucket).or_default();
+            account.billed_byte_seconds = sums.billed_bytes;
+            let Some(storage) = self.storage(class, sums) else { continue };
+
+            let storage = storage.times(self.ticks_per_second(day));
+            account.charges.extend(self.to_charges(&[(Kind::Storage, class, storage)])?);
+
+            let live = self.rent(self.book.tiers[class].storage, sums.live_bytes, day);
+            account.live_storage = rounded(&self.book, live)?;
+        }
+        Ok(accounts)
+    }
+
+    /// Amazon S3 bills requests that are about no object as STANDARD, whatever the objects' class.
+    fn default_class(&self, class: usize) -> usize {
+        let is_amazon = self.book.provider == Provider::Amazon.name();
+        self.book.tier("STANDARD").filter(|_| is_amazon).unwrap_or(class)
+    }
+
+    /// A speed that the class lacks is priced as the book's own choice.
+    fn restores(&self, class: &Tier, usage: &Usage) -> ExactAmount {
+        let amounts = usage.restores.iter().filter_map(|(name, restores)| {
+            let speed =
+                class.speeds.iter().find(|speed| terms::common_name(&speed.name) == name.as_str());
+            let price = speed.map(|speed| speed.restore).or(class.restore)?;
+            let requests = self.each(price.request, restores.requests);
+            Some(requests + self.book.for_bytes(price.retrieval, restores.size_bytes))
+        });
+        amounts.sum()
+    }
+
+    fn each(&self, price: NanoUsd, count: u64) -> ExactAmount {
+        self.book.once(price).times(i128::from(count))
+    }
+
+    fn rent(&self, price: NanoUsd, byte_seconds: u128, day: u64) -> ExactAmount {
+        self.tick(price, byte_seconds).times(self.ticks_per_second(day))
+    }
+
+    fn tick(&self, price: NanoUsd, bytes: u128) -> ExactAmount {
+        self.book.rent(price, 1).times(i128::try_from(bytes).unwrap_or(i128::MAX))
+    }
+
+    fn ticks_per_second(&self, day: u64) -> i128 {
+        self.book.ticks(day * DAY_S, day * DAY_S + 1)
+    }
+
+    /// Leaves out what rounds to zero.
+    fn to_charges(&self, amounts: &[(Kind, usize, ExactAmount)]) -> Result<Vec<Charge>, Error> {
+        let mut charges = Vec::new();
+        for &(kind, class, amount) in amounts {
+            let amount = rounded(&self.book, amount)?;
+            if amount != 0 {
+                charges.push(Charge { kind, class, amount });
+            }
+        }
+        Ok(charges)
+    }
+}

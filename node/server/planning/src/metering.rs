@@ -1,0 +1,211 @@
+//! Meters cloud backends: the requests that reach them, and the bytes that they hold. The learner's
+//! `metering` prices these quantities; this module measures and stores them. Metering begins once the
+//! cluster has a price book and a cloud backend, and every node's release supports it.
+//!
+//! In reading order: `stores` (what is metered), `records` (objects in the internal bucket), `usage`
+//! (every node attributes its own requests), `recorder` (stores them), `alert` (unusual spending),
+//! `scan` (one node counts the stored bytes).
+
+mod stores;
+mod records;
+mod usage;
+mod recorder;
+mod alert;
+pub mod scan;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+use vaultaire_cluster::error::Error;
+use vaultaire_data::accesses::objects::InternalBucket;
+use vaultaire_data::accesses::writer::NodeRun;
+use vaultaire_data::pricing::gather::TieredBuckets;
+use vaultaire_learner::live::day::BucketRules;
+use vaultaire_learner::live::savings::Savings;
+use vaultaire_learner::metering::buckets::{self, TieredBucket};
+use vaultaire_learner::metering::report::StoreCosts;
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::{DAY_S, Date};
+use vaultaire_runtime::grpc::handler::reads;
+use vaultaire_runtime::metrics::Metrics;
+use vaultaire_runtime::{admin, handlers};
+
+use crate::metering::alert::SpendAlert;
+use crate::metering::recorder::Recorder;
+use crate::metering::stores::Stores;
+
+pub const PAUSE: Duration = Duration::from_secs(2);
+
+/// How long a report waits for this node's latest usage to be stored.
+const FLUSH_MAX: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub struct StoreMeter {
+    objects: InternalBucket,
+    metrics: Arc<Metrics>,
+    /// Whether the last step found something to meter.
+    is_active: AtomicBool,
+    recorder: Mutex<Recorder>,
+    alert: Mutex<SpendAlert>,
+}
+
+handlers! {
+    context: StoreMeter;
+    GetStoreCostsRequest => get_store_costs, reads;
+}
+
+impl StoreMeter {
+    pub fn new(objects: InternalBucket, metrics: Arc<Metrics>, run: NodeRun) -> Self {
+        Self {
+            objects,
+            metrics,
+            is_active: AtomicBool::new(false),
+            recorder: Mutex::new(Recorder::new(run)),
+            alert: Mutex::new(SpendAlert::new()),
+        }
+    }
+
+    /// Adds up this node's requests, checks the spending, and stores the usage if that is due.
+    pub async fn step(&self) {
+        let stores = match Stores::read(&self.objects).await {
+            Ok(stores) => stores,
+            Err(error) => {
+                tracing::debug!(%error, "the prices of cloud backends are not known; will retry");
+                return;
+            }
+        };
+        self.is_active.store(stores.is_some(), Ordering::Relaxed);
+        let Some(stores) = stores else {
+            drop(vaultaire_storage::metering::take());
+            return;
+        };
+
+        let mut recorder = self.recorder.lock().await;
+        let last_hour = recorder.collect(&self.objects, &stores, &self.metrics).await;
+        self.alert.lock().await.check(&self.objects, &stores, &self.metrics, last_hour).await;
+
+        if recorder.is_due()
+            && let Err(error) = recorder.save(&self.objects).await
+        {
+            tracing::warn!(%error, "the usage of cloud backends could not be stored; will retry");
+        }
+    }
+
+    /// Stores this node's usage before the node stops.
+    pub async fn close(&self) -> Result<(), Error> {
+        if !self.is_active.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        match Stores::read(&self.objects).await? {
+            Some(stores) => self.flush(&stores).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Counts the stored bytes now, instead of at the next scan.
+    pub async fn rescan(&self) -> Result<(), Error> {
+        match Stores::read(&self.objects).await? {
+            Some(stores) => scan::record(&self.objects, &stores).await.map(drop),
+            None => Ok(()),
+        }
+    }
+
+    /// Replaces the ledger's estimates for cloud backends with what was metered. `book` and `rules`
+    /// are those of the plan.
+    pub async fn apply_to(
+        &self,
+        savings: &mut Savings,
+        tiered: &TieredBuckets,
+        book: &Book,
+        rules: &BTreeMap<String, BucketRules>,
+    ) -> Result<(), Error> {
+        let Some(stores) = Stores::read(&self.objects).await? else { return Ok(()) };
+        self.flush(&stores).await?;
+
+        let time_s = savings.from / DAY_S * DAY_S..savings.until;
+        let records = records::read(&self.objects, time_s.clone()).await?;
+        let mut days = stores.prices.days(&records, time_s).map_err(Error::simulation)?;
+
+        // A plan no longer treats the tier of a removed backend as a store.
+        days.retain(|day| stores.backends.contains_key(&day.tier));
+        buckets::apply(savings, &stores.prices.book, &ledger_buckets(tiered, book, rules), &days);
+        Ok(())
+    }
+
+    async fn flush(&self, stores: &Stores) -> Result<(), Error> {
+        let mut recorder = self.recorder.lock().await;
+        recorder.collect(&self.objects, stores, &self.metrics).await;
+        recorder.save(&self.objects).await
+    }
+}
+
+fn ledger_buckets(
+    tiered: &TieredBuckets,
+    book: &Book,
+    rules: &BTreeMap<String, BucketRules>,
+) -> Vec<TieredBucket> {
+    let buckets = tiered.values().filter_map(|(bucket, _)| {
+        let own_book = rules.get(bucket.name.as_str())?.terms.applied_to(book);
+        Some(TieredBucket {
+            id: bucket.id.0,
+            name: bucket.name.to_string(),
+            hot_tier: own_book.hot_tier().name.clone(),
+            hot_storage: own_book.hot_tier().storage,
+        })
+    });
+    buckets.collect()
+}
+
+async fn get_store_costs(
+    meter: &Arc<StoreMeter>,
+    request: admin::GetStoreCostsRequest,
+) -> Result<admin::GetStoreCostsResponse, Error> {
+    let stores = Arc::new(Stores::require(&meter.objects).await?);
+
+    // A task of its own, so that a caller who leaves does not drop usage that is being attributed.
+    let flush = {
+        let meter = Arc::clone(meter);
+        let stores = Arc::clone(&stores);
+        tokio::spawn(async move { meter.flush(&stores).await })
+    };
+    let is_flushed = matches!(timeout(FLUSH_MAX, flush).await, Ok(Ok(Ok(()))));
+
+    let now_s = records::now_s(&meter.objects);
+    let from_s = request.from_ms.map_or_else(|| last_month_s(now_s), |from_ms| from_ms / 1000);
+    let until_s = request.until_ms.map_or(now_s, |until_ms| now_s.min(until_ms / 1000));
+    let time_s = from_s.min(until_s) / DAY_S * DAY_S..until_s;
+
+    let records = records::read(&meter.objects, time_s.clone()).await?;
+    let mut costs = StoreCosts::new(&stores.prices, &records, time_s).map_err(Error::simulation)?;
+    if !is_flushed {
+        let note =
+            "the latest requests of this node are left out, because they could not be stored";
+        costs.notes.push(note.to_owned());
+    }
+
+    let costs_json = serde_json::to_string(&costs).map_err(|error| Error::engine("JSON", error))?;
+    Ok(admin::GetStoreCostsResponse { costs_json, price_book: stores.book_text.clone() })
+}
+
+/// The first midnight of the previous month.
+fn last_month_s(now_s: u64) -> u64 {
+    let first_of_month = |day: u64| day + 1 - u64::from(Date::of_day(day).day);
+    first_of_month(first_of_month(now_s / DAY_S).saturating_sub(1)) * DAY_S
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_report_begins_with_the_previous_month() {
+        for (today, first) in [("2026-03-31", "2026-02-01"), ("2027-01-01", "2026-12-01")] {
+            let now_s = Date::parse(today).unwrap().day_number() * DAY_S + 5;
+            assert_eq!(last_month_s(now_s), Date::parse(first).unwrap().day_number() * DAY_S);
+        }
+    }
+}

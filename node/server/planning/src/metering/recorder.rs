@@ -1,0 +1,143 @@
+//! Keeps the usage of this run of the node by day, and stores it. A crash loses the last five minutes,
+//! and at most a tenth of a cent from before.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use vaultaire_cluster::error::Error;
+use vaultaire_data::accesses::objects::InternalBucket;
+use vaultaire_data::accesses::writer::NodeRun;
+use vaultaire_learner::metering::quantities::{ByBucket, Usage, add_usage};
+use vaultaire_learner::metering::spend::RecentSpend;
+use vaultaire_learner::metering::write_times::WriteTimes;
+use vaultaire_proto::prices::calendar::DAY_S;
+use vaultaire_runtime::metrics::Metrics;
+use vaultaire_storage::metering::{self, EventKind};
+
+use super::records::{self, WRITE_TIMES};
+use super::stores::Stores;
+use super::usage::Attribution;
+
+const SAVE_EVERY: Duration = Duration::from_secs(5 * 60);
+
+/// Less than a tenth of a cent waits longer, since storing a record can itself be a billed request.
+const SMALL_NANO_USD: i64 = 1_000_000;
+const SAVE_SMALL_EVERY: Duration = Duration::from_secs(60 * 60);
+
+const WRITE_TIMES_AGE_MAX: Duration = Duration::from_secs(10 * 60);
+
+/// Stored days stay in memory for a while: if the clock goes back, their totals must continue.
+const DAYS_KEPT: u64 = 3;
+
+#[derive(Debug)]
+pub struct Recorder {
+    run: NodeRun,
+    days: BTreeMap<u64, ByBucket<Usage>>,
+    unsaved_days: BTreeSet<u64>,
+    unsaved_nano_usd: i64,
+    /// The last attempt.
+    saved_at: Instant,
+    write_times: WriteTimes,
+    write_times_read_at: Option<Instant>,
+    recent: RecentSpend,
+}
+
+impl Recorder {
+    pub fn new(run: NodeRun) -> Self {
+        Self {
+            run,
+            days: BTreeMap::new(),
+            unsaved_days: BTreeSet::new(),
+            unsaved_nano_usd: 0,
+            saved_at: Instant::now(),
+            write_times: WriteTimes::default(),
+            write_times_read_at: None,
+            recent: RecentSpend::default(),
+        }
+    }
+
+    /// Adds what happened since the last call. Returns the nano-dollars spent in the last hour.
+    pub async fn collect(
+        &mut self,
+        objects: &InternalBucket,
+        stores: &Stores,
+        metrics: &Metrics,
+    ) -> i64 {
+        let journal = metering::take();
+        let has_deletions =
+            journal.events.iter().any(|event| matches!(event.kind, EventKind::Deletion { .. }));
+        if has_deletions {
+            self.refresh_write_times(objects).await;
+        }
+
+        let now_s = records::now_s(objects);
+        let attribution = Attribution { objects, stores, write_times: &self.write_times, now_s };
+        let usage = attribution.of(journal).await;
+
+        let day = now_s / DAY_S;
+        let mut spent: i64 = 0;
+        for (tier, buckets) in &usage {
+            let amount = price(stores, tier, day, buckets);
+            metrics.store_spent(tier, amount);
+            spent += amount;
+        }
+
+        if !usage.is_empty() {
+            add_usage(self.days.entry(day).or_default(), &usage);
+            self.unsaved_days.insert(day);
+            self.unsaved_nano_usd += spent;
+        }
+        self.recent.add(now_s, spent)
+    }
+
+    pub fn is_due(&self) -> bool {
+        let is_small = self.unsaved_nano_usd < SMALL_NANO_USD;
+        let pause = if is_small { SAVE_SMALL_EVERY } else { SAVE_EVERY };
+        !self.unsaved_days.is_empty() && self.saved_at.elapsed() >= pause
+    }
+
+    /// What cannot be stored stays here for the next attempt.
+    pub async fn save(&mut self, objects: &InternalBucket) -> Result<(), Error> {
+        self.saved_at = Instant::now();
+        let generation = objects.proposer.catalog().cluster().generation;
+
+        while let Some(day) = self.unsaved_days.first().copied() {
+            if let Some(usage) = self.days.get(&day) {
+                let name = records::usage_name(day, generation, self.run);
+                records::put(objects, &name, usage).await?;
+            }
+            self.unsaved_days.remove(&day);
+        }
+        self.unsaved_nano_usd = 0;
+
+        let today = records::now_s(objects) / DAY_S;
+        self.days.retain(|day, _| day.abs_diff(today) < DAYS_KEPT);
+        Ok(())
+    }
+
+    /// Without the table, deletions count as unpriced, which reports say.
+    async fn refresh_write_times(&mut self, objects: &InternalBucket) {
+        if self.write_times_read_at.is_some_and(|at| at.elapsed() < WRITE_TIMES_AGE_MAX) {
+            return;
+        }
+        match records::get::<WriteTimes>(objects, WRITE_TIMES).await {
+            Ok(Some(write_times)) => {
+                self.write_times = write_times;
+                self.write_times_read_at = Some(Instant::now());
+            }
+            Ok(None) => {}
+            Err(error) => tracing::debug!(%error, "the write times of blobs could not be read"),
+        }
+    }
+}
+
+/// Zero if the tier has no price.
+fn price(stores: &Stores, tier: &str, day: u64, buckets: &BTreeMap<u64, Usage>) -> i64 {
+    let Some(class) = stores.prices.class_of(tier) else { return 0 };
+    let mut usage = Usage::default();
+    buckets.values().for_each(|one| usage.add(one));
+
+    let charges = stores.prices.of_usage(class, day, &usage).unwrap_or_default();
+    charges.iter().map(|charge| charge.amount).sum()
+}
