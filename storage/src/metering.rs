@@ -14,6 +14,7 @@ use percent_encoding::percent_decode_str;
 use vaultaire_proto::object::archived::RestoreSpeed;
 use vaultaire_proto::{BackendKey, BlobKey, ClusterId, TimeMs};
 
+use crate::backends::identity;
 use crate::outbound::failure::Failure;
 use crate::outbound::transport::Chunks;
 
@@ -217,7 +218,7 @@ fn is_billed(result: &Result<Response<Chunks>, Failure>) -> bool {
 }
 
 fn is_identity(path: &str) -> bool {
-    percent_decode_str(path).decode_utf8_lossy().ends_with("/identity.json")
+    percent_decode_str(path).decode_utf8_lossy().ends_with(identity::NAME)
 }
 
 #[cfg(test)]

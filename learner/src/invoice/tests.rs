@@ -342,7 +342,7 @@ fn metered() -> StoreCosts {
 }
 
 fn compared_with_metered(rows: &[String]) -> Result<Comparison, Error> {
-    let invoice = read(&[("bill", &report(rows))])?;
+    let invoice = read(&[("bill", report(rows).as_slice())])?;
     invoice.compare_metered(&books::named(AWS).unwrap(), &metered())
 }
 

@@ -58,11 +58,13 @@ pub struct Savings {
     /// The first midnight from which the costs of cloud backends are metered. None: all are estimates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metered_from: Option<u64>,
-    /// The part of the costs that metering replaces, by bucket, tier and day since 1970. Only a new
-    /// plan has it.
+    /// The part of the costs that metering replaces. Only a new plan has it.
     #[serde(skip)]
-    pub estimates: BTreeMap<(String, String, u64), Estimate>,
+    pub estimates: Estimates,
 }
+
+/// By bucket, tier and day since 1970.
+pub type Estimates = BTreeMap<(String, String, u64), Estimate>;
 
 /// What the access log says that a bucket has cost in a cloud backend on one day.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -15,7 +15,7 @@ use crate::live::compared;
 use crate::live::day::{BucketRules, Day};
 use crate::live::placed::Place;
 use crate::live::proposals::Proposal;
-use crate::live::savings::{self, Estimate, Move, OfBucket, OfTier, Savings, nano_usd, rounded};
+use crate::live::savings::{self, Estimates, Move, OfBucket, OfTier, Savings, nano_usd, rounded};
 use crate::logs::Names;
 use crate::objects::history::{Life, Window};
 
@@ -137,11 +137,8 @@ impl Stock {
 }
 
 /// The charges in cloud backends that are metered too.
-fn estimates(
-    paid: &Ledger<'_>,
-    day: &Day<'_>,
-) -> Result<BTreeMap<(String, String, u64), Estimate>, Error> {
-    let mut estimates: BTreeMap<(String, String, u64), Estimate> = BTreeMap::new();
+fn estimates(paid: &Ledger<'_>, day: &Day<'_>) -> Result<Estimates, Error> {
+    let mut estimates = Estimates::new();
     paid.lines(|line: BillLine| {
         let bucket = &day.objects.buckets()[line.bucket as usize];
         let tier = &day.book.tiers[line.tier];

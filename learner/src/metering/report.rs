@@ -142,6 +142,18 @@ fn notes(records: &Records, stores: &[StoreTotals], days: &[StoreDay]) -> Vec<St
         notes.push("nothing is priced until the first scan of the stored bytes ends".to_owned());
     }
 
+    // Every day has a scan, but that of the last one may be still to come.
+    let last_scan = records.stored.last_key_value().map(|(day, _)| *day);
+    if let Some((scan, last)) = last_scan.zip(days.last())
+        && scan + 1 < last.day
+    {
+        notes.push(format!(
+            "the stored bytes were last counted on {}, and are assumed to be unchanged: the log of \
+             the control group's leader says why",
+            Date::of_day(scan)
+        ));
+    }
+
     for StoreTotals { tier, class, month, .. } in stores {
         match (class, month) {
             (None, _) => notes.push(format!(

@@ -47,12 +47,12 @@ fn gets(gets: u64) -> Usage {
     Usage { gets, ..Usage::default() }
 }
 
-/// Metering began two days before `DAY`, and nothing was stored or deleted since.
+/// Metering began two days before `DAY`, and the last scan was at the beginning of the day before.
 fn records(usage: ByBucket<Usage>, stored: ByBucket<Stored>) -> Records {
     Records {
         first_day: Some(DAY - 2),
         usage: BTreeMap::from([(DAY, usage)]),
-        stored: BTreeMap::from([(DAY - 2, StoredDay::begin(START_S - 2 * DAY_S, stored))]),
+        stored: BTreeMap::from([(DAY - 1, StoredDay::begin(START_S - DAY_S, stored))]),
         ..Records::default()
     }
 }
@@ -151,6 +151,9 @@ fn the_report_names_what_it_leaves_out() {
         let notes = report(class, &records).notes;
         assert!(notes[0].contains(words), "{notes:?}");
     }
+
+    let later = StoreCosts::new(&prices("GLACIER_IR"), &records, START_S..END_S + DAY_S).unwrap();
+    assert!(later.notes[0].contains("last counted on 2026-04-01"), "{:?}", later.notes);
 }
 
 #[test]

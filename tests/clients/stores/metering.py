@@ -202,7 +202,8 @@ def until_empty(look, what):
     equal(found, {}, what)
 
 
-def mixed_workload(node, bucket):
+def write_and_read(node, bucket):
+    """Returns the first version of each key."""
     s3 = bucket.s3
     contents = {f"medium/{number}": payload(2 * MIB, number) for number in range(20)}
     contents |= {f"small/{number}": payload(3000, number) for number in range(60)}
@@ -221,13 +222,13 @@ def mixed_workload(node, bucket):
     download.read(1000)
     download.close()
     eventually(lambda: node.proxy.events["aborted"], "the end of the aborted download")
+    return versions
 
-    # Usage from before a restart is kept.
-    node.here.stop()
-    node.here.start()
+
+def move_and_delete(node, bucket, versions):
     node.move(bucket, "large", "hot")
     deleted = [f"medium/{number}" for number in range(5)] + [f"small/{number}" for number in range(55)]
-    each(lambda key: s3.delete_object(**bucket.address(key), VersionId=versions[key]), deleted)
+    each(lambda key: bucket.s3.delete_object(**bucket.address(key), VersionId=versions[key]), deleted)
     eventually(lambda: sum(node.blobs().values()) < 38 * MIB, "garbage collection")
 
 
@@ -267,12 +268,17 @@ def minio_metered_bill(case):
     check(not node.is_spend_unusual(), "an idle cluster's spending is unusual")
 
     node.proxy.has_faults = True
-    mixed_workload(node, bucket)
+    versions = write_and_read(node, bucket)
+    check(node.is_spend_unusual(), "the alert does not fire")
+
+    # Usage from before a restart is kept.
+    node.here.stop()
+    node.here.start()
+    move_and_delete(node, bucket, versions)
     node.proxy.has_faults = False
     check(node.proxy.events["throttled"] and node.proxy.events["truncated"], node.proxy.events)
 
     until_empty(node.differences, "metered and billed amounts that differ")
-    check(node.is_spend_unusual(), "the alert does not fire")
     compare_with_bill(node, first_day)
 
 
