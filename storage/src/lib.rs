@@ -4,6 +4,7 @@
 pub mod backend;
 pub mod backends;
 pub mod backoff;
+pub mod cache;
 pub mod config;
 pub mod conformance;
 pub mod envelope;

@@ -17,7 +17,7 @@ const CLASSES: [(&str, &str); 4] = [
     ("Archive", "DEEP_ARCHIVE"),
 ];
 
-const HEADERS: [&str; 9] = [
+const HEADERS: [&str; 10] = [
     "accept-ranges",
     "cache-control",
     "content-disposition",
@@ -27,6 +27,8 @@ const HEADERS: [&str; 9] = [
     "content-range",
     "content-type",
     "last-modified",
+    // For the read cache. Clients do not get it.
+    "x-ms-encryption-scope",
 ];
 
 /// Clients take an ETag without it for the MD5 of the bytes, and check that.

@@ -1,0 +1,141 @@
+//! One read of a range. It takes each piece from its fill, from memory or from the directory, and
+//! otherwise joins a fill or starts one.
+//!
+//! A read sends one request at most, and a second one only if another read has overtaken it by more
+//! than the cache holds, or has met an error in its response.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use futures::{TryFutureExt, stream};
+
+use super::fill::{Fill, Outcome};
+use super::piece::{Content, Piece};
+use super::{Fetch, ReadCache};
+use crate::backend::ByteStream;
+use crate::error::Error;
+
+/// After this many attempts to get one piece from other reads, a read fetches it alone.
+const JOINS_MAX: usize = 3;
+
+pub(super) struct Reader {
+    cache: Arc<ReadCache>,
+    content: Content,
+    range: Range<u64>,
+    offset: u64,
+    fetch: Fetch,
+    fill: Option<(Arc<Fill>, Role)>,
+    /// Whether its next fill may be a shared one. Otherwise a fill gives it all remaining bytes, or
+    /// the error with which it ends.
+    may_share: bool,
+}
+
+#[derive(Clone, Copy)]
+enum Role {
+    Started,
+    Joined,
+}
+
+impl Reader {
+    pub fn new(cache: Arc<ReadCache>, content: Content, range: Range<u64>, fetch: Fetch) -> Self {
+        Self { cache, content, offset: range.start, range, fetch, fill: None, may_share: true }
+    }
+
+    /// Uses a response for the whole range that is already open.
+    pub fn with_response(mut self, response: ByteStream) -> Self {
+        let fill = Fill::new(Arc::clone(&self.cache), self.content, self.range.clone(), response);
+        self.cache.fills.share(&fill, self.piece());
+
+        self.fill = Some((fill, Role::Started));
+        self.may_share = false;
+        self
+    }
+
+    pub fn is_finished(&self) -> bool {
+        self.offset >= self.range.end
+    }
+
+    pub fn into_stream(self) -> ByteStream {
+        Box::pin(stream::try_unfold(self, |mut reader| async move {
+            Ok(reader.next().await?.map(|chunk| (chunk, reader)))
+        }))
+    }
+
+    pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
+        if self.is_finished() {
+            return Ok(None);
+        }
+
+        let (mut chunk, is_hit) = self.find_bytes().await?;
+        chunk.truncate(self.piece().end.saturating_sub(self.offset) as usize);
+        self.offset += chunk.len() as u64;
+
+        if is_hit {
+            self.cache.hit_bytes.fetch_add(chunk.len() as u64, Ordering::Relaxed);
+        }
+        Ok(Some(chunk))
+    }
+
+    /// Bytes that begin at the offset, and whether they had been fetched before.
+    async fn find_bytes(&mut self) -> Result<(Bytes, bool), Error> {
+        let piece = self.piece();
+        let mut joins = 0;
+
+        loop {
+            // An open response comes before the cache, or its connection would idle and time out.
+            if let Some((fill, role)) = self.fill.clone() {
+                match (fill.read(self.offset).await, role) {
+                    (Outcome::Fetched(bytes), _) => return Ok((bytes, false)),
+                    (Outcome::Buffered(bytes), _) => return Ok((bytes, true)),
+                    (Outcome::Elsewhere, _) => {}
+                    (Outcome::Failed(error), Role::Started) => return Err(error),
+                    (Outcome::Failed(_), Role::Joined) | (Outcome::Unavailable, _) => {
+                        self.fill = None;
+                        self.may_share = false;
+                    }
+                }
+            }
+
+            if let Some(bytes) = self.cache.get_from_memory(piece, self.offset) {
+                return Ok((bytes, true));
+            }
+            if let Some(bytes) = self.cache.get_from_directory(piece, self.offset).await {
+                return Ok((bytes, true));
+            }
+
+            self.may_share &= joins < JOINS_MAX;
+            joins += 1;
+            if let Some(bytes) = self.join_or_start(piece) {
+                return Ok((bytes, true));
+            }
+        }
+    }
+
+    /// Attaches to a fill for a missing piece. Returns its bytes instead if they have just arrived.
+    fn join_or_start(&mut self, piece: Piece) -> Option<Bytes> {
+        let rest = piece.start..self.range.end;
+        // The request is sent only when the fill is read.
+        let response = Box::pin((self.fetch)(rest.clone()).try_flatten_stream());
+        let fill = Fill::new(Arc::clone(&self.cache), self.content, rest, response);
+
+        if self.may_share {
+            if let Some(other) = self.cache.fills.share(&fill, piece) {
+                self.fill = Some((other, Role::Joined));
+                return None;
+            }
+            if let Some(bytes) = self.cache.get_from_memory(piece, self.offset) {
+                return Some(bytes);
+            }
+        }
+
+        self.fill = Some((fill, Role::Started));
+        self.may_share = false;
+        None
+    }
+
+    fn piece(&self) -> Piece {
+        Piece::at(self.content, &self.range, self.offset)
+    }
+}
