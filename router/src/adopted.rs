@@ -1,7 +1,7 @@
 //! Adopted buckets, whose objects stay at another store. The cluster's key there may reach more than any client
 //! should, so no request is passed on as it came: its rights are checked here, and a new one is made of the parts
-//! that are known. Nothing of the answer is kept, so nothing can be stale. Only a bucket that is `owned` is served
-//! from rows.
+//! that are known. The origin answers every request, even if the bytes are `cached`, so nothing can be stale. Only a
+//! bucket that is `owned` is served from rows.
 
 pub mod table;
 pub mod clients;
@@ -9,6 +9,7 @@ pub(crate) mod rights;
 pub(crate) mod keys;
 mod request;
 mod pinned;
+pub mod cached;
 mod answer;
 mod upload;
 mod documents;

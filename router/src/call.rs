@@ -12,6 +12,7 @@ use vaultaire_storage::registry::Registry;
 
 use crate::access_cache::AccessCache;
 use crate::accesses::{Access, AccessKind};
+use crate::adopted::cached::known::KnownObjects;
 use crate::adopted::clients::Origins;
 use crate::auth::{Identity, Secrets};
 use crate::body::outgoing::read_shares::ReadShares;
@@ -63,6 +64,8 @@ pub struct Context {
     pub archive_readers: Semaphore,
     pub lost_copies: LostCopies,
     pub origins: Arc<Origins>,
+    /// The objects of adopted buckets that the read cache may have.
+    pub known_objects: KnownObjects,
 }
 
 impl Context {
@@ -80,6 +83,7 @@ impl Context {
         let (budget_in, budget_out) = (budget(), budget());
         let access = AccessCache::default();
         let keys = KeyRing::new(Arc::clone(&catalog), Arc::clone(&secrets));
+        let known_objects = KnownObjects::new(settings.cache.as_deref());
         Self {
             catalog,
             registry,
@@ -100,6 +104,7 @@ impl Context {
             archive_readers: Semaphore::new(limits::ARCHIVE_READERS_MAX),
             lost_copies: LostCopies::default(),
             origins: Arc::default(),
+            known_objects,
         }
     }
 

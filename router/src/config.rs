@@ -7,6 +7,7 @@ use parking_lot::RwLock;
 use vaultaire_proto::policy::network::Network;
 use vaultaire_proto::row::rules::ObjectOwnership;
 use vaultaire_proto::row::{CorsRule, PublicAccessBlock};
+use vaultaire_storage::cache::ReadCache;
 
 use crate::accesses::AccessLog;
 use crate::functions::Functions;
@@ -76,6 +77,8 @@ pub struct Settings {
     pub webhooks: Option<Arc<dyn Webhooks>>,
     /// None: no function can run.
     pub functions: Option<Arc<dyn Functions>>,
+    /// None: every read goes to its store.
+    pub cache: Option<Arc<ReadCache>>,
     pub defaults: Arc<SharedDefaults>,
     /// The most body bytes of all requests together in memory.
     pub in_flight_bytes_max: usize,
@@ -94,6 +97,7 @@ impl Settings {
             providers: None,
             webhooks: None,
             functions: None,
+            cache: None,
             defaults: Arc::default(),
             in_flight_bytes_max: limits::IN_FLIGHT_BYTES_MAX,
         }

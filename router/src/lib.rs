@@ -20,6 +20,7 @@ pub mod audit;
 pub mod auth;
 pub mod body;
 pub mod body_facts;
+pub mod caching;
 pub mod call;
 pub mod checksum;
 pub mod commit;

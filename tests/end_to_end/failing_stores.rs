@@ -42,7 +42,9 @@ async fn a_store_that_hangs_holds_up_no_reader_and_no_writer_of_others() {
     write(&client, BUCKET, "far", far.clone()).await;
     write(&client, BUCKET, "near", far.clone()).await;
     tokio::task::block_in_place(|| {
-        add_backend(&mut cluster, &[1], |_| cloud(&store, &proxy.url));
+        // Every read of `far` has to reach the store.
+        let sections = cloud(&store, &proxy.url) + "[cache]\nmemory = \"0B\"\n";
+        add_backend(&mut cluster, &[1], |_| sections.clone());
         let url = format!("s3://{BUCKET}/far");
         cluster.run_cli(1, &["transition", &url, "--to", "cloud", "--wait"]);
         cluster.reconfigure(1, |text| {

@@ -29,6 +29,7 @@ use vaultaire_runtime::log_clock::LogClock;
 use vaultaire_server::start::node::Node;
 use vaultaire_server::start::notify;
 use vaultaire_server::start::stopwatch::Timing;
+use vaultaire_storage::cache::CacheSettings;
 use vaultaire_storage::config::{BackendConfig, DiskConfig};
 
 use crate::dev::adoption_demo::AdoptionDemo;
@@ -275,6 +276,7 @@ fn settings(path: &Path, args: &Args) -> Settings {
         replication_requires_remote: false,
         functions_socket: None,
         tiering: TieringSettings::default(),
+        cache: Some(CacheSettings::default()),
         backup: None,
         access_log: Some(ACCESS_LOG_EVERY),
         log_haste: None,

@@ -1,6 +1,7 @@
 //! Reads from an origin under a policy on object tags. Tags and content take separate requests, so
 //! the object is identified before its tags are read, and a response about another one is discarded.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::header::{DATE, ETAG, LAST_MODIFIED};
@@ -11,7 +12,7 @@ use vaultaire_proto::state::deviation::deviates;
 use vaultaire_storage::origin::{AnswerBody, OriginRequest, VIA};
 
 use super::clients::Origin;
-use super::request;
+use super::{cached, request};
 use crate::access::{self, Existing, Wanted};
 use crate::call::{Call, Context};
 use crate::error::Error;
@@ -45,14 +46,14 @@ pub async fn read(
     ctx: &Context,
     call: &Call,
     bucket: &Bucket,
-    origin: &Origin,
+    origin: &Arc<Origin>,
     row: Option<&Version>,
 ) -> Result<Response<AnswerBody>, Error> {
     let wanted = Wanted::of(call);
     if call.operation == Operation::ListParts
         || !access::object::affects_decision(ctx, bucket, wanted).await?
     {
-        return origin.send(request::to_read(call, row.and_then(Version::source_id))).await;
+        return cached::send(ctx, call, bucket.id, origin, row.and_then(Version::source_id)).await;
     }
 
     for _ in 0..limits::RESOLVE_ATTEMPTS_MAX {
@@ -70,7 +71,7 @@ async fn attempt(
     ctx: &Context,
     call: &Call,
     bucket: &Bucket,
-    origin: &Origin,
+    origin: &Arc<Origin>,
     row: Option<&Version>,
 ) -> Result<Option<Response<AnswerBody>>, Error> {
     let wanted = Wanted::of(call);
@@ -93,7 +94,7 @@ async fn attempt(
     };
     access::check(ctx, bucket, Wanted { existing: Existing::OriginTags(&tags), ..wanted }).await?;
 
-    let outcome = origin.send(request::to_read(call, version)).await;
+    let outcome = cached::send(ctx, call, bucket.id, origin, version).await;
     let has_stamp = matches!(call.operation, Operation::GetObject | Operation::HeadObject);
     let after = match &outcome {
         Ok(_) if before.is_none() => return Ok(None),

@@ -12,15 +12,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::future::poll_immediate;
+use futures::{FutureExt, StreamExt};
 use http_body::Frame;
 use http_body_util::StreamBody;
 use s3s::Body;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
+use vaultaire_proto::BackendKey;
 use vaultaire_proto::object::{Blob, Location, Sealing};
-use vaultaire_storage::backend::{ByteStream, collect, one_chunk_stream};
+use vaultaire_storage::backend::{Backend, ByteStream, collect, one_chunk_stream};
+use vaultaire_storage::cache::piece::{Content, ContentId};
+use vaultaire_storage::cache::{Fetch, ReadCache};
 use vaultaire_storage::error::{Class, Error as StorageError};
 use vaultaire_storage::pipeline::blocks;
 use vaultaire_storage::pipeline::decode::Decoder;
@@ -28,6 +31,7 @@ use vaultaire_storage::pipeline::seal::MasterKey;
 use vaultaire_storage::pipeline::verify::Damage;
 
 use crate::body::incoming::acquire_share;
+use crate::caching::Caching;
 use crate::call::Context;
 use crate::error::Error;
 use crate::limits;
@@ -129,6 +133,9 @@ struct SegmentReader {
     at: u64,
     returned_bytes: u64,
     key: Option<MasterKey>,
+    caching: Caching,
+    /// The stored bytes that the stream was opened for.
+    opened: Range<u64>,
 
     /// Copies that were not tried yet, in reverse order.
     copies: Vec<Location>,
@@ -165,7 +172,8 @@ impl ExcerptReader {
                 };
                 let customer_key = self.excerpt.customer_key.as_ref();
                 let key = key_of(&self.ctx, customer_key, &segment.blob).await?;
-                self.current = Some(SegmentReader::new(&self.ctx, segment, key));
+                self.current =
+                    Some(SegmentReader::new(&self.ctx, segment, key, self.excerpt.caching));
             }
             let Some(reading) = &mut self.current else {
                 return Ok(None);
@@ -234,7 +242,7 @@ enum ReadFailure {
 }
 
 impl SegmentReader {
-    fn new(ctx: &Context, segment: Segment, key: Option<MasterKey>) -> Self {
+    fn new(ctx: &Context, segment: Segment, key: Option<MasterKey>, caching: Caching) -> Self {
         let mut copies = ctx.settings.targets.read_order(&ctx.registry, &segment.blob);
         copies.reverse();
         Self {
@@ -247,6 +255,9 @@ impl SegmentReader {
             at: 0,
             returned_bytes: 0,
             key,
+            // Corrupt bytes that nothing verifies would be served again and again.
+            caching: if blocks::are_missing(&segment.blob) { Caching::Bypassed } else { caching },
+            opened: 0..0,
             copies,
             stream: None,
             current_copy: None,
@@ -273,6 +284,7 @@ impl SegmentReader {
                 }
                 Ok(None) if self.decoder.wanted().is_empty() => return Ok(None),
                 Ok(None) => {}
+                Err(_) if self.is_reading_cache(ctx) => self.retry_without_cache(ctx),
                 Err(damage) => failed = Some(self.start_over(ctx, failed, damage)?),
             }
             let stored = self.read(ctx, &mut failed).await?;
@@ -292,10 +304,31 @@ impl SegmentReader {
         if self.returned_bytes > 0 && blocks::are_missing(&self.segment.blob) {
             return Err(ReadFailure::Damaged(error));
         }
+        self.restart_decoder(ctx);
+        Ok(error)
+    }
+
+    fn restart_decoder(&mut self, ctx: &Context) {
         let Segment { blob, range } = &self.segment;
         let rest = range.start + self.returned_bytes..range.end;
         self.decoder = Decoder::new(blob, self.key.as_ref(), rest, &ctx.frame_tables);
-        Ok(error)
+    }
+
+    fn is_reading_cache(&self, ctx: &Context) -> bool {
+        let backend = self.current_copy.and_then(|copy| ctx.registry.get(copy.backend).ok());
+        backend.is_some_and(|backend| cache_for(ctx, self.caching, &*backend).is_some())
+    }
+
+    /// Corrupt bytes from the cache prove nothing about the copy, so its store is asked directly.
+    fn retry_without_cache(&mut self, ctx: &Context) {
+        self.stream = None;
+        self.caching = Caching::Bypassed;
+
+        if let (Some(copy), Some(cache)) = (self.current_copy.take(), &ctx.settings.cache) {
+            cache.forget(content_of(copy, &self.segment.blob), &self.opened);
+            self.copies.push(copy);
+        }
+        self.restart_decoder(ctx);
     }
 
     /// The next bytes that the decoder wants, from any copy. `failed` keeps why others were left.
@@ -316,10 +349,12 @@ impl SegmentReader {
                     return Err(ReadFailure::OutOfCopies(failed.take().unwrap_or_else(none_left)));
                 };
                 self.current_copy = Some(copy);
+                self.opened = wanted.clone();
                 let (backend, patience) =
                     ([copy.backend], patience(&self.copies, &self.slow_copies, Some(copy)));
                 let opened = {
-                    let mut opening = pin!(open(ctx, copy, wanted.clone(), &self.segment.blob));
+                    let mut opening =
+                        pin!(open(ctx, copy, wanted.clone(), &self.segment.blob, self.caching));
                     // What is in the page cache comes at once, and needs no timers.
                     match poll_immediate(&mut opening).await {
                         None => {
@@ -508,23 +543,58 @@ async fn open(
     copy: Location,
     range: Range<u64>,
     blob: &Blob,
+    caching: Caching,
 ) -> Result<ByteStream, StorageError> {
     let backend = ctx.registry.get(copy.backend)?;
     let key = copy.key.backend_key(ctx.catalog.cluster().cluster);
-    let whole = range == (0..blob.size_bytes);
-    let object = match backend.get(&key, (!whole).then_some(range)).await {
+    let content = content_of(copy, blob);
+
+    // Only a corrupt frame table asks for more than the blob has.
+    let cache = cache_for(ctx, caching, &*backend).filter(|_| range.end <= blob.size_bytes);
+    let Some(cache) = cache else {
+        return fetch(backend, key, range, content.size_bytes).await;
+    };
+
+    let fetch_missing: Fetch = Box::new(move |missing: Range<u64>| {
+        fetch(Arc::clone(&backend), key.clone(), missing, content.size_bytes).boxed()
+    });
+    Box::pin(cache.read(content, range, fetch_missing)).await
+}
+
+async fn fetch(
+    backend: Arc<dyn Backend>,
+    key: BackendKey,
+    range: Range<u64>,
+    recorded_bytes: u64,
+) -> Result<ByteStream, StorageError> {
+    let whole = range == (0..recorded_bytes);
+    match backend.get(&key, (!whole).then_some(range)).await {
+        Ok(object) if object.size_bytes == recorded_bytes => return Ok(object.stream),
+        Ok(_) => {}
         // What lies there ends before the range begins.
         Err(StorageError::RangeNotSatisfiable { size_bytes, .. })
-            if size_bytes != blob.size_bytes =>
-        {
-            return Err(corrupt(blob, "its size is not the recorded one"));
-        }
-        answered => answered?,
-    };
-    if object.size_bytes != blob.size_bytes {
-        return Err(corrupt(blob, "its size is not the recorded one"));
+            if size_bytes != recorded_bytes => {}
+        Err(error) => return Err(error),
     }
-    Ok(object.stream)
+
+    Err(StorageError::Corrupt {
+        subject: format!("blob {key} of backend {}", backend.id()),
+        reason: "its size is not the recorded one".to_owned(),
+    })
+}
+
+/// The disks of nodes cost nothing to read, and have the page cache.
+fn cache_for<'ctx>(
+    ctx: &'ctx Context,
+    caching: Caching,
+    backend: &dyn Backend,
+) -> Option<&'ctx Arc<ReadCache>> {
+    let cache = ctx.settings.cache.as_ref();
+    cache.filter(|_| caching == Caching::Allowed && !backend.kind().is_of_node())
+}
+
+fn content_of(copy: Location, blob: &Blob) -> Content {
+    Content { id: ContentId::Blob { copy, crc64nvme: blob.crc64nvme }, size_bytes: blob.size_bytes }
 }
 
 /// The more informative of two errors: a missing copy may only have moved.

@@ -13,6 +13,7 @@ use crate::access::{Existing, Wanted};
 use crate::accesses::AccessKind;
 use crate::body::outgoing;
 use crate::body::outgoing::excerpt::Excerpt;
+use crate::caching::Caching;
 use crate::call::{Call, Context};
 use crate::condition::{self, Validators};
 use crate::error::Error;
@@ -124,7 +125,7 @@ pub async fn answer(
         encryption::check_key(ctx, &version).await?;
         let read = AccessKind::read_of(&version, plan.range.end - plan.range.start);
         let excerpt = Excerpt::new(bucket.id, key, version, plan.range)?.opened_with(customer_key);
-        match outgoing::body(ctx, excerpt).await {
+        match outgoing::body(ctx, excerpt.with_caching(Caching::of(call))).await {
             Ok(body) => {
                 ctx.log_access(&bucket.name, key, read);
                 *answer.body_mut() = body;

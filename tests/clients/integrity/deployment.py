@@ -36,6 +36,9 @@ region = "us-east-1"
 bucket = "blobs"
 access_key = "{access_key}"
 secret_key = {{ file = "secret" }}
+# A read has to show what the store holds.
+[cache]
+memory = "0B"
 """
 LOCK = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 1}}}
 

@@ -4,6 +4,7 @@
 
 pub mod access_log;
 pub mod backup;
+pub mod cache;
 pub mod certificate;
 pub mod environment;
 pub mod file;

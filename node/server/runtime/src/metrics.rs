@@ -17,6 +17,7 @@ use vaultaire_cluster::journal::Stats;
 use vaultaire_cluster::raft::replica::{GroupMetrics, Role};
 use vaultaire_proto::{GroupId, TimeMs};
 use vaultaire_router::targets::Condition;
+use vaultaire_storage::cache::CacheUsage;
 use vaultaire_storage::outbound::traffic::{self, Usage};
 use vaultaire_storage::space::Space;
 
@@ -172,6 +173,16 @@ metrics! {
         "Events dropped because a webhook rejected them while accepting others";
     waiting_events: WebhookNumbers = "events_waiting",
         "Events awaiting delivery, in shards that this node leads";
+    cache_hit_bytes: Counter = "cache_hit_bytes",
+        "Bytes that reads took from the read cache, or from the request of a concurrent read";
+    cache_fetched_bytes: Counter = "cache_fetched_bytes",
+        "Bytes that were fetched from stores into the read cache";
+    cache_memory_bytes: Number = "cache_memory_bytes",
+        "Part of `cache.memory` that is in use";
+    cache_disk_bytes: Number = "cache_disk_bytes",
+        "Part of `cache.size` that is in use";
+    cache_disk_errors: Counter = "cache_disk_errors",
+        "Operations on the read cache's disk that failed, timed out, or found it nearly full";
     outbound_requests: Family<OutboundOutcomeLabel, Counter> = "outbound_requests",
         "Requests to stores and other outside services, retries included";
     outbound_retries: OutboundCounts = "outbound_retries",
@@ -637,6 +648,15 @@ impl Metrics {
             copy_count(&self.outbound_sent.get_or_create(&label), usage.sent_bytes);
             copy_count(&self.outbound_received.get_or_create(&label), usage.received_bytes);
         }
+    }
+
+    /// Copies the counts of the read cache, whenever metrics are read.
+    pub fn observe_cache(&self, usage: CacheUsage) {
+        copy_count(&self.cache_hit_bytes, usage.hit_bytes);
+        copy_count(&self.cache_fetched_bytes, usage.fetched_bytes);
+        copy_count(&self.cache_disk_errors, usage.disk_errors);
+        self.cache_memory_bytes.set(usage.memory_bytes);
+        self.cache_disk_bytes.set(usage.disk_bytes);
     }
 
     /// Copies the state of the backends into the gauges, whenever metrics are read.

@@ -29,6 +29,7 @@ use vaultaire_router::server::{Responder, Server};
 use vaultaire_router::service::Readiness;
 use vaultaire_runtime::config::tls::ServerTls;
 use vaultaire_runtime::metrics::{self, Metrics};
+use vaultaire_storage::cache::ReadCache;
 
 use crate::observe::http::page_guard::PageGuard;
 use crate::observe::readiness::{NodeReadiness, check_leaders};
@@ -53,6 +54,8 @@ pub struct HttpState {
     pub planner: Arc<OnceLock<Arc<Planner>>>,
     /// Empty while the node starts.
     pub console: Arc<OnceLock<Arc<dyn Responder>>>,
+    /// Empty while the node starts, and if the cache is disabled.
+    pub cache: Arc<OnceLock<Arc<ReadCache>>>,
     /// Of pages that name buckets. `None` if this process has no buckets.
     pub guard: Option<PageGuard>,
 }
@@ -65,7 +68,16 @@ impl HttpState {
         let registry = Arc::new(RwLock::new(registry));
         let ready = Arc::new(NodeReadiness::new(Arc::clone(directory)));
         let (groups, planner) = (Arc::default(), Arc::default());
-        Self { registry, metrics, groups, ready, planner, console: Arc::default(), guard }
+        Self {
+            registry,
+            metrics,
+            groups,
+            ready,
+            planner,
+            console: Arc::default(),
+            cache: Arc::default(),
+            guard,
+        }
     }
 }
 
@@ -188,6 +200,9 @@ fn health_response(ready: Result<(), String>) -> Response {
 async fn metrics_text(State(state): State<HttpState>) -> Response {
     if let Some(groups) = state.groups.get() {
         state.metrics.observe(&groups.metrics(), &groups.journal(), state.ready.ready().is_ok());
+    }
+    if let Some(cache) = state.cache.get() {
+        state.metrics.observe_cache(cache.usage());
     }
     state.metrics.observe_backends(&state.ready.backends());
     state.metrics.observe_certificate(state.ready.certificate_expires());

@@ -45,6 +45,7 @@ use vaultaire_runtime::log_clock::LogClock;
 use vaultaire_runtime::metrics::Metrics;
 use vaultaire_runtime::time;
 use vaultaire_runtime::workers::{Worker, Workers};
+use vaultaire_storage::cache::ReadCache;
 
 use crate::admin_port;
 use crate::observe::http::page_guard::PageGuard;
@@ -289,6 +290,10 @@ impl Node {
         let sites = Arc::new(SiteService::default());
         let greeter =
             Greeter { proposer: engine.proposer.clone(), sealer: Arc::clone(&engine.sealer) };
+        let cache = settings.cache.clone().map(ReadCache::new).map(Arc::new);
+        if let Some(cache) = &cache {
+            let _ = http_state.cache.set(Arc::clone(cache));
+        }
         let service = S3Service::new(ServiceDeps {
             catalog,
             registry: Arc::clone(&engine.backends.registry),
@@ -307,6 +312,7 @@ impl Node {
                 sites: Some(Arc::clone(&sites) as _),
                 accesses: notes.clone().map(|notes| notes as _),
                 regions: Some(homecoming),
+                cache: cache.clone(),
                 ..vaultaire_router::config::Settings::new(Arc::clone(&engine.watch.targets))
             },
         });
@@ -371,6 +377,7 @@ impl Node {
             regions,
             replication: contexts.replication,
             reader,
+            cache,
             custodian,
             data_dir: self.data_dir.path().to_owned(),
         };

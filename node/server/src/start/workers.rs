@@ -57,6 +57,7 @@ use vaultaire_runtime::config::settings::{BackupSettings, Settings};
 use vaultaire_runtime::metrics::Metrics;
 use vaultaire_runtime::workers::{Worker, WorkerContext, Workers};
 use vaultaire_runtime::{settle, time};
+use vaultaire_storage::cache::ReadCache;
 
 use crate::observe::readiness::{self, NodeReadiness};
 use crate::start::engine::Engine;
@@ -76,6 +77,7 @@ pub struct WorkerParts {
     pub regions: Arc<RegionClients>,
     pub replication: Arc<ReplicationContext>,
     pub reader: ObjectReader,
+    pub cache: Option<Arc<ReadCache>>,
     pub custodian: Custodian,
     pub data_dir: PathBuf,
 }
@@ -198,6 +200,11 @@ pub fn spawn_all(
     spawn! { workers, parts:
         "webhooks", sender::PAUSE, EventSender::new(Arc::clone(&engine.sealer))
             => |sender, node| sender.step(&node.context);
+    }
+    if let Some(cache) = &parts.cache {
+        spawn! { workers, parts:
+            "cache", cache.expiry_pause(), Arc::clone(cache) => |cache, _| cache.expire();
+        }
     }
     if let Some(client) = &engine.gateway {
         spawn! { workers, parts:

@@ -8,6 +8,7 @@ use vaultaire_proto::object::{Blob, Body, Part, Version};
 use vaultaire_proto::{BackendId, BucketId, ObjectKey};
 use vaultaire_storage::pipeline::seal::MasterKey;
 
+use crate::caching::Caching;
 use crate::call::Context;
 use crate::error::Error;
 use crate::error::code::Code;
@@ -31,6 +32,7 @@ pub struct Excerpt {
     pub customer_key: Option<MasterKey>,
     /// The index of a blob that is read as it is stored. Its segment counts stored bytes.
     stored_place: Option<usize>,
+    pub caching: Caching,
 }
 
 impl Excerpt {
@@ -43,7 +45,14 @@ impl Excerpt {
     ) -> Result<Self, Error> {
         let pinned = PinnedVersion::new(bucket, key, &version);
         let segments = segments(version.body, &range)?;
-        Ok(Self { version: pinned, range, segments, customer_key: None, stored_place: None })
+        Ok(Self {
+            version: pinned,
+            range,
+            segments,
+            customer_key: None,
+            stored_place: None,
+            caching: Caching::Bypassed,
+        })
     }
 
     /// One blob of such a version: the part with this index, or all if it was put whole.
@@ -71,6 +80,7 @@ impl Excerpt {
             segments: vec![Segment { blob: blob.clone(), range: 0..size_bytes }],
             customer_key: None,
             stored_place: None,
+            caching: Caching::Bypassed,
         })
     }
 
@@ -88,6 +98,10 @@ impl Excerpt {
 
     pub fn opened_with(self, customer_key: Option<MasterKey>) -> Self {
         Self { customer_key, ..self }
+    }
+
+    pub fn with_caching(self, caching: Caching) -> Self {
+        Self { caching, ..self }
     }
 
     /// The number of bytes.

@@ -19,6 +19,7 @@ use vaultaire_storage::config::secret::SecretSource;
 
 use crate::config::access_log::AccessLogSection;
 use crate::config::backup::BackupSection;
+use crate::config::cache::CacheSection;
 use crate::config::functions::FunctionsSection;
 use crate::config::gc::{self, Gc};
 use crate::config::http::HttpSection;
@@ -85,6 +86,9 @@ pub struct Config {
     /// Rate limits for moves between tiers, across all shards that this node leads.
     #[serde(default)]
     pub tiering: TieringSection,
+    /// The [read cache](../guides/read-cache.md) for cloud backends and adopted buckets.
+    #[serde(default)]
+    pub cache: CacheSection,
     /// The log of object requests.
     #[serde(default)]
     pub access_log: AccessLogSection,
@@ -328,6 +332,7 @@ impl Config {
         self.data_dir.as_mut().map(resolve);
         self.secrets_file.as_mut().map(resolve);
         self.functions.socket.as_mut().map(resolve);
+        self.cache.path.as_mut().map(resolve);
         self.http.paths().into_iter().for_each(resolve);
         self.first.secret_key_file.as_mut().map(resolve);
         if let Some(backup) = &mut self.backup {
@@ -412,6 +417,7 @@ impl Config {
             replication_bytes_per_second: self.replication.settle()?,
             functions_socket: self.functions.socket,
             tiering: self.tiering.settle()?,
+            cache: self.cache.settle(&backends)?,
             access_log: self.access_log.settle()?,
             log_haste: None,
             taken_over: Vec::new(),

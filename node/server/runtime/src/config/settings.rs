@@ -14,6 +14,7 @@ use vaultaire_proto::policy::network::Network;
 use vaultaire_proto::row::rules::ObjectOwnership;
 use vaultaire_router::storage_class::ClassTable;
 use vaultaire_storage::backend::BackendKind;
+use vaultaire_storage::cache::CacheSettings;
 use vaultaire_storage::config::BackendConfig;
 use vaultaire_storage::config::location::ensure_apart;
 
@@ -81,6 +82,8 @@ pub struct Settings {
     /// None: the node starts a runner of its own.
     pub functions_socket: Option<PathBuf>,
     pub tiering: TieringSettings,
+    /// `None` if the read cache is disabled.
+    pub cache: Option<CacheSettings>,
     /// `None` if the cluster stores no backups by itself.
     pub backup: Option<BackupSettings>,
     /// How often the access log is stored; `None` if none is kept.

@@ -1,0 +1,144 @@
+//! What the last response of an origin said about each object, and which misses are waiting for one. It
+//! only predicts whether a revalidation will succeed, and no response relies on it being current.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+
+use http::HeaderMap;
+use parking_lot::Mutex;
+use quick_cache::sync::Cache;
+use tokio::sync::watch;
+use tokio::time::timeout;
+use vaultaire_proto::BucketId;
+use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_storage::cache::piece::Content;
+use vaultaire_storage::cache::{JOIN_WAIT_MAX, ReadCache};
+
+use crate::request_id::FieldHasher;
+
+/// One object is remembered for so many bytes of the cache, within these bounds.
+const CACHE_BYTES_PER_OBJECT: u64 = 128 * 1024;
+const OBJECTS_MIN: u64 = 16 * 1024;
+const OBJECTS_MAX: u64 = 4 * 1024 * 1024;
+
+/// A digest of bucket, key and requested version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct ObjectName(pub [u8; 16]);
+
+impl ObjectName {
+    pub fn new(bucket: BucketId, origin: &OriginBucket, key: &str, version: Option<&str>) -> Self {
+        let mut fields = FieldHasher::default();
+        fields.number(bucket.0);
+        fields.text(&origin.url);
+        fields.text(&origin.name);
+        fields.text(key);
+        fields.text(version.unwrap_or_default());
+        Self(fields.digest())
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Knowledge {
+    Cacheable {
+        content: Content,
+        /// `None`: no client has asked for them yet.
+        checksums: Option<HeaderMap>,
+    },
+    Uncacheable,
+}
+
+#[derive(Debug)]
+pub struct KnownObjects {
+    objects: Cache<ObjectName, Knowledge>,
+    /// By a digest of object and range. The channel closes when the origin has responded.
+    misses: Mutex<HashMap<[u8; 16], watch::Receiver<()>>>,
+}
+
+/// Held by the request that other misses are waiting for.
+pub(super) struct Turn<'a> {
+    known: &'a KnownObjects,
+    miss: [u8; 16],
+    _waiters: watch::Sender<()>,
+}
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        self.known.misses.lock().remove(&self.miss);
+    }
+}
+
+impl KnownObjects {
+    pub fn new(cache: Option<&ReadCache>) -> Self {
+        let objects = cache.map_or(0, ReadCache::capacity_bytes) / CACHE_BYTES_PER_OBJECT;
+        Self {
+            objects: Cache::new(objects.clamp(OBJECTS_MIN, OBJECTS_MAX) as usize),
+            misses: Mutex::default(),
+        }
+    }
+
+    pub(super) fn get(&self, name: ObjectName) -> Option<Knowledge> {
+        self.objects.get(&name)
+    }
+
+    /// Does not count as a use.
+    pub(super) fn peek(&self, name: ObjectName) -> Option<Knowledge> {
+        self.objects.peek(&name)
+    }
+
+    pub(super) fn note_cacheable(
+        &self,
+        name: ObjectName,
+        content: Content,
+        checksums: Option<HeaderMap>,
+    ) {
+        let former = match self.peek(name) {
+            Some(Knowledge::Cacheable { content: same, checksums }) if same == content => checksums,
+            Some(_) | None => None,
+        };
+        let checksums = checksums.or(former);
+        self.objects.insert(name, Knowledge::Cacheable { content, checksums });
+    }
+
+    pub(super) fn note_uncacheable(&self, name: ObjectName) {
+        self.objects.insert(name, Knowledge::Uncacheable);
+    }
+
+    /// Forgets an object, unless another request has already seen its new content.
+    pub(super) fn forget(&self, name: ObjectName, stale: Content) {
+        self.objects.remove_if(
+            &name,
+            |known| matches!(known, Knowledge::Cacheable { content, .. } if *content == stale),
+        );
+    }
+
+    /// Returns a turn at once, or `None` after waiting for the request that has it.
+    pub(super) async fn take_turn(
+        &self,
+        name: ObjectName,
+        range: Option<&str>,
+    ) -> Option<Turn<'_>> {
+        let mut fields = FieldHasher::default();
+        fields.bytes(&name.0);
+        fields.text(range.unwrap_or_default());
+
+        match self.try_turn(fields.digest()) {
+            Ok(turn) => Some(turn),
+            Err(mut holder) => {
+                _ = timeout(JOIN_WAIT_MAX, holder.changed()).await;
+                None
+            }
+        }
+    }
+
+    fn try_turn(&self, miss: [u8; 16]) -> Result<Turn<'_>, watch::Receiver<()>> {
+        let mut misses = self.misses.lock();
+        match misses.entry(miss) {
+            Entry::Occupied(taken) => Err(taken.get().clone()),
+            Entry::Vacant(free) => {
+                let (waiters, receiver) = watch::channel(());
+                free.insert(receiver);
+                Ok(Turn { known: self, miss, _waiters: waiters })
+            }
+        }
+    }
+}
