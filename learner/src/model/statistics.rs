@@ -11,6 +11,13 @@ use crate::objects::points;
 use crate::objects::prefixes::PrefixGroups;
 use crate::objects::source::{self, ObjectSource};
 
+/// One day of one object adds at most this many whole reads to the mean of its group, which is the
+/// forecast for objects that were never read. After that many, promotion has usually ended the fees.
+const GROUP_READS_MAX: u64 = 5;
+
+/// Clients download large objects in ranges of about this size.
+const RANGE_BYTES: u64 = 8 << 20;
+
 #[derive(Debug)]
 pub struct Statistics {
     pub grid: Grid,
@@ -39,6 +46,17 @@ impl ReadDay {
             requests: reads.iter().map(|read| u64::from(read.requests)).sum(),
             bytes: reads.iter().fold(0, |sum, read| sum.saturating_add(read.bytes)),
         })
+    }
+
+    /// What this day adds to the totals of its object's group.
+    fn contribution(self, size_bytes: u64) -> Sent {
+        let ranges = size_bytes.div_ceil(RANGE_BYTES).max(1);
+
+        Sent {
+            days: 1,
+            requests: self.requests.min(GROUP_READS_MAX * ranges),
+            sent_q8: times_q8(self.bytes, size_bytes).min(GROUP_READS_MAX << 8),
+        }
     }
 }
 
@@ -128,12 +146,44 @@ impl Counters {
         lasted(Kind::ReadByAge, created_s, (from_s, life.until_s), false);
         lasted(Kind::EndByAge, created_s, (seen_s, life.until_s), ended);
         for (before, day) in ReadDay::of(&life.reads).enumerate() {
-            let sent_q8 = times_q8(day.bytes, life.size_bytes);
-            let sent = Sent { days: 1, requests: day.requests, sent_q8 };
-            self.days.read(group, day.first_s, before as u64, sent);
+            self.days.read(group, day.first_s, before as u64, day.contribution(life.size_bytes));
         }
         if ended {
             self.days.gone(group, life.until_s);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::objects::source::LoggedObjects;
+    use crate::traces::options::START_S;
+
+    /// The totals of a folder in which one object of 4 MiB is read so many times on one day.
+    fn totals_after(reads: u64) -> Sent {
+        let line = |at_s: u64, operation: &str| format!("{at_s},b,k,{operation},4194304,\n");
+        let mut lines = line(START_S, "PUT");
+        for read in 0..reads {
+            lines += &line(START_S + 17 * DAY_S + 60 * read, "GET");
+        }
+
+        let log = crate::tests::read(&lines);
+        let now_s = START_S + 18 * DAY_S;
+        let window = Window { from_s: now_s, until_s: now_s };
+        let (statistics, _) = Statistics::new(&LoggedObjects::new(&log, 1), window).unwrap();
+        statistics.days.sent(statistics.prefixes.of(0, "k"), now_s, days::habit(0))
+    }
+
+    #[test]
+    fn a_burst_adds_only_a_few_reads_to_the_forecast_for_unread_objects() {
+        assert_eq!(totals_after(2), Sent { days: 1, requests: 2, sent_q8: 2 << 8 });
+        assert_eq!(totals_after(1000), Sent { days: 1, requests: 5, sent_q8: 5 << 8 });
+    }
+
+    #[test]
+    fn a_download_in_ranges_counts_in_full() {
+        let day = ReadDay { first_s: 0, last_s: 0, requests: 128, bytes: 1 << 30 };
+        assert_eq!(day.contribution(1 << 30), Sent { days: 1, requests: 128, sent_q8: 1 << 8 });
     }
 }

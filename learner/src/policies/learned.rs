@@ -48,12 +48,13 @@ fn planned_tier(view: ObjectView<'_>) -> usize {
     planned(view, &allowed(view)).map_or(view.tier, |plan| plan.tier)
 }
 
-/// None: there is no forecast, or no tier stores the object for less than the hot one, as with very
-/// small objects. Then it stays where it is.
+/// None: there is no forecast, or the object is in the hot tier and no other stores it for less, as
+/// with very small objects. Then it stays where it is.
 pub fn planned(view: ObjectView<'_>, allowed: &[usize]) -> Option<Plan> {
     let hot = view.card(view.prices.book.hot).storage();
     let cheapest = |phases: &[Phase]| phases.iter().map(|phase| phase.storage).min();
-    if allowed.iter().all(|tier| cheapest(&view.card(*tier).phases) >= Some(hot)) {
+    let is_hot = view.tier == view.prices.book.hot;
+    if is_hot && allowed.iter().all(|tier| cheapest(&view.card(*tier).phases) >= Some(hot)) {
         return None;
     }
     situation(view, allowed).map(|situation| plan(&situation))
@@ -83,4 +84,60 @@ pub fn situation<'a>(view: ObjectView<'a>, allowed: &'a [usize]) -> Option<Situa
         forecast: view.forecast?,
         renews: allowed.iter().any(|tier| view.card(*tier).restore.is_some()),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use vaultaire_proto::money::NanoUsd;
+    use vaultaire_proto::prices::exact::ExactAmount;
+    use vaultaire_proto::prices::{Book, books};
+
+    use super::*;
+    use crate::bill::pricing::Prices;
+    use crate::logs::ObjectName;
+    use crate::objects::hazards::{Forecast, Hazards};
+    use crate::objects::history::{self, Window};
+    use crate::policies::policy::ReadTotals;
+
+    /// The tier for an object in `class` that is read 50 times a day.
+    fn decision(book: &Book, class: &str, size_bytes: u64) -> usize {
+        let tier = book.tier(class).unwrap();
+        let ticks = history::ticks(book, Window { from_s: 0, until_s: 400 * DAY_S });
+        let cards = book.cards(size_bytes);
+        let daily = Hazards::certain(Some(1.0));
+        let forecast = Forecast {
+            read: daily,
+            read_after: daily,
+            requests_q8: 50 << 8,
+            sent_q8: 50 << 8,
+            ..Forecast::default()
+        };
+
+        Learned.decide(ObjectView {
+            prices: Prices { book, ticks: &ticks, cards: &cards, egress_byte: ExactAmount::ZERO },
+            allowed: &[book.hot, tier],
+            object: ObjectName { number: 0, bucket: 0, key: "k" },
+            size_bytes,
+            is_index: false,
+            at_s: 20 * DAY_S,
+            is_new: false,
+            tier,
+            entered_s: DAY_S,
+            bound_until_s: DAY_S + cards[tier].stay_min_s,
+            readable_until_s: 0,
+            idle_s: 0,
+            reads_there: ReadTotals::default(),
+            forecast: Some(&forecast),
+        })
+    }
+
+    #[test]
+    fn an_object_returns_to_a_hot_tier_that_is_also_the_cheapest() {
+        let mut book = books::builtin();
+        let hot = book.hot;
+        assert_eq!(decision(&book, "GLACIER_IR", 10_000), hot, "below the minimum billable size");
+
+        book.tiers[hot].storage = NanoUsd(5_200_000);
+        assert_eq!(decision(&book, "STANDARD_IA", 1 << 20), hot, "on own disks");
+    }
 }
