@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::{info, warn};
 use vaultaire_proto::BackendKey;
+use vaultaire_proto::id::form::PACK_ENDING;
 
 use super::Cloud;
 use super::budget::{Budget, Reservation};
@@ -24,6 +25,7 @@ use crate::backend::{Backend, BlobAttributes, ByteStream, ExpectedLength, Stored
 use crate::error::Error;
 use crate::outbound::failure::Verdict;
 use crate::outbound::retry::{Idempotency, RetryPolicy};
+use crate::pack;
 use crate::pipeline::checksum::crc64nvme_of;
 
 /// Bodies up to this size are one request, larger ones have parts of at least this size. Some
@@ -50,7 +52,11 @@ pub async fn put(
     // A whole part, so that a multipart upload need not reserve more while it holds these bytes.
     let bound = size_hint.or(attributes.size_bytes.map(stored_bytes_max));
     let room = cloud.budget.reserve(bound.map_or(part_bytes, |size| size.min(part_bytes))).await?;
-    let first = parts.next(size_hint.map_or(PART_BYTES, |size| size.min(PART_BYTES))).await?;
+    // With its table and labels, a full pack exceeds one part. It is in memory already, and is priced as
+    // one request.
+    let is_pack = key.as_str().ends_with(PACK_ENDING);
+    let whole_bytes_max = if is_pack { pack::index::STORED_BYTES_MAX } else { PART_BYTES };
+    let first = parts.next(size_hint.map_or(PART_BYTES, |size| size.min(whole_bytes_max))).await?;
     if first.is_last {
         length.check(parts.received_bytes)?;
         let attributes = attributes.with_checksum(|| crc64nvme_of(&first.chunks));
