@@ -9,6 +9,7 @@
 //! proposals   an object and its forecast -> a move; all moves -> those that the budgets cover
 //! in_place    the same for a bucket whose store makes the moves
 //! risk        what a move can lose
+//! promotion   when the reads of an object have cost more than its return to the hot tier
 //! compared    what simple policies would have cost, and the optimum
 //! totals      the costs and the stock of all objects -> the ledger
 //! savings     all results, as they are stored and shown
@@ -22,6 +23,7 @@ pub mod placed;
 pub mod proposals;
 pub mod in_place;
 pub mod risk;
+pub mod promotion;
 mod totals;
 pub mod savings;
 pub mod quote;
@@ -114,7 +116,7 @@ pub fn plan(day: &Day<'_>, progress: &Progress) -> Result<Planned, Error> {
         .for_each(|part| totals.merge(part));
     let Decided { proposals, rule_failures, renewals } =
         task.decided.into_inner().unwrap_or_else(PoisonError::into_inner);
-    let (proposals, planned) = proposals.affordable(day.buckets)?;
+    let (proposals, planned) = proposals.affordable(day.buckets, &books)?;
     let moves =
         proposals.records().take(MOVES_MAX).map(|proposal| Ok(totals::shown(&proposal?, day.book)));
     let moves = moves.collect::<Result<_, Error>>()?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use http::HeaderMap;
 use s3s::{Body, TrailingHeaders};
 use tokio::sync::Semaphore;
+use vaultaire_proto::object::Version;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BucketName, Catalog, Clock, GroupId, ObjectKey, RequestId};
 use vaultaire_storage::pipeline::decode::FrameTables;
@@ -24,6 +25,7 @@ use crate::error::code::Code;
 use crate::host::ClientAddress;
 use crate::key_usage::KeyUsage;
 use crate::operation::Operation;
+use crate::promotion::ReadAccount;
 use crate::query::Query;
 use crate::quota::SharingTurn;
 use crate::regions::mending::LostCopies;
@@ -118,6 +120,16 @@ impl Context {
         if let Some(accesses) = &self.settings.accesses {
             accesses.note(Access { at: self.clock.now(), bucket, key, kind });
         }
+    }
+
+    /// What a client's read of this version is charged to. None: promotion does not apply to it.
+    pub fn read_account(
+        &self,
+        bucket: &Bucket,
+        key: &ObjectKey,
+        version: &Version,
+    ) -> Option<Arc<dyn ReadAccount>> {
+        self.settings.promotions.as_ref()?.account(bucket, key, version)
     }
 
     /// The shard that owns an object.

@@ -13,6 +13,7 @@ use crate::accesses::AccessLog;
 use crate::functions::Functions;
 use crate::limits;
 use crate::ops::sts::IdentityProviders;
+use crate::promotion::Promotions;
 use crate::regions::Regions;
 use crate::reports::Webhooks;
 use crate::sites::Sites;
@@ -62,6 +63,8 @@ pub struct Settings {
     pub targets: Arc<BackendSelector>,
     /// The log of accesses to objects, if one is kept.
     pub accesses: Option<Arc<dyn AccessLog>>,
+    /// None: reads promote no objects.
+    pub promotions: Option<Arc<dyn Promotions>>,
     /// None: no other region can be reached.
     pub regions: Option<Arc<dyn Regions>>,
     /// None: calls of other sites are refused.
@@ -90,6 +93,7 @@ impl Settings {
         Self {
             targets,
             accesses: None,
+            promotions: None,
             regions: None,
             sites: None,
             base_domain: None,

@@ -133,7 +133,8 @@ impl CopySource {
     pub fn stream(&self, ctx: &Arc<Context>, range: Range<u64>) -> Result<ByteStream, Error> {
         let read = AccessKind::read_of(&self.version, range.end - range.start);
         let excerpt = Excerpt::new(self.bucket.id, &self.named.key, self.version.clone(), range)?
-            .opened_with(self.key.clone());
+            .opened_with(self.key.clone())
+            .charged_to(ctx.read_account(&self.bucket, &self.named.key, &self.version));
         ctx.log_access(&self.bucket.name, &self.named.key, read);
         Ok(outgoing::stream(ctx, excerpt))
     }

@@ -178,8 +178,9 @@ async fn read_input(
     let input_bytes_max = if encodings.is_empty() { size_bytes as usize } else { DATA_BYTES_MAX };
     let mut room = reserve(ctx, input_bytes_max + DATA_BYTES_MAX).await?;
     let read = AccessKind::read_of(&version, size_bytes);
+    let account = ctx.read_account(bucket, key, &version);
     let excerpt = Excerpt::new(bucket.id, key, version, 0..size_bytes)?.opened_with(customer_key);
-    let stored = read_whole(ctx, excerpt).await?;
+    let stored = read_whole(ctx, excerpt.charged_to(account)).await?;
     ctx.log_access(&bucket.name, key, read);
 
     // The task owns the reservation, since it continues if the client disconnects.

@@ -57,6 +57,7 @@ pub mod ops;
 pub mod pack_tiers;
 pub mod place;
 pub mod principal;
+pub mod promotion;
 pub mod query;
 pub mod quota;
 pub mod range;

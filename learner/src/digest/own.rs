@@ -7,6 +7,7 @@ use crate::bill::pricing::TierStep;
 use crate::digest::events::Note;
 use crate::digest::joined::{Interpretation, Interpreter, JoinedObject};
 use crate::digest::stock::StockedObject;
+use crate::live::promotion::HOT_STAY_S;
 use crate::logs::read_options::LogDialect;
 use crate::logs::read_stats::ReadStats;
 use crate::logs::{Renewal, sizes, stored};
@@ -70,10 +71,12 @@ impl MoveNotes {
 }
 
 impl OwnObjects<'_> {
-    fn standing(&self, stocked: Option<&StockedObject>) -> Standing {
+    fn standing(&self, stocked: Option<&StockedObject>, now_s: u64) -> Standing {
         let Some(object) = stocked else { return Standing::Gone };
-        let Some((_, sent)) = &object.sent else { return Standing::Free };
+        let Some((since_s, sent)) = &object.sent else { return Standing::Free };
         match self.book.tier(sent) {
+            // The reads that caused a promotion may not be in the log yet.
+            Some(tier) if tier == self.book.hot && now_s < since_s + HOT_STAY_S => Standing::Fixed,
             Some(tier) if object.tier != *sent => Standing::Underway(tier),
             None if self.tiers.contains(sent) => Standing::Unpriced,
             Some(_) | None => Standing::Free,
@@ -116,7 +119,34 @@ impl Interpreter for OwnObjects<'_> {
             accesses,
             placed: notes.steps.iter().filter_map(priced).collect(),
             renewals: notes.renewals,
-            standing: self.standing(object.stocked),
+            standing: self.standing(object.stocked, until_s),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use vaultaire_proto::prices::books;
+
+    use super::*;
+
+    #[test]
+    fn no_plan_moves_an_object_in_the_week_after_its_return() {
+        let book = books::builtin();
+        let objects =
+            OwnObjects { book: &book, tiers: &[], times_s: (0, 0), created_s: Vec::new() };
+        let standing = |tier: &str, sent: &str, now_s: u64| {
+            let object = StockedObject {
+                tier: tier.to_owned(),
+                sent: Some((0, sent.to_owned())),
+                ..StockedObject::default()
+            };
+            objects.standing(Some(&object), now_s)
+        };
+
+        assert_eq!(standing("GLACIER_IR", "STANDARD", 1), Standing::Fixed);
+        assert_eq!(standing("STANDARD", "STANDARD", HOT_STAY_S - 1), Standing::Fixed);
+        assert_eq!(standing("STANDARD", "STANDARD", HOT_STAY_S), Standing::Free);
+        assert_eq!(standing("GLACIER_IR", "GLACIER_IR", 1), Standing::Free);
     }
 }

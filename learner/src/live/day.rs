@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use vaultaire_proto::BucketId;
 use vaultaire_proto::prices::Book;
 
 use crate::live::in_place::WayUp;
@@ -24,10 +25,19 @@ pub struct BucketRules {
     pub terms: Terms,
     /// What moved before has moved by itself, whatever the terms say of packs.
     pub packed_since_s: u64,
+    /// None: all its objects are in one shard.
+    pub sharding: Option<Sharding>,
     /// None: the planner chooses the tiers.
     pub own_rule: Option<Arc<dyn RuleProgram>>,
     /// None: workers move its objects. Otherwise it is adopted, and its store does.
     pub in_place: Option<WayUp>,
+}
+
+/// What assigns the objects of a bucket to shards. A pack holds objects of one shard.
+#[derive(Clone, Copy, Debug)]
+pub struct Sharding {
+    pub bucket: BucketId,
+    pub shards: u16,
 }
 
 /// Times are in seconds since 1970.

@@ -1,6 +1,7 @@
 //! Proposed moves: those that the policy `learned` plans and that the budgets of their buckets
 //! cover.
 
+mod packs;
 mod stored;
 
 use std::cmp::Ordering;
@@ -14,6 +15,7 @@ use crate::error::Error;
 use crate::live::day::BucketRules;
 use crate::live::risk::{fee, risk};
 use crate::live::savings::{Planned, rounded};
+use crate::live::terms::Terms;
 use crate::objects::hazards::Forecast;
 use crate::objects::source::Handle;
 use crate::planner::record::{Record, Subject};
@@ -195,10 +197,12 @@ impl Proposals {
     }
 
     /// Sorts them by savings for their risk, best first, and sums them up. A live bucket keeps only those that its
-    /// budget covers. One that risks too much leaves the room to later ones.
+    /// budget covers. One that risks too much leaves the room to later ones. Members of packs come last, and
+    /// only if their pack pays. `books` has the prices for the terms of each bucket.
     pub fn affordable(
         mut self,
         buckets: &BTreeMap<String, BucketRules>,
+        books: &BTreeMap<&Terms, Book>,
     ) -> Result<(Spool<Proposal>, Planned), Error> {
         self.drop_worst();
         let Self { mut sorter, watched, dropped: mut totals } = self;
@@ -213,12 +217,19 @@ impl Proposals {
                 Some(room) => *room -= proposal.risk,
                 None => {}
             }
-            totals.add(proposal.totals());
             true
         };
-        let kept = Spool::of(
+        let mut kept = Spool::of(
             sorter.finish()?.filter(|proposal| proposal.as_ref().map_or(true, &mut fits)),
         )?;
+
+        if buckets.values().any(|rules| !rules.terms.packed.is_empty()) {
+            kept = packs::keep_paying(&kept, buckets, books, &mut rooms)?;
+        }
+
+        for proposal in kept.records() {
+            totals.add(proposal?.totals());
+        }
         Ok((kept, totals))
     }
 }

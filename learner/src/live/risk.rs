@@ -12,7 +12,7 @@ const COPY_TICKS_MAX: i128 = MONTH_TICKS as i128 / 14;
 /// The most that a move can cost compared with staying, if the object moves to a tier with cheaper
 /// storage, is read as a whole on another day, and is back in the hot tier at the next midnight:
 /// both moves, the whole minimum stay and the read. Further reads on that day pay the retrieval fee
-/// again, which is not included.
+/// again until the object is promoted, which is not included.
 ///
 /// A return to the hot tier risks nothing more: it was included when the object left.
 pub fn risk(view: ObjectView<'_>, to: usize) -> ExactAmount {

@@ -330,7 +330,8 @@ fn a_bucket_moves_what_its_budget_has_room_for() {
     [all.proposals[0].clone(), back.clone()]
         .into_iter()
         .for_each(|one| both.add(one, &rules).unwrap());
-    let (kept, _) = both.affordable(&BTreeMap::from([(bucket.clone(), rules)])).unwrap();
+    let (kept, _) =
+        both.affordable(&BTreeMap::from([(bucket.clone(), rules)]), &BTreeMap::new()).unwrap();
     assert!(kept.records().map(Result::unwrap).eq([back]));
 }
 

@@ -35,10 +35,15 @@ use crate::caching::Caching;
 use crate::call::Context;
 use crate::error::Error;
 use crate::limits;
+use crate::promotion::{self, ReadAccount};
 use excerpt::{Excerpt, Segment};
 
 /// The bytes as the body of a response.
-pub async fn body(ctx: &Arc<Context>, excerpt: Excerpt) -> Result<Body, StorageError> {
+pub async fn body(ctx: &Arc<Context>, mut excerpt: Excerpt) -> Result<Body, StorageError> {
+    if excerpt.is_delayed() {
+        Box::pin(excerpt.wait_for_promotion(ctx)).await;
+    }
+
     let total = excerpt.size_bytes();
     if let Ok(small) = usize::try_from(total)
         && total <= limits::SMALL_READ_BYTES
@@ -148,6 +153,7 @@ struct SegmentReader {
     missing_copies: Vec<Location>,
     /// Copies that took too long. They are tried again, without a limit, after all others.
     slow_copies: Vec<Location>,
+    account: Option<Arc<dyn ReadAccount>>,
 }
 
 impl ExcerptReader {
@@ -172,8 +178,9 @@ impl ExcerptReader {
                 };
                 let customer_key = self.excerpt.customer_key.as_ref();
                 let key = key_of(&self.ctx, customer_key, &segment.blob).await?;
-                self.current =
-                    Some(SegmentReader::new(&self.ctx, segment, key, self.excerpt.caching));
+                let reader = SegmentReader::new(&self.ctx, segment, key, self.excerpt.caching);
+                let account = self.excerpt.account.clone();
+                self.current = Some(SegmentReader { account, ..reader });
             }
             let Some(reading) = &mut self.current else {
                 return Ok(None);
@@ -264,6 +271,7 @@ impl SegmentReader {
             failed_copies: Vec::new(),
             missing_copies: Vec::new(),
             slow_copies: Vec::new(),
+            account: None,
             segment,
         }
     }
@@ -353,8 +361,10 @@ impl SegmentReader {
                 let (backend, patience) =
                     ([copy.backend], patience(&self.copies, &self.slow_copies, Some(copy)));
                 let opened = {
+                    let blob = &self.segment.blob;
+                    let account = self.account.clone();
                     let mut opening =
-                        pin!(open(ctx, copy, wanted.clone(), &self.segment.blob, self.caching));
+                        pin!(open(ctx, copy, wanted.clone(), blob, self.caching, account));
                     // What is in the page cache comes at once, and needs no timers.
                     match poll_immediate(&mut opening).await {
                         None => {
@@ -544,6 +554,7 @@ async fn open(
     range: Range<u64>,
     blob: &Blob,
     caching: Caching,
+    account: Option<Arc<dyn ReadAccount>>,
 ) -> Result<ByteStream, StorageError> {
     let backend = ctx.registry.get(copy.backend)?;
     let key = copy.key.backend_key(ctx.catalog.cluster().cluster);
@@ -552,24 +563,29 @@ async fn open(
     // Only a corrupt frame table asks for more than the blob has.
     let cache = cache_for(ctx, caching, &*backend).filter(|_| range.end <= blob.size_bytes);
     let Some(cache) = cache else {
-        return fetch(backend, key, range, content.size_bytes).await;
+        return fetch(backend, key, range, content.size_bytes, account).await;
     };
 
     let fetch_missing: Fetch = Box::new(move |missing: Range<u64>| {
-        fetch(Arc::clone(&backend), key.clone(), missing, content.size_bytes).boxed()
+        let backend = Arc::clone(&backend);
+        fetch(backend, key.clone(), missing, content.size_bytes, account.clone()).boxed()
     });
     Box::pin(cache.read(content, range, fetch_missing)).await
 }
 
+/// Only what reaches the backend is charged to the account, so cache hits lead to no promotion.
 async fn fetch(
     backend: Arc<dyn Backend>,
     key: BackendKey,
     range: Range<u64>,
     recorded_bytes: u64,
+    account: Option<Arc<dyn ReadAccount>>,
 ) -> Result<ByteStream, StorageError> {
     let whole = range == (0..recorded_bytes);
     match backend.get(&key, (!whole).then_some(range)).await {
-        Ok(object) if object.size_bytes == recorded_bytes => return Ok(object.stream),
+        Ok(object) if object.size_bytes == recorded_bytes => {
+            return Ok(promotion::charged(object.stream, account));
+        }
         Ok(_) => {}
         // What lies there ends before the range begins.
         Err(StorageError::RangeNotSatisfiable { size_bytes, .. })

@@ -124,8 +124,10 @@ pub async fn answer(
         }
         encryption::check_key(ctx, &version).await?;
         let read = AccessKind::read_of(&version, plan.range.end - plan.range.start);
+        let account = ctx.read_account(&bucket, key, &version);
         let excerpt = Excerpt::new(bucket.id, key, version, plan.range)?.opened_with(customer_key);
-        match outgoing::body(ctx, excerpt.with_caching(Caching::of(call))).await {
+        let excerpt = excerpt.with_caching(Caching::of(call)).charged_to(account);
+        match outgoing::body(ctx, excerpt).await {
             Ok(body) => {
                 ctx.log_access(&bucket.name, key, read);
                 *answer.body_mut() = body;

@@ -19,7 +19,7 @@ pub mod models;
 pub mod planner;
 mod nightly;
 mod sends;
-mod headroom;
+pub(crate) mod headroom;
 pub mod records;
 pub mod renewals;
 pub mod schedule;

@@ -245,6 +245,10 @@ metrics! {
         "Bytes of the copies that were queued for another tier because theirs was above its watermark";
     watermark_blocked: TierNumbers = "tier_watermark_blocked",
         "1 if the tier is above its watermark and cannot be relieved, reported by the control group leader";
+    promotions: Counter = "promotions",
+        "Objects that this node sent to the hot tier because their reads had cost more than their return";
+    blocked_promotions: Counter = "promotions_blocked",
+        "Attempts to promote an object that failed because the hot tier had no room or too few disks";
     overdue_packs: Number = "pack_erasures_overdue",
         "Packs that retain deleted data longer than their bucket allows, in shards that this node leads";
     store_spend: Family<TierLabel, Counter<f64, AtomicU64>> = "store_spend_dollars",
@@ -514,6 +518,14 @@ impl Metrics {
 
     pub fn queued_by_watermark(&self, bytes: u64) {
         self.watermark_bytes.inc_by(bytes);
+    }
+
+    pub fn promoted(&self) {
+        self.promotions.inc();
+    }
+
+    pub fn promotion_blocked(&self) {
+        self.blocked_promotions.inc();
     }
 
     /// Sets the tiers whose watermarks this node watches, each with why it cannot be relieved.

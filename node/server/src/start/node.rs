@@ -29,6 +29,7 @@ use vaultaire_keys::encryption::unsealer::SecretUnsealer;
 use vaultaire_notifications::webhooks::greeter::Greeter;
 use vaultaire_planning::learning::planner::Planner;
 use vaultaire_planning::metering::StoreMeter;
+use vaultaire_planning::promotion::ReadAccounts;
 use vaultaire_proto::catalog::WAIT_MAX;
 use vaultaire_replication::regions::homecoming::Homecoming;
 use vaultaire_replication::sites::service::SiteService;
@@ -294,6 +295,11 @@ impl Node {
         if let Some(cache) = &cache {
             let _ = http_state.cache.set(Arc::clone(cache));
         }
+        let read_accounts = Arc::new(ReadAccounts::new(
+            engine.proposer.shared_clock(),
+            planner.notes.clock,
+            Arc::clone(&self.workers),
+        ));
         let service = S3Service::new(ServiceDeps {
             catalog,
             registry: Arc::clone(&engine.backends.registry),
@@ -311,6 +317,7 @@ impl Node {
                 defaults: Arc::clone(&self.live.defaults),
                 sites: Some(Arc::clone(&sites) as _),
                 accesses: notes.clone().map(|notes| notes as _),
+                promotions: Some(Arc::clone(&read_accounts) as _),
                 regions: Some(homecoming),
                 cache: cache.clone(),
                 ..vaultaire_router::config::Settings::new(Arc::clone(&engine.watch.targets))
@@ -379,6 +386,7 @@ impl Node {
             reader,
             cache,
             custodian,
+            read_accounts,
             data_dir: self.data_dir.path().to_owned(),
         };
         spawn_all(&self.workers, parts, planner, settings, &self.live);

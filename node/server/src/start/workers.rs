@@ -31,6 +31,7 @@ use vaultaire_data::region_clients::RegionClients;
 use vaultaire_data::repair::rebalance::{self, Rebalancer};
 use vaultaire_data::repair::scrub::{self, Scrubber};
 use vaultaire_data::repair::{self, Repairer, suspects};
+use vaultaire_data::tiers::mover::lane::Lane;
 use vaultaire_data::tiers::mover::{self, Mover};
 use vaultaire_data::verify::compare::{self, Comparer};
 use vaultaire_identity::quotas::warnings::{self, QuotaWatch};
@@ -43,6 +44,8 @@ use vaultaire_planning::learning::planner::Planner;
 use vaultaire_planning::learning::schedule::{self, DailyPlanner};
 use vaultaire_planning::metering;
 use vaultaire_planning::metering::scan::Scanner;
+use vaultaire_planning::promotion::ReadAccounts;
+use vaultaire_planning::promotion::promoter::{self, Promoter};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::PACKS_LEVEL;
 use vaultaire_proto::{Consistency, GroupId};
@@ -79,6 +82,7 @@ pub struct WorkerParts {
     pub reader: ObjectReader,
     pub cache: Option<Arc<ReadCache>>,
     pub custodian: Custodian,
+    pub read_accounts: Arc<ReadAccounts>,
     pub data_dir: PathBuf,
 }
 
@@ -174,8 +178,12 @@ pub fn spawn_all(
 
         "watermarks", capacity::PAUSE, WatermarkKeeper::new(Arc::clone(&planner), Arc::clone(&live.moves))
             => |keeper, node| keeper.step(&node.data);
+        "promotions", promoter::PAUSE, Promoter { accounts: Arc::clone(&parts.read_accounts), objects: planner.objects.clone() }
+            => |promoter, node| promoter.step(&node.data);
         "planner", schedule::PAUSE, parts.daily_planner(planner) => |planner, _| planner.step();
-        "transitions", mover::PAUSE, Mover::new(Arc::clone(&live.moves)).with_origins(parts.custodian.clone())
+        "transitions", mover::PAUSE, Mover::new(Arc::clone(&live.moves)).with_origins(parts.custodian.clone()).in_lane(Lane::Others)
+            => |mover, node| mover.step(&node.data);
+        "hot-transitions", mover::PAUSE, Mover::new(Arc::clone(&live.moves)).with_origins(parts.custodian.clone()).in_lane(Lane::Returns)
             => |mover, node| mover.step(&node.data);
         "custody", custody::PAUSE, Stewards::new(parts.custodian.clone(), Arc::clone(&live.moves))
             => |stewards, node| stewards.step(&node.context);

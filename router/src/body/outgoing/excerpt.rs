@@ -3,7 +3,9 @@
 //! its row is read again to find them.
 
 use std::ops::Range;
+use std::sync::Arc;
 
+use tokio::time::{sleep, timeout};
 use vaultaire_proto::object::{Blob, Body, Part, Version};
 use vaultaire_proto::{BackendId, BucketId, ObjectKey};
 use vaultaire_storage::pipeline::seal::MasterKey;
@@ -14,6 +16,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::lookup::PinnedVersion;
+use crate::promotion::{self, ReadAccount};
 
 /// A piece of one blob. The range counts the client's bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +36,8 @@ pub struct Excerpt {
     /// The index of a blob that is read as it is stored. Its segment counts stored bytes.
     stored_place: Option<usize>,
     pub caching: Caching,
+    /// What the fetches from backends are charged to, if they can lead to a promotion.
+    pub account: Option<Arc<dyn ReadAccount>>,
 }
 
 impl Excerpt {
@@ -52,6 +57,7 @@ impl Excerpt {
             customer_key: None,
             stored_place: None,
             caching: Caching::Bypassed,
+            account: None,
         })
     }
 
@@ -81,6 +87,7 @@ impl Excerpt {
             customer_key: None,
             stored_place: None,
             caching: Caching::Bypassed,
+            account: None,
         })
     }
 
@@ -102,6 +109,34 @@ impl Excerpt {
 
     pub fn with_caching(self, caching: Caching) -> Self {
         Self { caching, ..self }
+    }
+
+    pub fn charged_to(self, account: Option<Arc<dyn ReadAccount>>) -> Self {
+        Self { account, ..self }
+    }
+
+    pub fn is_delayed(&self) -> bool {
+        self.account.as_ref().is_some_and(|account| account.delays_reads())
+    }
+
+    /// Waits until the bytes have moved, and takes their new locations. Whatever else happens, the read
+    /// continues with the locations that it has.
+    pub async fn wait_for_promotion(&mut self, ctx: &Context) {
+        if let Ok(Some(segments)) = timeout(promotion::WAIT_MAX, self.moved_segments(ctx)).await {
+            self.segments = segments;
+        }
+    }
+
+    async fn moved_segments(&self, ctx: &Context) -> Option<Vec<Segment>> {
+        while self.is_delayed() {
+            sleep(promotion::POLL_INTERVAL).await;
+
+            let segments = self.locate(ctx).await.ok().flatten()?;
+            if segments != self.segments {
+                return Some(segments);
+            }
+        }
+        None
     }
 
     /// The number of bytes.

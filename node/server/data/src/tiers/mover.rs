@@ -8,6 +8,7 @@
 //! of the former copies can finish, since garbage stays readable for a while. Small objects
 //! of some buckets take both steps together, in `packs`.
 
+pub mod lane;
 pub mod version_move;
 
 #[cfg(test)]
@@ -34,6 +35,7 @@ use crate::data::limits::MoveLimits;
 use crate::data::parking::{self, AttemptError};
 use crate::garbage::successors::track_sources;
 use crate::packs::gathering::{Gathering, PlannedPack};
+use crate::tiers::mover::lane::{Lane, LaneFilter};
 use crate::tiers::mover::version_move::{MoveOutcome, ObjectMove};
 
 pub const PAUSE: Duration = Duration::from_secs(1);
@@ -63,12 +65,16 @@ pub struct Mover {
     limits: Arc<MoveLimits>,
     /// None: it leaves the originals of owned buckets where they are.
     custodian: Option<Custodian>,
+    lane: Lane,
     shards: BTreeMap<GroupId, ShardProgress>,
 }
 
 /// The position in a shard's queue of transitions.
 #[derive(Debug)]
 struct ShardProgress {
+    lane: Lane,
+    /// What selected the moves before this position.
+    filter: Option<LaneFilter>,
     after: u64,
     /// Why an object before this position could not be moved.
     blocked: Option<String>,
@@ -76,25 +82,34 @@ struct ShardProgress {
     retry_at: Option<Instant>,
     retry_pause: Duration,
     gathering: Gathering,
-    parked: GaugeShare,
+    parked: u64,
+    /// None: the mover of the other lane reports the shard's parked moves.
+    parked_gauge: Option<GaugeShare>,
 }
 
 impl ShardProgress {
-    fn new(context: &DataContext) -> Self {
+    fn new(context: &DataContext, lane: Lane) -> Self {
         Self {
+            lane,
+            filter: None,
             after: 0,
             blocked: None,
             retry_at: None,
             retry_pause: REST_MIN,
             gathering: Gathering::default(),
-            parked: context.metrics.parked_moves(),
+            parked: 0,
+            parked_gauge: (lane != Lane::Returns).then(|| context.metrics.parked_moves()),
         }
     }
 }
 
 impl Mover {
     pub fn new(limits: Arc<MoveLimits>) -> Self {
-        Self { limits, custodian: None, shards: BTreeMap::new() }
+        Self { limits, custodian: None, lane: Lane::All, shards: BTreeMap::new() }
+    }
+
+    pub fn in_lane(self, lane: Lane) -> Self {
+        Self { lane, ..self }
     }
 
     pub fn with_origins(self, custodian: Custodian) -> Self {
@@ -116,7 +131,7 @@ impl Mover {
     async fn round(&mut self, context: &DataContext, until: Instant) {
         self.shards.retain(|shard, _| (context.leads)(*shard));
         for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
-            self.shards.entry(shard).or_insert_with(|| ShardProgress::new(context));
+            self.shards.entry(shard).or_insert_with(|| ShardProgress::new(context, self.lane));
         }
         let (limits, custodian) = (&self.limits, self.custodian.as_ref());
         let steps = self.shards.iter_mut().map(|(shard, progress)| async move {
@@ -139,14 +154,15 @@ impl ShardProgress {
     ) -> Result<(), Error> {
         let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
         while Instant::now() < until && (context.leads)(shard) {
-            let status = queries::cluster_status(catalog, stale).await?;
-            let page = queries::transitions(catalog, stale, shard, self.after, PAGE).await?;
-            context.metrics.transitions_left(shard, page.underway.objects);
-
-            // Moves that were resumed do not wait for the rest of a pause.
-            if self.parked.replace(page.underway.parked) > page.underway.parked {
-                self.retry_at = Some(Instant::now());
+            self.follow(LaneFilter::read(self.lane, context).await?);
+            if self.filter.as_ref().is_some_and(LaneFilter::takes_nothing) {
+                return Ok(());
             }
+
+            let status = queries::cluster_status(catalog, stale).await?;
+            let mut page = queries::transitions(catalog, stale, shard, self.after, PAGE).await?;
+            context.metrics.transitions_left(shard, page.underway.objects);
+            self.note_parked(page.underway.parked);
 
             if status.transitions_paused_at.is_some() {
                 return Ok(());
@@ -157,6 +173,13 @@ impl ShardProgress {
                 self.end(shard);
                 return Ok(());
             };
+
+            page.rows
+                .retain(|(_, row)| self.filter.as_ref().is_some_and(|filter| filter.takes(row)));
+            if page.rows.is_empty() {
+                self.after = last;
+                continue;
+            }
 
             track_sources(context, shard).await?;
             let (_, tiers) = queries::tiers(catalog, stale).await?;
@@ -214,6 +237,25 @@ impl ShardProgress {
             self.after = last;
         }
         Ok(())
+    }
+
+    /// Starts the queue over if the filter has changed, since moves that were skipped may now be in this lane.
+    fn follow(&mut self, filter: LaneFilter) {
+        if self.filter.as_ref() != Some(&filter) {
+            self.filter = Some(filter);
+            self.after = 0;
+        }
+    }
+
+    fn note_parked(&mut self, parked: u64) {
+        if let Some(gauge) = &mut self.parked_gauge {
+            gauge.replace(parked);
+        }
+
+        // Moves that were resumed do not wait for the rest of a pause.
+        if std::mem::replace(&mut self.parked, parked) > parked {
+            self.retry_at = Some(Instant::now());
+        }
     }
 
     async fn send_packs(

@@ -9,6 +9,7 @@ use vaultaire_data::data::DataContext;
 use vaultaire_data::tiers::mover::version_move::blobs_of;
 use vaultaire_data::tiers::transfer::selector;
 use vaultaire_learner::digest::stock::{Stock, StockSorter, StockedObject};
+use vaultaire_learner::live::promotion::HOT_STAY_S;
 use vaultaire_proto::catalog::{ScanPosition, queries};
 use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
 use vaultaire_proto::row::watermark::Watermark;
@@ -110,6 +111,7 @@ impl Scanner<'_> {
             transition: version.tiered.as_ref().map(|sent| sent.transition),
             written_s: self.clock.of(version.modified).0 / 1000,
         };
+        let used_s = self.recent_return_s(&version).unwrap_or(planned.written_s);
 
         // A member frees no space by leaving its pack, and an archived version cannot be read.
         if version.pack().is_some() || version.archived.is_some() {
@@ -134,10 +136,21 @@ impl Scanner<'_> {
             bucket,
             key: key.to_owned(),
             size_bytes,
-            written_s: planned.written_s,
+            written_s: used_s,
             handle: planned.handle(),
             ..StockedObject::default()
         }))
+    }
+
+    /// When the version was sent to the hot tier, if that was lately. It then ranks like a new one, because the
+    /// reads that caused a promotion may not be in the access log.
+    fn recent_return_s(&self, version: &Version) -> Option<u64> {
+        let sent = version.tiered.as_ref()?;
+        let since_s = self.clock.of(sent.since).0 / 1000;
+        let now_s = self.clock.of(self.context.proposer.clock().now()).0 / 1000;
+
+        let is_recent = now_s < since_s + HOT_STAY_S;
+        (is_recent && self.context.targets.hot_tier()? == sent.tier).then_some(since_s)
     }
 
     fn bytes_in_tier(&self, blob: &Blob) -> u64 {

@@ -11,7 +11,7 @@ use vaultaire_data::pricing::gather::{self, TieredBuckets};
 use vaultaire_learner::digest::Digest;
 use vaultaire_learner::digest::joined::{DigestedObjects, Join};
 use vaultaire_learner::digest::own::OwnObjects;
-use vaultaire_learner::live::day::{BucketRules, Day};
+use vaultaire_learner::live::day::{BucketRules, Day, Sharding};
 use vaultaire_learner::live::savings::Savings;
 use vaultaire_learner::live::{self, Planned};
 use vaultaire_learner::progress::Progress;
@@ -129,6 +129,7 @@ impl NightlyPlan<'_> {
         book: &Book,
         former: &Savings,
     ) -> Result<BTreeMap<String, BucketRules>, Error> {
+        let shards = self.planner.objects.proposer.catalog().cluster().shards;
         let mut rules = BTreeMap::new();
         for (bucket, tiering) in self.buckets.values() {
             let shares = self.planner.shares(bucket.id).await?;
@@ -144,6 +145,7 @@ impl NightlyPlan<'_> {
                 risked: to_i64(risked),
                 terms: gather::terms(&self.planner.objects, bucket).await?,
                 packed_since_s: packed_since.unwrap_or_default().0 / 1000,
+                sharding: Some(Sharding { bucket: bucket.id, shards }),
                 own_rule: self.planner.functions.rule_of(bucket.id).await?,
                 in_place: None,
             };

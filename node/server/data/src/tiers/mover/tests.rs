@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
-use vaultaire_proto::command::{PutCopy, SendToTier};
+use vaultaire_proto::command::{PutCopy, SendToTier, SetTiering};
 use vaultaire_proto::object::archived::RestoreSpeed;
 use vaultaire_proto::object::{Location, Version, VersionEntry};
 use vaultaire_proto::row::Tier;
@@ -19,6 +19,7 @@ use vaultaire_storage::backend::{Backend, collect};
 use vaultaire_storage::backends::memory::Memory;
 use vaultaire_storage::backends::memory::faults::Faults;
 
+use super::lane::Lane;
 use super::{Mover, REST_MAX, REST_MIN};
 use crate::data::limits::MoveLimits;
 use crate::data::parking::{self, ATTEMPTS_MAX, PAID_ATTEMPTS_MAX};
@@ -225,6 +226,42 @@ async fn what_cannot_move_yet_stays_and_holds_up_nothing() {
         tiers.step().await;
     }
     assert_eq!((tiers.left().await, tiers.place("a").await), (0, tiers.cold.id()));
+}
+
+#[tokio::test]
+async fn each_move_is_in_one_lane_and_changes_lanes_with_its_bucket() {
+    let mut tiers = Tiers::new().await;
+    let context = tiers.world.context.clone();
+    let hot = tiers.world.backend_id();
+    let cold = tiers.cold.id();
+    for key in ["a", "b", "c"] {
+        tiers.world.put(key, BYTES).await;
+    }
+    tiers.send("a", "cold").await;
+    tiers.send("b", "cold").await;
+    tiers.step().await;
+
+    let mut returns = Mover::new(Arc::clone(&tiers.mover.limits)).in_lane(Lane::Returns);
+    let mut others = Mover::new(Arc::clone(&tiers.mover.limits)).in_lane(Lane::Others);
+    let bucket = tiers.world.bucket.id;
+    let set_live = |live| {
+        let tiers = vec!["hot".to_owned(), "cold".to_owned()];
+        Operation::SetTiering(SetTiering { bucket, live, tiers, budget_nano_usd: 0 })
+    };
+
+    tiers.control(set_live(true)).await;
+    tiers.send("c", "cold").await;
+    tiers.send("a", "hot").await;
+    returns.step(&context).await;
+    assert_eq!((tiers.place("a").await, tiers.place("c").await), (hot, hot));
+
+    tiers.send("b", "hot").await;
+    others.step(&context).await;
+    assert_eq!((tiers.place("b").await, tiers.place("c").await), (cold, cold));
+
+    tiers.control(set_live(false)).await;
+    others.step(&context).await;
+    assert_eq!((tiers.place("b").await, tiers.left().await), (hot, 0));
 }
 
 #[tokio::test]

@@ -323,6 +323,7 @@ impl AdoptedNight<'_> {
             risked: ledger.census.risked,
             terms: Terms::default(),
             packed_since_s: 0,
+            sharding: None,
             own_rule: None,
             in_place: Some(if may_copy { WayUp::Open } else { WayUp::Closed }),
         };
