@@ -39,7 +39,7 @@ use serde::Serialize;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::advice::actions::Action;
+use crate::advice::actions::{Action, SAVING_MIN_NANOUSD};
 use crate::advice::appraisal::Evidence;
 use crate::advice::besides::{Beside, Besides, FormerVersions};
 use crate::advice::census::Census;
@@ -57,6 +57,7 @@ use crate::bill::report::{Bill, per_month};
 use crate::bill::simulate::Options;
 use crate::error::Error;
 use crate::invoice::{Charge, Comparison, Invoice};
+use crate::lifecycle::Lifecycle;
 use crate::lifecycle::change::Change;
 use crate::lifecycle::json;
 use crate::lifecycle::provider::Provider;
@@ -102,6 +103,9 @@ pub struct Advice {
     pub lacks_present_rules: bool,
     #[serde(skip)]
     pub change: Change,
+    /// The rules of each bucket of the log after that change.
+    #[serde(skip)]
+    pub planned_rules: Vec<Lifecycle>,
     /// Who carries out rules. None: nobody.
     #[serde(skip)]
     pub rules_provider: Option<Provider>,
@@ -141,7 +145,8 @@ impl Advice {
         let evidence = Evidence { book, period: survey.period };
         let schedules = advice.schedules(book, options, 0);
         let plan = advice.plan(evidence, &schedules, &buckets);
-        let rules_saving_nanousd = survey.backtest(&buckets, &plan, &mut found.folders)?;
+        advice.planned_rules = buckets.iter().map(|bucket| plan.rules(book, bucket)).collect();
+        let rules_saving_nanousd = survey.backtest(&advice.planned_rules, &mut found.folders)?;
         advice.foresee(evidence, (&buckets, &plan), &mut found.folders)?;
         let (window, today) = (survey.window, Bill::of(&found.today, &log.names)?);
         advice.objects = log.accesses.objects() + log.unlogged.objects;
@@ -264,6 +269,11 @@ impl Advice {
         certain.map(|action| action.month_nanousd).sum()
     }
 
+    /// The new rules that are worth showing, with the largest saving first.
+    pub fn notable_rules(&self) -> impl Iterator<Item = &FolderRule> {
+        self.rules.iter().filter(|row| row.coming_saving_nanousd >= SAVING_MIN_NANOUSD)
+    }
+
     /// What switches on a log. None: there is one, or no provider that is known.
     pub fn log_command(&self) -> Option<String> {
         let bucket = self.change.buckets.first().filter(|_| self.logged.is_none())?;
@@ -287,6 +297,7 @@ impl Advice {
     pub fn nothing_to_do(&self) -> &'static str {
         match (self.rules_provider, self.change.present.rules.is_empty()) {
             (None, _) => "No lifecycle rules can be set here.",
+            _ if !self.rules.is_empty() => "No lifecycle rule would save a cent a month.",
             (_, false) => "The current rules are good: no change is certain to save anything.",
             (_, true) => "No lifecycle rule is certain to reduce the cost.",
         }

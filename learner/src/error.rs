@@ -160,6 +160,15 @@ pub enum Error {
     TooLarge,
     #[error("there is no policy {name:?}; there are {known}")]
     NoSuchPolicy { name: String, known: String },
+    #[error("there is no hosting option {name:?} for these inputs; choose one of {known}")]
+    NoSuchOption { name: String, known: String },
+    #[error("no setup is written for {name}, because {why}")]
+    UnsuitableOption { name: String, why: String },
+    #[error(
+        "{book} has no egress price for the destination `internet`, so hosting options cannot be \
+         compared: add one to the price book"
+    )]
+    NoInternetPrice { book: String },
     #[error("the placement rule failed: {why}")]
     OwnRule { why: String },
     #[error("there is no class of workload {name:?}; there are {known}")]

@@ -13,6 +13,7 @@
 //! advice    a log or an inventory -> what is paid today, the rules to set, and one list to act on
 //! guard     the planner's moves in time order -> those that a cluster's budget covers
 //! bill      versions and decisions -> what they cost; all policies over a whole log
+//! hosting   a log and price books -> the whole cost of each place for the data, and its setup
 //! invoice   a provider's real bill -> how it differs from what was worked out
 //! page      a bill as a page for people
 //! live      a growing log and recorded moves -> savings so far, and what should move next
@@ -24,6 +25,7 @@ pub mod bill;
 pub mod digest;
 pub mod error;
 pub mod guard;
+pub mod hosting;
 pub mod invoice;
 pub mod lifecycle;
 pub mod live;

@@ -3,13 +3,14 @@
 //! ```text
 //! mod       the report of a simulation, and what all pages share
 //! advice    its first part: what to do          policies   its second: all policies side by side
-//! savings   what tiers have saved a cluster
+//! savings   what tiers have saved a cluster     hosting    where to store the data
 //! plot      line and dot plots                  bars       stacked bars
 //! text      names, money and sizes as text
 //! ```
 
 pub mod advice;
 pub mod bars;
+pub mod hosting;
 pub mod plot;
 pub mod policies;
 pub mod savings;
@@ -31,21 +32,22 @@ const BUCKETS_MAX: usize = 12;
 
 /// The page for all that a simulation has found.
 pub fn html(findings: Findings<'_>) -> String {
-    let Findings { advice, report } = findings;
+    let Findings { advice, report, hosting } = findings;
     let warnings = advice
         .warnings()
         .into_iter()
         .chain(report.into_iter().flat_map(|report| report.warnings()));
     let footer = html! {
         footer {
-            p { "Prices are those of the price book " (advice.book) ". Free tier allowances are not included." }
+            p { "Prices are those of the price book " (advice.book) ". Free tier allowances are not included, except where stated." }
             @for warning in warnings { p.warning { (warning) } }
         }
     };
+    let hosting = hosting.map(hosting::html).unwrap_or_default();
     let policies = report.map(policies::html).unwrap_or_default();
     document(
         "Savings estimate",
-        &(advice::html(advice).into_string() + &policies + &footer.into_string()),
+        &(advice::html(advice, &hosting).into_string() + &policies + &footer.into_string()),
     )
 }
 

@@ -281,6 +281,78 @@ fn savings_are_against_today_and_come_with_rules() {
     assert!(written.contains("aws_s3_bucket_lifecycle_configuration"), "{written}");
 }
 
+/// Twenty files of 1 TB, of which one is read every other day for 200 days.
+fn large_log(folder: &Path) -> String {
+    let mut text = "timestamp,bucket,key,operation,size,bytes\n".to_owned();
+    for number in 0..100_u64 {
+        let at_s = 1_767_225_600 + number * 2 * 86_400;
+        text += &format!("{at_s},films,{},GET,1000000000000,\n", number % 20);
+    }
+
+    let path = folder.join("large.csv");
+    fs::write(&path, text).expect("the folder takes files");
+    path.display().to_string()
+}
+
+#[test]
+fn a_small_bill_gets_no_cluster() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let log = log(folder.path());
+    let page = folder.path().join("saving.html").display().to_string();
+
+    let text = run(vaultaire(&["simulate", "--log", &log, "--report", &page])).done().stdout;
+    let page = fs::read_to_string(page).expect("it was written");
+
+    for shown in [&text, &page] {
+        for told in
+            ["cluster is not worth running", "vaultaire-tiering", "wasabi", "own-disks-and-cloud"]
+        {
+            assert!(shown.contains(told), "{told}: {shown}");
+        }
+        assert!(!shown.contains("vaultaire tier bucket"), "{shown}");
+    }
+}
+
+#[test]
+fn advice_that_rounds_to_nothing_is_not_printed() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = log(folder.path());
+    let text = fs::read_to_string(&path).expect("it was written");
+    fs::write(&path, text.replace("50000000", "1000000")).expect("the folder takes files");
+
+    let text = run(vaultaire(&["simulate", "--log", &path, "--policies", "none"])).done().stdout;
+    assert!(text.contains("No lifecycle rule") && !text.contains("Recommend"), "{text}");
+}
+
+#[test]
+fn the_setup_of_an_option_is_written_whole_or_not_at_all() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let log = large_log(folder.path());
+    let plan = folder.path().join("plan");
+    let shown = plan.display().to_string();
+    let simulate = |more: &[&str]| {
+        let line = ["simulate", "--log", &log, "--policies", "none", "--json", "--setup", &shown];
+        run(vaultaire(&[&line[..], more].concat()))
+    };
+
+    simulate(&["--choose", "tapes"]).refused(2, &["backblaze-b2"]);
+    simulate(&["--choose", "own-disks", "--copies", "1"]).refused(2, &["would lose data"]);
+    simulate(&["--choose", "own-disks", "--servers", "1"]).refused(2, &["would lose data"]);
+    simulate(&["--compare-prices", "self-hosted"]).refused(2, &["--disk-cost"]);
+    simulate(&["--outside-percent", "101"]).refused(2, &["--outside-percent"]);
+    assert_eq!(fs::read_dir(folder.path()).expect("a folder").count(), 1, "only the log is there");
+
+    let found = simulate(&["--egress-to", "internet"]).done().json();
+    assert_eq!(found["hosting"]["assumptions"]["outside_percent"], 100, "{found}");
+    assert_eq!(found["hosting"]["recommended"], "backblaze-b2", "{found}");
+
+    let steps = fs::read_to_string(plan.join("steps.txt")).expect("it was written");
+    assert!(steps.contains("\nrclone check source:films destination:films\n"), "{steps}");
+    simulate(&[]).refused(2, &["already exists"]);
+
+    refused(&["simulate", "--inventory", &log, "--servers", "5"], 2, "--log");
+}
+
 /// A month in which 100 GiB cost $2.30, and a bill that has half as much again.
 #[test]
 fn the_real_bill_stands_beside_today() {

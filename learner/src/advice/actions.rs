@@ -27,6 +27,9 @@ pub(super) const BUCKETS_MAX: usize = 3;
 /// What saves less than this part of the bill is not worth a line.
 const WORTHWHILE_PART: i128 = 200;
 
+/// A smaller monthly saving is shown as $0.00.
+pub const SAVING_MIN_NANOUSD: i128 = 5_000_000;
+
 /// The files that commands name if the owner has named none.
 const RULES_PATH: &str = "rules.json";
 const PRESENT_PATH: &str = "present.json";
@@ -131,6 +134,22 @@ impl Advice {
         }
     }
 
+    /// Drops the actions that save less than a cent, and those that need a cluster and do not pay for it.
+    pub fn drop_unprofitable_actions(&mut self, cluster_month_nanousd: i128) {
+        self.actions.retain(|action| {
+            let cost = if action.needs_vaultaire { cluster_month_nanousd } else { 0 };
+            action.month_nanousd - cost >= SAVING_MIN_NANOUSD
+        });
+    }
+
+    /// Saves the current rules of the buckets for `--lifecycle`. None: the provider has no rules.
+    pub fn fetch_rules_command(&self) -> Option<String> {
+        let invocation = Invocation::default();
+        let writer =
+            Writer { advice: self, provider: self.rules_provider?, invocation: &invocation };
+        Some(format!("{} > {PRESENT_PATH}", writer.fetch_rules(writer.is_one_file())))
+    }
+
     /// Adds what a cluster would have saved beyond the provider's rules, if that is worth a line.
     pub fn add_cluster(&mut self, report: &Report) {
         let (Some(bill), Some(logged)) = (report.policies.get(guard::NAME), &self.logged) else {
@@ -145,8 +164,9 @@ impl Advice {
         };
         let details = format!(
             "A cluster moves each object to a colder or warmer tier based on a forecast of its \
-             next read. Over the period of the log it would have saved {} of today's bill{}. Its \
-             moves risk {} at most.",
+             next read. Over the period of the log it would have saved {} of today's bill{}. The \
+             cluster's servers are not deducted. Its loss budget is {}, and repeated reads of a \
+             cold object cost extra until the object has moved back.",
             share(saved, report.today.total_nanousd),
             if self.rules.is_empty() {
                 ""
@@ -281,6 +301,10 @@ impl Writer<'_> {
         self.advice.change.buckets.iter().map(String::as_str)
     }
 
+    fn is_one_file(&self) -> bool {
+        self.advice.change.buckets.len() == 1 || self.provider == Provider::Azure
+    }
+
     /// Prints the present rules as `--lifecycle` reads them: for several buckets, under each name.
     fn fetch_rules(&self, is_one_file: bool) -> String {
         if is_one_file {
@@ -298,7 +322,7 @@ impl Writer<'_> {
     fn set_rules(&self, versions_days: Option<u32>) -> Vec<String> {
         let (change, Invocation { inputs, options, rules_path }) =
             (&self.advice.change, self.invocation);
-        let is_one_file = change.buckets.len() == 1 || self.provider == Provider::Azure;
+        let is_one_file = self.is_one_file();
         let path = rules_path.as_deref().unwrap_or(RULES_PATH);
         let (mut commands, mut more) = (Vec::new(), String::new());
         if !change.present.is_given {

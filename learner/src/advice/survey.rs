@@ -10,7 +10,7 @@ use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::advice::folders::Folders;
-use crate::advice::plan::{Bucket, Plan};
+use crate::advice::plan::Bucket;
 use crate::advice::table::FolderCosts;
 use crate::advice::tree::Folder;
 use crate::advice::usage::{FolderUsage, Period};
@@ -53,14 +53,14 @@ pub struct Found<'a> {
 }
 
 /// A version of an object as it lives today.
-struct Version<'a> {
-    bucket: u32,
+pub struct Version<'a> {
+    pub bucket: u32,
     key: &'a str,
     folder: usize,
     /// Nothing tells when it was written.
     is_undated: bool,
-    life: &'a Life,
-    course: &'a Course,
+    pub life: &'a Life,
+    pub course: &'a Course,
 }
 
 impl Found<'_> {
@@ -175,43 +175,54 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// Adds to each folder what the plan would have saved there had it come into force when charging
+    /// Adds to each folder what the rules would have saved there had they come into force when charging
     /// began, and returns the sum.
     pub fn backtest(
         &self,
-        buckets: &[Bucket],
-        plan: &Plan<'_>,
+        planned: &[Lifecycle],
         folders: &mut [FolderCosts],
     ) -> Result<i128, Error> {
-        let planned: Vec<Lifecycle> =
-            buckets.iter().map(|bucket| plan.rules(self.book, bucket)).collect();
         if planned == self.present.rules {
             return Ok(0);
         }
         let nothing = || vec![ExactAmount::ZERO; folders.len()];
-        let shares = self.each_version(
-            nothing,
-            |savings, Version { bucket, key, folder, life, course, .. }| {
-                let Some(life) = life.within(self.window) else { return };
-                let (present, planned) =
-                    (&self.present.rules[bucket as usize], &planned[bucket as usize]);
-                let transitions =
-                    |rules: &Lifecycle| rules.transitions(self.book, key, life.size_bytes);
-                if transitions(present) != transitions(planned) {
-                    let today = course.itinerary(&life);
-                    let before = today.steps.iter().copied().filter(|step| step.at_s < life.from_s);
-                    let steps: Vec<TierStep> =
-                        before.chain(planned.steps(self.book, &life, key)).collect();
-                    let priced = (&life, &self.book.cards(life.size_bytes)[..]);
-                    savings[folder] += self.cost(priced, &today) - self.cost(priced, &steps.into());
-                }
-            },
-        )?;
+        let shares = self.each_version(nothing, |savings, version| {
+            let Some(life) = version.life.within(self.window) else { return };
+            let rules = &planned[version.bucket as usize];
+
+            if let Some(changed) = self.itinerary_under(rules, &version, &life) {
+                let today = version.course.itinerary(&life);
+                let priced = (&life, &self.book.cards(life.size_bytes)[..]);
+                savings[version.folder] += self.cost(priced, &today) - self.cost(priced, &changed);
+            }
+        })?;
         for savings in shares {
             folders.iter_mut().zip(savings).for_each(|(folder, saving)| folder.saving += saving);
         }
         let saving = folders.iter().map(|folder| folder.saving).sum();
         Ok(self.book.rounded(saving).ok_or(Error::TooLarge)?.0)
+    }
+
+    /// The moves of a version if `rules` had replaced those of its bucket when charging began. `life` is
+    /// the part of the version that is charged. None: the rules do the same with it.
+    pub fn itinerary_under(
+        &self,
+        rules: &Lifecycle,
+        version: &Version<'_>,
+        life: &Life,
+    ) -> Option<Itinerary> {
+        let present = &self.present.rules[version.bucket as usize];
+        let transitions =
+            |rules: &Lifecycle| rules.transitions(self.book, version.key, life.size_bytes);
+        if transitions(present) == transitions(rules) {
+            return None;
+        }
+
+        let today = version.course.itinerary(life);
+        let before = today.steps.into_iter().filter(|step| step.at_s < life.from_s);
+        let steps: Vec<TierStep> =
+            before.chain(rules.steps(self.book, life, version.key)).collect();
+        Some(steps.into())
     }
 
     fn charge(
@@ -232,7 +243,7 @@ impl<'a> Survey<'a> {
     }
 
     /// Shows every version to `add`. Returns what each thread has made of its own.
-    fn each_version<T: Send>(
+    pub fn each_version<T: Send>(
         &self,
         nothing: impl Fn() -> T + Sync,
         add: impl Fn(&mut T, Version<'_>) + Sync,

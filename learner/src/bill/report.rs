@@ -13,6 +13,7 @@ use crate::bill::pricing::ChargeKind;
 use crate::bill::series::Series;
 use crate::error::Error;
 use crate::guard::{self, GuardOutcome};
+use crate::hosting::Hosting;
 use crate::lifecycle;
 use crate::logs::Names;
 use crate::objects::history::Window;
@@ -27,6 +28,9 @@ pub struct Findings<'a> {
     /// None: there is no log, or no policy was asked for.
     #[serde(flatten)]
     pub report: Option<&'a Report>,
+    /// None: hosting options were not compared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hosting: Option<&'a Hosting>,
 }
 
 /// The policies side by side. Its time and today's bill are serialized with the advice.

@@ -11,9 +11,11 @@ use crate::page::text::{grouped, money, rounded};
 /// The most rules in the table. The file has all.
 const RULES_MAX: usize = 25;
 
-pub fn html(advice: &Advice) -> Markup {
+/// `hosting` is the comparison of hosting options, which comes first.
+pub fn html(advice: &Advice, hosting: &Markup) -> Markup {
     html! {
         (header(advice))
+        (hosting)
         section {
             h2 { "Recommendations" }
             @if advice.actions.is_empty() { p { (advice.nothing_to_do()) } }
@@ -79,6 +81,11 @@ fn action(advice: &Advice, action: &Action, place: usize) -> Markup {
 
 fn rules(advice: &Advice) -> Markup {
     let Some(file) = advice.rules_json() else { return html! {} };
+    let shown: Vec<_> = advice.notable_rules().take(RULES_MAX).collect();
+    if shown.is_empty() && !advice.rules.is_empty() {
+        return html! {};
+    }
+
     html! {
         section {
             h2 { "Recommended lifecycle rules" }
@@ -86,7 +93,7 @@ fn rules(advice: &Advice) -> Markup {
             @if !advice.rules.is_empty() {
                 table.named.folded.worded {
                     tr { th { "Prefix" } th { "New rule" } th { "Cost" } th { "Savings" } }
-                    @for row in advice.rules.iter().take(RULES_MAX) {
+                    @for row in &shown {
                         tr {
                             th { bdi { (row.rule.bucket) "/" (row.rule.prefix) } }
                             td { (row.rule.in_words()) }
@@ -96,7 +103,7 @@ fn rules(advice: &Advice) -> Markup {
                     }
                 }
             }
-            @if advice.rules.len() > RULES_MAX { p { "And " (advice.rules.len() - RULES_MAX) " more." } }
+            @if advice.rules.len() > shown.len() { p { "And " (advice.rules.len() - shown.len()) " more." } }
             details {
                 summary { "Lifecycle configuration (the output of --rules)" }
                 @if !advice.change.present.is_given { p { "This file replaces the existing rules. Pass those with --lifecycle to keep them." } }

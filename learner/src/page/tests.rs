@@ -60,7 +60,7 @@ fn html(report: &Report) -> String {
         actions: vec![action],
         ..Advice::default()
     };
-    page::html(Findings { advice: &advice, report: Some(report) })
+    page::html(Findings { advice: &advice, report: Some(report), hosting: None })
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod advice;
 pub mod args;
 mod input;
 mod adopted;
+mod hosting;
 mod outputs;
 mod progress;
 mod table;
@@ -26,6 +27,8 @@ use vaultaire_learner::bill::report::{Findings, Report};
 use vaultaire_learner::bill::simulate::{self, Options, Outcome};
 use vaultaire_learner::error::Error as LearnerError;
 use vaultaire_learner::guard;
+use vaultaire_learner::hosting::option::TIERING;
+use vaultaire_learner::hosting::{Hosting, Inputs};
 use vaultaire_learner::lifecycle::file::LifecycleFile;
 use vaultaire_learner::live::terms;
 use vaultaire_learner::logs::read_options::ReadLimits;
@@ -67,6 +70,12 @@ fn simulate(args: &Args, invocation: Invocation, output: Output) -> Result<(), E
     let book = book(args, input.as_ref())?;
     let options = options(args, invocation, &book)?;
     let mut outputs = Outputs::new(args, &book)?;
+
+    let request = hosting::Request::new(args, &book)?;
+    let assumptions = args.hosting.assumptions(args.egress_to.as_deref().zip(options.egress));
+    // The servers of a running cluster are paid for in any case.
+    let cluster_month_nanousd = if args.cluster { 0 } else { assumptions.cluster_month_nanousd() };
+
     // Policies need every object by its name, and rules do not.
     let limits = ReadLimits { spills_unlogged: !args.compares(), ..ReadLimits::default() };
     let log = input.map(|input| input.read(&book, limits, output)).transpose()?;
@@ -76,6 +85,7 @@ fn simulate(args: &Args, invocation: Invocation, output: Output) -> Result<(), E
             .and_then(|census| Advice::of_inventory(census, &book, &options)),
     };
     let mut advice = advice.map_err(to_cli_error)?;
+    advice.drop_unprofitable_actions(cluster_month_nanousd);
     outputs.write_advice(&advice)?;
     print_warnings(advice.warnings());
     // Policies take a hundred times as long, so people get the advice before them.
@@ -85,17 +95,44 @@ fn simulate(args: &Args, invocation: Invocation, output: Output) -> Result<(), E
     let report = log.as_ref().filter(|_| args.compares());
     let report =
         report.map(|log| compare(log, &book, &options, &mut outputs, output)).transpose()?;
-    if let Some(report) = &report {
+    print_warnings(report.iter().flat_map(Report::warnings));
+
+    let inputs = log.as_ref().zip(request.as_ref()).map(|(log, request)| Inputs {
+        log,
+        book: &book,
+        options: &options,
+        advice: &advice,
+        report: report.as_ref(),
+        providers: &request.providers,
+        assumptions: &assumptions,
+    });
+    let hosting = inputs.map(Hosting::compare).transpose().map_err(to_cli_error)?;
+    if let (Some(request), Some(inputs), Some(hosting)) = (&request, inputs, &hosting) {
+        request.write_setup(args, inputs, hosting)?;
+    }
+
+    // The recommendations must not contradict the comparison.
+    let allows_tiering = hosting.as_ref().is_none_or(|hosting| hosting.recommended == TIERING);
+    if let Some(report) = report.as_ref().filter(|_| allows_tiering) {
         advice.add_cluster(report);
-        print_warnings(report.warnings());
+        advice.drop_unprofitable_actions(cluster_month_nanousd);
     }
-    let findings = Findings { advice: &advice, report: report.as_ref() };
+
+    let findings = Findings { advice: &advice, report: report.as_ref(), hosting: hosting.as_ref() };
     outputs.write_page(findings)?;
-    match (output, &report) {
-        (Output::People, None) => Ok(()),
-        (Output::People, Some(report)) => line(&table::text(&advice, report)),
-        (Output::Programs, _) => output.print(&findings, String::new),
+    print_findings(findings, output)
+}
+
+/// People have seen the advice already.
+fn print_findings(findings: Findings<'_>, output: Output) -> Result<(), Error> {
+    if output == Output::Programs {
+        return output.print(&findings, String::new);
     }
+
+    if let Some(report) = findings.report {
+        line(&table::text(findings.advice, report))?;
+    }
+    findings.hosting.map_or(Ok(()), |comparison| line(&hosting::text::text(comparison)))
 }
 
 /// The book that was asked for, or the cluster's own.
@@ -108,7 +145,7 @@ fn book(args: &Args, input: Option<&LogInput>) -> Result<Book, Error> {
     let allowances = free_allowances(&book, args.egress_to.is_some());
     if !allowances.is_empty() {
         print_note(&format!(
-            "note: the account's free allowances are excluded from all figures, including the optimum: {}",
+            "note: the account's free allowances are excluded from all policies, including the optimum: {}",
             allowances.join(", ")
         ));
     }
@@ -223,6 +260,8 @@ fn load_model(path: &Path) -> Result<Arc<Ensemble>, Error> {
 fn to_cli_error(error: LearnerError) -> Error {
     match error {
         LearnerError::NoSuchPolicy { .. }
+        | LearnerError::NoSuchOption { .. }
+        | LearnerError::UnsuitableOption { .. }
         | LearnerError::ChargeFrom { .. }
         | LearnerError::NoRules { .. }
         | LearnerError::RulesOfOne { .. } => Error::Usage(error.to_string()),

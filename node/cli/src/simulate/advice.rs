@@ -19,7 +19,7 @@ pub fn text(advice: &Advice) -> String {
 }
 
 /// Names come from logs, and must not steer a terminal.
-fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     text.replace(|letter: char| letter.is_control() && letter != '\n', "\u{fffd}")
 }
 
@@ -97,10 +97,11 @@ pub fn action(action: &Action, number: &str) -> String {
 
 /// The new rules of the file.
 fn rules(advice: &Advice) -> String {
-    if advice.rules.is_empty() {
+    let shown: Vec<_> = advice.notable_rules().take(RULES_MAX).collect();
+    if shown.is_empty() {
         return String::new();
     }
-    let rows = advice.rules.iter().take(RULES_MAX).map(|row| {
+    let rows = shown.iter().map(|row| {
         let folder = format!("{}/{}", row.rule.bucket, row.rule.prefix);
         vec![
             folder,
@@ -113,8 +114,9 @@ fn rules(advice: &Advice) -> String {
         "Recommended lifecycle rules, per month over the next year:\n{}\n",
         table(&["PREFIX", "COST", "SAVING", "RULE"], rows)
     );
-    if advice.rules.len() > RULES_MAX {
-        text += &format!("and {} more: --rules writes them all\n", advice.rules.len() - RULES_MAX);
+    if advice.rules.len() > shown.len() {
+        text +=
+            &format!("and {} more: --rules writes them all\n", advice.rules.len() - shown.len());
     }
     if let Some(logged) = &advice.logged {
         let month = per_month(logged.rules_saving_nanousd, logged.days());

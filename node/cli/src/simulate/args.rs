@@ -12,6 +12,7 @@ use vaultaire_learner::policies::{self, learned};
 use vaultaire_proto::money::NanoUsd;
 
 use crate::client::Target;
+use crate::simulate::hosting::args::HostingArgs;
 use crate::simulate::to_cli_error;
 
 const ADVICE: &str = "Recommendation options";
@@ -24,6 +25,7 @@ const EXAMPLES: &str = "\
 Examples:
   vaultaire simulate --inventory inventory/ --report saving.html
   vaultaire simulate --log logs/ --inventory inventory/ --lifecycle present.json --rules rules.json
+  vaultaire simulate --log logs/ --inventory inventory/ --outside-percent 100 --setup plan
 
 ";
 
@@ -44,7 +46,7 @@ How costs are calculated:
 Resource requirements:
   With a log, a few hundred bytes of memory per object, regardless of the log's length. The rest spills to TMPDIR: 64 bytes for
   each request, 30 more for each read and 100 for each decision of the guard, 25 for each noncurrent version, and with
-  --decisions 36 for each move or renewal.
+  --decisions 36 for each move or renewal. The estimate of a cache needs 32 for each read.
   With --policies none, objects that appear only in an inventory use no memory, and twice their key length plus 80 bytes in TMPDIR.";
 
 #[derive(Clone, Debug, clap::Args)]
@@ -130,6 +132,8 @@ pub struct Args {
     #[arg(help_heading = POLICIES, long, value_name = "FILE")]
     pub decisions: Option<PathBuf>,
     #[command(flatten)]
+    pub hosting: HostingArgs,
+    #[command(flatten)]
     pub target: Target,
 }
 
@@ -160,6 +164,10 @@ impl Args {
             "--policy needs a log and another policy to compare with: pass --log, and at least --policies stay"
         } else if self.decisions.is_some() && policies.is_empty() {
             "--decisions needs at least one policy in --policies"
+        } else if self.hosting.is_given() && self.cluster {
+            "hosting options are compared for a provider's buckets, not for a cluster: use --log or --adopted instead of --cluster"
+        } else if self.hosting.is_given() && !has_log {
+            "hosting options cannot be compared without knowing the reads: pass an access log with --log"
         } else {
             return Ok(());
         };
@@ -196,7 +204,7 @@ fn time_s(text: &str) -> Result<u64, String> {
     time.map_err(|_| "expected a date such as 2026-01-31, or seconds since 1970".to_owned())
 }
 
-fn dollars(text: &str) -> Result<NanoUsd, String> {
+pub fn dollars(text: &str) -> Result<NanoUsd, String> {
     let amount = NanoUsd::from_dollars(text.trim_start_matches('$').trim_end_matches("usd"));
     amount
         .filter(|amount| amount.0 >= 0)

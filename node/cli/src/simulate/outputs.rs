@@ -50,6 +50,8 @@ impl Outputs {
         let inventories = args.inventory.iter();
         inputs.extend(inventories.map(|path| NamedFile { option: "--inventory", path }));
         inputs.extend(args.bill.iter().map(|path| NamedFile { option: "--bill", path }));
+        let books = args.hosting.compare_prices.iter().map(Path::new).filter(|path| path.exists());
+        inputs.extend(books.map(|path| NamedFile { option: "--compare-prices", path }));
         let outputs = NamedFile::given(&[
             ("--decisions", args.decisions.as_deref()),
             ("--write-model", args.write_model.as_deref()),
@@ -57,6 +59,7 @@ impl Outputs {
             ("--folders", args.folders.as_deref()),
             ("--rules", args.rules.as_deref()),
             ("--records", args.records.as_deref()),
+            ("--setup", args.hosting.setup.as_deref()),
         ]);
         refuse_overlaps(&inputs, &outputs)?;
         if args.cluster && args.rules.is_some() {

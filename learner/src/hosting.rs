@@ -1,0 +1,179 @@
+//! Compares the places where the data of a log could be stored, each with its whole cost, and
+//! recommends one. Amounts are monthly averages over the period of the log, in nano-dollars.
+//!
+//! ```text
+//! assumptions  what a log cannot show        providers  the books to compare, and their conditions
+//! workload     a log -> bytes and requests   cache      a log -> the bytes that a cache misses
+//! option       one row of the comparison     estimator  quantities and prices -> the rows
+//! verdict      the rows -> the one to use    setup      a row -> its configuration and commands
+//! ```
+
+pub mod assumptions;
+pub mod providers;
+pub mod option;
+mod workload;
+mod cache;
+mod estimator;
+mod verdict;
+pub mod setup;
+
+#[cfg(test)]
+mod tests;
+
+use serde::Serialize;
+use vaultaire_proto::prices::Book;
+
+use crate::advice::Advice;
+use crate::bill::report::{Report, days_enough};
+use crate::bill::simulate::Options;
+use crate::error::Error;
+use crate::hosting::assumptions::Assumptions;
+use crate::hosting::estimator::Estimator;
+use crate::hosting::option::HostingOption;
+use crate::hosting::verdict::Judge;
+use crate::hosting::workload::Workload;
+use crate::logs::Log;
+use crate::page::text::{days, share};
+
+/// A simulation, and what to compare it with.
+#[derive(Clone, Copy)]
+pub struct Inputs<'a> {
+    pub log: &'a Log,
+    /// The prices of the current provider.
+    pub book: &'a Book,
+    pub options: &'a Options,
+    pub advice: &'a Advice,
+    /// None: no policies were compared.
+    pub report: Option<&'a Report>,
+    /// The prices of the other providers.
+    pub providers: &'a [Book],
+    pub assumptions: &'a Assumptions,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Hosting {
+    pub assumptions: Assumptions,
+    /// The first option is to change nothing.
+    pub options: Vec<HostingOption>,
+    /// The name of an option.
+    pub recommended: String,
+    /// Whether the recommended option needs a cluster.
+    pub cluster_pays: bool,
+    /// The recommendation and its reasons, in sentences.
+    pub verdict: Vec<String>,
+    /// What could change the result.
+    pub notes: Vec<String>,
+}
+
+impl Hosting {
+    pub fn compare(inputs: Inputs<'_>) -> Result<Self, Error> {
+        let workload = Workload::measure(inputs)?;
+        let estimator = Estimator::new(inputs, &workload)?;
+
+        let days_needed = days_enough(inputs.book, &inputs.options.allowed(inputs.book));
+        let has_classes = inputs.book.tiers.len() > 1;
+        let is_short = has_classes && workload.days < days_needed;
+        let judge = Judge {
+            assumptions: inputs.assumptions,
+            advice: inputs.advice,
+            staying_floor_nanousd: is_short.then(|| estimator.staying_floor()),
+        };
+
+        let mut options = estimator.provider_features();
+        let cache = estimator.cache(judge.best_provider_feature(&options))?;
+        options.extend(estimator.tiering());
+        options.push(cache);
+        options.extend(estimator.other_providers());
+        options.push(estimator.own_disks());
+        options.extend(estimator.own_disks_and_cloud());
+
+        let current_month_nanousd = options[0].month_nanousd;
+        for option in &mut options {
+            option.compare_with(current_month_nanousd);
+        }
+
+        let mut notes = notes(inputs, &options);
+        if is_short {
+            notes.push(format!(
+                "The log covers {}, and colder storage classes need {} to show their saving. A move \
+                 is therefore recommended only if it also beats the cheapest class without fees.",
+                days(workload.days),
+                days(days_needed)
+            ));
+        }
+
+        let recommended = judge.recommended(&options);
+        Ok(Self {
+            assumptions: inputs.assumptions.clone(),
+            recommended: recommended.name.clone(),
+            cluster_pays: recommended.needs_vaultaire,
+            verdict: judge.explain(&options, recommended),
+            notes,
+            options,
+        })
+    }
+
+    /// The option with this name, or else the recommended one.
+    pub fn chosen(&self, name: Option<&str>) -> Result<&HostingOption, Error> {
+        let name = name.unwrap_or(&self.recommended);
+        let Some(option) = self.options.iter().find(|option| option.name == name) else {
+            let known: Vec<&str> = self.options.iter().map(|option| option.name.as_str()).collect();
+            return Err(Error::NoSuchOption { name: name.to_owned(), known: known.join(", ") });
+        };
+
+        match &option.objection {
+            Some(why) => Err(Error::UnsuitableOption { name: name.to_owned(), why: why.clone() }),
+            None => Ok(option),
+        }
+    }
+}
+
+fn notes(inputs: Inputs<'_>, options: &[HostingOption]) -> Vec<String> {
+    let Inputs { log, advice, assumptions, .. } = inputs;
+    let mut notes = Vec::new();
+
+    if assumptions.outside_percent == 0 {
+        let sent_bytes = log.requests.sent_bytes.cast_signed();
+        let public_bytes = sent_bytes - log.requests.sent_inside_bytes.cast_signed();
+        let evidence = if public_bytes > 0 {
+            format!(" {} of the bytes went to public addresses.", share(public_bytes, sent_bytes))
+        } else {
+            String::new()
+        };
+        notes.push(format!(
+            "All clients are assumed to be inside the provider's network.{evidence} If some are \
+             outside, set --outside-percent: egress often decides the result."
+        ));
+    }
+
+    if log.stats.inventory.rows == 0 {
+        notes.push(
+            "Objects that the log never mentions are missing from every amount. Add them with \
+             --inventory."
+                .to_owned(),
+        );
+    }
+
+    let has_tiering = options.iter().any(|option| option.name == option::TIERING);
+    if !has_tiering && advice.rules_provider.is_some() {
+        notes.push(format!("{} is compared only if --policies includes guarded.", option::TIERING));
+    }
+
+    if assumptions.outside_percent > 0 {
+        let bypassed =
+            "The cache saves nothing on objects that are encrypted with KMS or a customer's key.";
+        notes.push(bypassed.to_owned());
+    }
+
+    notes.extend(options.iter().filter_map(|option| {
+        let why = option.objection.as_ref()?;
+        Some(format!("{} is never recommended, because {why}.", option.name))
+    }));
+
+    notes.push(
+        "Not included: labor, volume discounts, compression, packing, storage at both places during \
+         a move, and free allowances other than egress in proportion to stored data."
+            .to_owned(),
+    );
+    notes
+}

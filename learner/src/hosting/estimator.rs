@@ -1,0 +1,443 @@
+//! Prices a workload under each option. Noncurrent versions are known only from an inventory, and
+//! count for the whole period.
+
+use vaultaire_proto::money::NanoUsd;
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::{DAY_S, Month};
+
+use crate::bill::report::{ByKind, per_month};
+use crate::error::Error;
+use crate::guard;
+use crate::hosting::cache::{self, Cache};
+use crate::hosting::option::{self, CloudClass, Costs, Feature, HostingOption, Kind};
+use crate::hosting::workload::{Destination, Quantities, Split, Workload};
+use crate::hosting::{Inputs, providers};
+use crate::logs::requests::RequestKind;
+use crate::page::text::size;
+
+/// The average month of the calendar.
+const MONTH_DAYS: f64 = 365.25 / 12.0;
+
+/// The gigabyte of own disks and bandwidth.
+const OWN_GIGABYTE: f64 = 1e9;
+
+/// The cache sizes that are tried, as shares of the stored bytes.
+const CACHE_SHARES: [f64; 3] = [0.01, 0.1, 1.0];
+
+/// A node accepts no smaller cache.
+const CACHE_BYTES_MIN: u64 = 4 << 20;
+
+/// The size of a node's cache is rounded up to this.
+const CACHE_STEP_BYTES: u64 = 1 << 30;
+
+/// Larger amounts come from wrong sizes, and would overflow when they are multiplied by months.
+const AMOUNT_MAX: f64 = 1e30;
+
+pub struct Estimator<'a> {
+    inputs: Inputs<'a>,
+    workload: &'a Workload<'a>,
+    /// What the current provider charges for reading and deleting all objects, without egress.
+    removal_fees: f64,
+}
+
+impl<'a> Estimator<'a> {
+    pub fn new(inputs: Inputs<'a>, workload: &'a Workload<'a>) -> Result<Self, Error> {
+        for book in inputs.providers.iter().chain([inputs.book]) {
+            providers::internet_price(book)?;
+        }
+
+        let fees = inputs.book.rounded(workload.remaining.fees).ok_or(Error::TooLarge)?;
+        Ok(Self { inputs, workload, removal_fees: fees.0 as f64 })
+    }
+
+    /// What the current provider offers without a cluster. The first option is to change nothing.
+    pub fn provider_features(&self) -> Vec<HostingOption> {
+        let Inputs { book, advice, .. } = self.inputs;
+        let feature = |name: &str, description: String, feature: Feature, bill: ByKind| {
+            let costs = self.at_current_provider(bill);
+            HostingOption::new(name, description, Kind::Feature(feature), costs)
+        };
+
+        let description = format!("{}, unchanged", book.provider);
+        let mut options =
+            vec![feature(option::STAY, description, Feature::Stay, self.workload.current)];
+        if advice.rules_provider.is_none() {
+            return options;
+        }
+
+        let description = format!("{} with the recommended lifecycle rules", book.provider);
+        let bill = self.workload.with_rules;
+        options.push(feature(option::LIFECYCLE_RULES, description, Feature::LifecycleRules, bill));
+
+        if let Some((tier, bill)) = self.workload.with_intelligent_tiering {
+            let description = format!("{} with {}", book.provider, book.tiers[tier].name);
+            let automatic = Feature::IntelligentTiering(tier);
+            options.push(feature(option::INTELLIGENT_TIERING, description, automatic, bill));
+        }
+        options
+    }
+
+    /// A month at the current provider if all data were in its cheapest class, without any fee.
+    pub fn staying_floor(&self) -> i128 {
+        let Inputs { book, options, .. } = self.inputs;
+        let prices = options.allowed(book).into_iter().flat_map(|tier| {
+            let tier = &book.tiers[tier];
+            let steps = tier.native.iter().flat_map(|native| &native.steps);
+            steps.map(|step| step.storage).chain([tier.storage])
+        });
+
+        let storage = rent(book, prices.min().unwrap_or_default(), self.stored_bytes());
+        amount(storage + self.current_egress())
+    }
+
+    /// None: the policy of a cluster was not simulated, or the provider has no storage classes for it.
+    pub fn tiering(&self) -> Option<HostingOption> {
+        let Inputs { book, options, advice, report, assumptions, .. } = self.inputs;
+        let provider = advice.rules_provider?;
+        let bill = report?.policies.get(guard::NAME)?;
+        let hot = book.hot_tier();
+
+        // A migration copies every object to the hot tier and reads it back. Objects that were cold
+        // are assumed to stay there for a month, until the planner has moved them again.
+        let copying = self.moved_objects() * (hot.requests.put.0 + hot.requests.get.0) as f64;
+        let warming = rent(book, hot.storage, self.workload.remaining.cold_bytes as f64);
+
+        let mut costs = self.at_current_provider(bill.by_kind);
+        costs.storage_nanousd += amount(rent(book, hot.storage, self.retained_bytes()));
+        costs.servers_nanousd = assumptions.cluster_month_nanousd();
+        costs.exit_fee_nanousd = amount(self.removal_fees + copying + warming);
+
+        let mut classes = options.allowed(book).into_iter().map(|tier| &book.tiers[tier]);
+        let objection = classes
+            .find(|tier| !provider.moves_to(tier))
+            .map(|tier| format!("its estimate includes {}, which a backend cannot use", tier.name));
+
+        let description = format!("Vaultaire with automatic tiering at {}", book.provider);
+        Some(HostingOption {
+            objection,
+            ..HostingOption::new(option::TIERING, description, Kind::Tiering, costs)
+        })
+    }
+
+    /// The cheapest cache in front of `base`, which is one of the provider's features.
+    pub fn cache(&self, base: &HostingOption) -> Result<HostingOption, Error> {
+        let Inputs { log, book, assumptions, .. } = self.inputs;
+        let mut caches: Vec<Cache> = self
+            .cache_node_sizes()
+            .into_iter()
+            .map(|node_bytes| Cache::new(node_bytes, assumptions.servers))
+            .collect();
+
+        // Without clients outside, no size saves anything.
+        if assumptions.outside_percent > 0 {
+            cache::replay(log, self.workload.window, &mut caches)?;
+        }
+
+        let Kind::Feature(feature) = base.kind else {
+            unreachable!("a cache is compared only in front of the current provider");
+        };
+        let options = caches.iter().map(|cache| {
+            let total_bytes = i128::from(cache.node_bytes) * i128::from(assumptions.servers);
+            let description =
+                format!("{}, behind a Vaultaire cache of {}", base.description, size(total_bytes));
+            let kind = Kind::Cache { node_bytes: cache.node_bytes, feature };
+
+            // Only clients outside use the cache. They may cause every miss of the whole log.
+            let outside_bytes = self.workload.all.read_bytes() * assumptions.outside_share();
+            let fetched = sending(book, outside_bytes.min(cache.missed_bytes as f64));
+            let from_provider = self.monthly(fetched).min(self.outside_egress());
+            let egress = from_provider + self.inside_egress() + self.bandwidth(outside_bytes);
+
+            let costs = Costs {
+                storage_nanousd: base.costs.storage_nanousd
+                    + amount(self.disks(total_bytes as f64)),
+                egress_nanousd: amount(egress),
+                servers_nanousd: assumptions.cluster_month_nanousd(),
+                ..base.costs
+            };
+            HostingOption::new(option::CACHE, description, kind, costs)
+        });
+
+        let cheapest = options.min_by_key(|option| option.month_nanousd);
+        Ok(cheapest.expect("at least one size is tried"))
+    }
+
+    fn cache_node_sizes(&self) -> Vec<u64> {
+        let assumptions = self.inputs.assumptions;
+        let servers = u64::from(assumptions.servers);
+        if let Some(total_bytes) = assumptions.cache_bytes {
+            return vec![total_bytes.div_ceil(servers).max(CACHE_BYTES_MIN)];
+        }
+
+        let sizes = CACHE_SHARES.map(|share| {
+            let node_bytes = (self.capacity_bytes() * share) as u64 / servers;
+            node_bytes.div_ceil(CACHE_STEP_BYTES).max(1).saturating_mul(CACHE_STEP_BYTES)
+        });
+        sizes.into()
+    }
+
+    pub fn other_providers(&self) -> Vec<HostingOption> {
+        let destinations = self.workload.destinations.iter();
+        let direct = destinations.filter(|(destination, _)| destination.after_days.is_none());
+
+        let options = direct.map(|(destination, split)| {
+            let book = destination.book;
+            let mut costs = self.at_destination(destination, &split.cloud);
+            costs.requests_nanousd += amount(self.other_requests(book));
+
+            let description = format!("{}, {}", book.provider, destination.class().name);
+            HostingOption {
+                objection: self.egress_objection(book, &split.cloud),
+                ..HostingOption::new(&book.name, description, Kind::Provider, costs)
+            }
+        });
+        options.collect()
+    }
+
+    pub fn own_disks(&self) -> HostingOption {
+        let assumptions = self.inputs.assumptions;
+        let copies = f64::from(assumptions.stored_copies());
+        let disk_bytes = (self.stored_bytes() + self.retained_bytes()) * copies;
+
+        let costs = Costs {
+            storage_nanousd: amount(self.disks(disk_bytes)),
+            requests_nanousd: 0,
+            egress_nanousd: amount(
+                self.bandwidth(self.workload.all.read_bytes()) + self.writers_egress(),
+            ),
+            servers_nanousd: assumptions.cluster_month_nanousd(),
+            exit_fee_nanousd: amount(self.leaving_fees()),
+        };
+
+        let capacity_bytes = (self.capacity_bytes() + self.retained_bytes()) * copies;
+        let kind = Kind::OwnDisks { disk_bytes: capacity_bytes as u64 };
+        let description = "Vaultaire on own disks".to_owned();
+        self.on_own_disks(HostingOption::new(option::OWN_DISKS, description, kind, costs))
+    }
+
+    /// The cheapest combination of a cloud class and the age at which objects move there.
+    pub fn own_disks_and_cloud(&self) -> Option<HostingOption> {
+        let months = self.inputs.assumptions.months;
+        let options = self.workload.destinations.iter().filter_map(|(destination, split)| {
+            let is_limited = self.egress_objection(destination.book, &split.cloud).is_some();
+            let after_days = destination.after_days.filter(|_| !is_limited)?;
+            Some(self.disks_in_front(destination, split, after_days))
+        });
+        options.min_by_key(|option| option.total_nanousd(months))
+    }
+
+    fn disks_in_front(
+        &self,
+        destination: &Destination<'_>,
+        split: &Split,
+        after_days: u32,
+    ) -> HostingOption {
+        let assumptions = self.inputs.assumptions;
+        let book = destination.book;
+        let class = destination.class();
+
+        let young_bytes = split.disk_byte_seconds as f64 / (self.workload.days * DAY_S) as f64;
+        let disk_bytes =
+            (young_bytes + self.retained_bytes()) * f64::from(assumptions.stored_copies());
+        let sent_bytes = self.workload.all.read_bytes() + split.cloud.written_bytes as f64;
+
+        // The servers upload every object, and read it back once to verify the migration.
+        let moved_bytes = self.moved_bytes();
+        let uploading = moved_bytes / OWN_GIGABYTE * assumptions.bandwidth_gb_nanousd as f64;
+        let verifying = self.moved_objects() * class.requests.get.0 as f64
+            + for_bytes(book, class.retrieval, moved_bytes)
+            + sending(book, moved_bytes);
+
+        let mut costs = self.at_destination(destination, &split.cloud);
+        costs.storage_nanousd += amount(self.disks(disk_bytes));
+        costs.egress_nanousd += amount(self.bandwidth(sent_bytes));
+        costs.servers_nanousd = assumptions.cluster_month_nanousd();
+        costs.exit_fee_nanousd += amount(uploading + verifying);
+
+        let description = format!(
+            "Vaultaire on own disks for {after_days} days, then {}, {}",
+            book.provider, class.name
+        );
+        let cloud = CloudClass::new(book, destination.tier);
+        let kind = Kind::OwnDisksAndCloud { disk_bytes: disk_bytes as u64, after_days, cloud };
+
+        let option = HostingOption::new(option::OWN_DISKS_AND_CLOUD, description, kind, costs);
+        let mut option = self.on_own_disks(option);
+        option.redundancy += ", then provider's";
+        option
+    }
+
+    fn on_own_disks(&self, option: HostingOption) -> HostingOption {
+        match self.inputs.assumptions.stored_copies() {
+            ..=1 => {
+                let why =
+                    "one disk failure would lose data: set --copies and --servers to at least 2";
+                HostingOption {
+                    redundancy: "1 copy".to_owned(),
+                    objection: Some(why.to_owned()),
+                    ..option
+                }
+            }
+            copies => HostingOption { redundancy: format!("{copies} copies"), ..option },
+        }
+    }
+
+    fn egress_objection(&self, book: &Book, cloud: &Quantities) -> Option<String> {
+        let times = providers::egress_times_stored_max(book)?;
+        let is_exceeded = cloud.read_bytes_beyond(times, 1.0, self.workload.days) > 0.0;
+        is_exceeded.then(|| {
+            "the provider may limit an account that reads this much of its data".to_owned()
+        })
+    }
+
+    /// `bill` covers the whole period. Its egress is replaced, so that all options share one assumption.
+    fn at_current_provider(&self, bill: ByKind) -> Costs {
+        let Inputs { book, advice, .. } = self.inputs;
+        let days = self.workload.days;
+        let storage = bill.storage + bill.early_delete + bill.monitoring + bill.restore_copy;
+        let requests = bill.requests + bill.retrieval + bill.transitions;
+
+        Costs {
+            storage_nanousd: per_month(storage, days) + advice.former_versions.month_nanousd,
+            requests_nanousd: per_month(requests, days) + amount(self.other_requests(book)),
+            egress_nanousd: amount(self.current_egress()),
+            ..Costs::default()
+        }
+    }
+
+    /// No client is in the network of the destination, so every read from there is egress.
+    fn at_destination(&self, destination: &Destination<'_>, cloud: &Quantities) -> Costs {
+        let book = destination.book;
+        let class = destination.class();
+
+        let stored_bytes = cloud.stored_bytes(self.workload.days) + self.former_bytes();
+        let billed_bytes = stored_bytes.max(providers::account_bytes_min(book) as f64);
+        let requests = cloud.puts as f64 * class.requests.put.0 as f64
+            + cloud.gets as f64 * class.requests.get.0 as f64
+            + for_bytes(book, class.retrieval, cloud.read_bytes());
+        let writing = self.moved_objects() * class.requests.put.0 as f64;
+
+        Costs {
+            storage_nanousd: amount(rent(book, class.storage, billed_bytes)),
+            requests_nanousd: amount(self.monthly(requests)),
+            egress_nanousd: amount(self.internet_egress(book, cloud, 1.0) + self.writers_egress()),
+            servers_nanousd: 0,
+            exit_fee_nanousd: amount(self.leaving_fees() + writing),
+        }
+    }
+
+    /// The monthly cost of listings and other requests that transfer no object.
+    fn other_requests(&self, book: &Book) -> f64 {
+        let prices = book.hot_tier().requests;
+        let first = (self.workload.window.from_s / DAY_S, RequestKind::List);
+
+        let costs = self.inputs.log.requests.counts.range(first..).map(|((_, kind), count)| {
+            let price = match kind {
+                RequestKind::List => prices.list,
+                RequestKind::Look => prices.get,
+                RequestKind::Change => prices.put,
+                RequestKind::Part => prices.part,
+                RequestKind::Complete | RequestKind::Abort => NanoUsd(0),
+            };
+            price.0 as f64 * *count as f64
+        });
+        self.monthly(costs.sum())
+    }
+
+    fn current_egress(&self) -> f64 {
+        self.outside_egress() + self.inside_egress()
+    }
+
+    fn outside_egress(&self) -> f64 {
+        let Inputs { book, assumptions, .. } = self.inputs;
+        self.internet_egress(book, &self.workload.all, assumptions.outside_share())
+    }
+
+    fn inside_egress(&self) -> f64 {
+        let Inputs { book, assumptions, .. } = self.inputs;
+        let bytes = self.workload.all.read_bytes() * (1.0 - assumptions.outside_share());
+        self.monthly(for_bytes(book, NanoUsd(assumptions.inside_egress_gb_nanousd), bytes))
+    }
+
+    /// After a move, clients inside the current provider's network pay egress for what they write.
+    fn writers_egress(&self) -> f64 {
+        let Inputs { book, assumptions, .. } = self.inputs;
+        let bytes = self.workload.all.written_bytes as f64 * (1.0 - assumptions.outside_share());
+        self.monthly(sending(book, bytes))
+    }
+
+    fn internet_egress(&self, book: &Book, quantities: &Quantities, share: f64) -> f64 {
+        let free_times = providers::free_egress_times_stored(book);
+        let bytes = quantities.read_bytes_beyond(free_times, share, self.workload.days);
+        self.monthly(sending(book, bytes))
+    }
+
+    /// What the current provider charges once for all data to leave.
+    fn leaving_fees(&self) -> f64 {
+        self.removal_fees + sending(self.inputs.book, self.moved_bytes())
+    }
+
+    /// The monthly cost of own disks.
+    fn disks(&self, bytes: f64) -> f64 {
+        bytes / OWN_GIGABYTE * self.inputs.assumptions.disk_gb_month_nanousd as f64
+    }
+
+    /// The monthly cost of sending these bytes from own servers during the period.
+    fn bandwidth(&self, bytes: f64) -> f64 {
+        self.monthly(bytes / OWN_GIGABYTE * self.inputs.assumptions.bandwidth_gb_nanousd as f64)
+    }
+
+    /// The monthly average of a cost of the whole period.
+    fn monthly(&self, total: f64) -> f64 {
+        total * MONTH_DAYS / self.workload.days as f64
+    }
+
+    /// The average over the period.
+    fn stored_bytes(&self) -> f64 {
+        self.workload.all.stored_bytes(self.workload.days) + self.former_bytes()
+    }
+
+    /// The average of the deleted data that a cluster keeps for its backups.
+    fn retained_bytes(&self) -> f64 {
+        let deleted_per_day = self.workload.deleted_bytes as f64 / self.workload.days as f64;
+        deleted_per_day * f64::from(self.inputs.assumptions.backup_days)
+    }
+
+    fn capacity_bytes(&self) -> f64 {
+        self.stored_bytes().max(self.moved_bytes())
+    }
+
+    fn moved_bytes(&self) -> f64 {
+        self.workload.remaining.bytes as f64 + self.former_bytes()
+    }
+
+    fn moved_objects(&self) -> f64 {
+        self.workload.remaining.objects as f64 + self.inputs.advice.former_versions.versions as f64
+    }
+
+    fn former_bytes(&self) -> f64 {
+        self.inputs.advice.former_versions.bytes as f64
+    }
+}
+
+fn for_bytes(book: &Book, price: NanoUsd, bytes: f64) -> f64 {
+    bytes / book.gigabyte.bytes() as f64 * price.0 as f64
+}
+
+fn sending(book: &Book, bytes: f64) -> f64 {
+    let price = providers::internet_price(book).expect("the estimator has checked every book");
+    for_bytes(book, price, bytes)
+}
+
+/// The cost of storing bytes for an average month of the calendar.
+fn rent(book: &Book, price: NanoUsd, bytes: f64) -> f64 {
+    let billed_months = match book.month {
+        Month::Calendar => 1.0,
+        Month::ThirtyDays => MONTH_DAYS / 30.0,
+    };
+    for_bytes(book, price, bytes) * billed_months
+}
+
+fn amount(nanousd: f64) -> i128 {
+    nanousd.min(AMOUNT_MAX).round() as i128
+}

@@ -1,0 +1,157 @@
+//! One way to store the data, with its costs.
+
+use serde::Serialize;
+use vaultaire_proto::prices::Book;
+
+pub const STAY: &str = "stay";
+pub const LIFECYCLE_RULES: &str = "lifecycle-rules";
+pub const INTELLIGENT_TIERING: &str = "intelligent-tiering";
+pub const TIERING: &str = "vaultaire-tiering";
+pub const CACHE: &str = "cache";
+pub const OWN_DISKS: &str = "own-disks";
+pub const OWN_DISKS_AND_CLOUD: &str = "own-disks-and-cloud";
+
+/// Every other option has the name of a price book.
+pub const NAMES: [&str; 7] =
+    [STAY, LIFECYCLE_RULES, INTELLIGENT_TIERING, TIERING, CACHE, OWN_DISKS, OWN_DISKS_AND_CLOUD];
+
+#[derive(Clone, Debug, Serialize)]
+pub struct HostingOption {
+    pub name: String,
+    pub description: String,
+    #[serde(skip)]
+    pub kind: Kind,
+    #[serde(flatten)]
+    pub costs: Costs,
+    /// The sum of the monthly costs.
+    pub month_nanousd: i128,
+    /// Per month, compared with changing nothing.
+    pub saving_nanousd: i128,
+    /// When that saving has covered the exit fee. None: there is no saving.
+    pub payback_months: Option<i128>,
+    pub redundancy: String,
+    pub needs_vaultaire: bool,
+    /// Why the option is never recommended. The text continues "because".
+    pub objection: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Costs {
+    /// With monitoring, minimum storage durations and restored copies.
+    pub storage_nanousd: i128,
+    /// With retrievals and transitions.
+    pub requests_nanousd: i128,
+    pub egress_nanousd: i128,
+    pub servers_nanousd: i128,
+    /// Paid once, to move what is stored at the end of the log.
+    pub exit_fee_nanousd: i128,
+}
+
+/// What an option consists of.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Feature(Feature),
+    /// A cluster whose backends are the storage classes of the current provider.
+    Tiering,
+    /// A cluster outside the current provider, which adopts the buckets.
+    Cache {
+        node_bytes: u64,
+        feature: Feature,
+    },
+    /// Clients use another provider directly.
+    Provider,
+    /// `disk_bytes` counts all copies.
+    OwnDisks {
+        disk_bytes: u64,
+    },
+    OwnDisksAndCloud {
+        disk_bytes: u64,
+        after_days: u32,
+        cloud: CloudClass,
+    },
+}
+
+/// What the current provider does without a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Feature {
+    Stay,
+    LifecycleRules,
+    /// With the place of its storage class in the current book.
+    IntelligentTiering(usize),
+}
+
+/// A storage class that a cluster uses as a backend.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CloudClass {
+    pub provider: String,
+    pub region: String,
+    /// None: the provider's default class.
+    pub storage_class: Option<String>,
+}
+
+impl HostingOption {
+    pub(super) fn new(name: &str, description: String, kind: Kind, costs: Costs) -> Self {
+        let is_moved = !matches!(kind, Kind::Feature(_) | Kind::Cache { .. });
+        let needs_vaultaire = match kind {
+            Kind::Feature(_) | Kind::Provider => false,
+            Kind::Tiering
+            | Kind::Cache { .. }
+            | Kind::OwnDisks { .. }
+            | Kind::OwnDisksAndCloud { .. } => true,
+        };
+
+        Self {
+            name: name.to_owned(),
+            description,
+            kind,
+            costs,
+            month_nanousd: costs.monthly().iter().sum(),
+            saving_nanousd: 0,
+            payback_months: None,
+            redundancy: if is_moved { "provider's" } else { "as today" }.to_owned(),
+            needs_vaultaire,
+            objection: None,
+        }
+    }
+
+    pub(super) fn compare_with(&mut self, current_month_nanousd: i128) {
+        let saving = current_month_nanousd - self.month_nanousd;
+        let exit_fee = self.costs.exit_fee_nanousd;
+
+        self.saving_nanousd = saving;
+        self.payback_months = (saving > 0).then(|| (exit_fee + saving - 1) / saving);
+    }
+
+    /// The cost of some months, with the exit fee.
+    pub fn total_nanousd(&self, months: u32) -> i128 {
+        self.month_nanousd * i128::from(months) + self.costs.exit_fee_nanousd
+    }
+
+    pub fn payback_in_words(&self) -> String {
+        match self.payback_months {
+            _ if self.costs.exit_fee_nanousd == 0 => "-".to_owned(),
+            None => "never".to_owned(),
+            Some(1) => "1 month".to_owned(),
+            Some(months) => format!("{months} months"),
+        }
+    }
+}
+
+impl CloudClass {
+    pub(super) fn new(book: &Book, tier: usize) -> Self {
+        Self {
+            provider: book.provider.clone(),
+            region: book.region.clone(),
+            storage_class: (tier != book.hot).then(|| book.tiers[tier].name.clone()),
+        }
+    }
+}
+
+impl Costs {
+    /// The names of the amounts of [`Self::monthly`].
+    pub const MONTHLY_NAMES: [&'static str; 4] = ["Storage", "Requests", "Egress", "Servers"];
+
+    pub fn monthly(&self) -> [i128; 4] {
+        [self.storage_nanousd, self.requests_nanousd, self.egress_nanousd, self.servers_nanousd]
+    }
+}

@@ -1,0 +1,66 @@
+//! The providers that are compared, and their conditions for a whole account, which a price book has
+//! no keys for.
+
+use vaultaire_proto::money::NanoUsd;
+use vaultaire_proto::prices::free::{FreeAmount, Period};
+use vaultaire_proto::prices::{Book, books};
+
+use crate::error::Error;
+
+/// The egress destination that every compared book must have.
+pub const INTERNET: &str = "internet";
+
+/// The provider of the books for own hardware.
+const OWN: &str = "your own";
+
+/// The comments in its price book give the source of its conditions.
+const WASABI: &str = "Wasabi";
+
+/// The given books, and the first built-in book of each provider that neither they nor `current` cover.
+pub fn to_compare(current: &Book, given: Vec<Book>) -> Result<Vec<Book>, Error> {
+    let mut compared = given;
+    for book in books::names().filter_map(books::named).filter(is_cloud) {
+        let is_covered = |other: &Book| other.provider == book.provider;
+        if !is_covered(current) && !compared.iter().any(is_covered) {
+            compared.push(book);
+        }
+    }
+
+    for book in compared.iter().chain([current]) {
+        internet_price(book)?;
+    }
+    Ok(compared)
+}
+
+pub fn is_cloud(book: &Book) -> bool {
+    book.provider != OWN
+}
+
+/// A missing price is an error, because free egress would make a provider look cheap.
+pub fn internet_price(book: &Book) -> Result<NanoUsd, Error> {
+    let found = book.egress.iter().find(|(destination, _)| destination == INTERNET);
+    found.map(|(_, price)| *price).ok_or_else(|| Error::NoInternetPrice { book: book.name.clone() })
+}
+
+/// How many times the stored bytes may be sent in a month without charge.
+pub fn free_egress_times_stored(book: &Book) -> u64 {
+    let monthly = book.free.iter().filter(|free| free.period == Period::Month);
+    let times = monthly.map(|free| match free.amount {
+        FreeAmount::EgressTimesStored { times } => times,
+        FreeAmount::Storage { .. }
+        | FreeAmount::Egress { .. }
+        | FreeAmount::Puts { .. }
+        | FreeAmount::Gets { .. } => 0,
+    });
+    times.max().unwrap_or(0)
+}
+
+/// The provider may limit an account that sends more than this many times its stored bytes in a month.
+pub fn egress_times_stored_max(book: &Book) -> Option<u64> {
+    (book.provider == WASABI).then_some(1)
+}
+
+/// An account pays for at least this much storage.
+pub fn account_bytes_min(book: &Book) -> u64 {
+    if book.provider == WASABI { 1 << 40 } else { 0 }
+}

@@ -1,0 +1,257 @@
+//! The steps of the options that need a cluster. None of them deletes anything at the source.
+
+use serde_json::json;
+
+use crate::hosting::Inputs;
+use crate::hosting::option::CloudClass;
+use crate::hosting::setup::Setup;
+use crate::hosting::setup::config::{self, HOT};
+use crate::lifecycle::commands::quoted;
+use crate::lifecycle::provider::Provider;
+use crate::page::text::size;
+
+const CONFIG_FILE: &str = "vaultaire.toml";
+const LIFECYCLE_FILE: &str = "lifecycle.json";
+
+/// The cloud tier behind own disks.
+const COLD: &str = "cold";
+
+const CLOUD_PREREQUISITES: &str = "Create a new, empty cloud bucket for the backends, and put its secret into the file cloud-secret.";
+
+impl Setup<'_> {
+    pub(super) fn tiering(&mut self, prices: &str) {
+        let Inputs { book, options, .. } = self.inputs;
+        let tiers: Vec<(String, usize)> = options
+            .allowed(book)
+            .into_iter()
+            .map(|tier| {
+                (
+                    if tier == book.hot {
+                        HOT.to_owned()
+                    } else {
+                        tier_name(&book.tiers[tier].name)
+                    },
+                    tier,
+                )
+            })
+            .collect();
+
+        let backends = tiers
+            .iter()
+            .map(|(name, tier)| config::cloud_backend(name, &CloudClass::new(book, *tier)));
+        let place = format!("in the region of the buckets. {CLOUD_PREREQUISITES}");
+        self.deploy_with_backups(&place, backends.collect());
+        self.migrate(HOT, None);
+
+        let classes =
+            tiers.iter().map(|(name, tier)| quoted(&format!("{name}={}", book.tiers[*tier].name)));
+        let classes: Vec<String> = classes.collect();
+        let mut commands =
+            vec![format!("vaultaire tier prices {} {}", quoted(prices), classes.join(" "))];
+
+        if tiers.iter().any(|(_, tier)| book.tiers[*tier].restore.is_some()) {
+            commands.extend(self.for_buckets(|bucket| {
+                format!("vaultaire archive rules {} --allow", quoted(bucket))
+            }));
+        }
+
+        let names: Vec<&str> = tiers.iter().map(|(name, _)| name.as_str()).collect();
+        let risk = options.budget.map_or(String::new(), |budget| format!(" --risk {budget}usd"));
+        commands.extend(self.for_buckets(|bucket| {
+            format!(
+                "vaultaire tier bucket {} --live --tiers {}{risk}",
+                quoted(bucket),
+                names.join(",")
+            )
+        }));
+        self.step("Enable automatic tiering. Objects move once the cluster has logged two weeks of requests.", commands);
+    }
+
+    pub(super) fn cache(&mut self, node_bytes: u64) {
+        let place = format!(
+            "outside the provider's network, each with {} of disk for the cache.",
+            size(node_bytes.into())
+        );
+        self.deploy(&place, &[config::DISK.to_owned(), config::cache(node_bytes)]);
+        self.adopt("read-only");
+
+        self.step(
+            "Point the readers outside the provider's network at the cluster, and give them access. \
+             Writers keep using the source. With several servers, the load balancer must send each \
+             object to one server; in HAProxy, set `balance uri` and `hash-type consistent`. \
+             Objects that the source encrypts with KMS or a customer's key are not cached.",
+            Vec::new(),
+        );
+    }
+
+    pub(super) fn own_disks(&mut self, disk_bytes: u64) {
+        self.deploy_with_backups(&with_disks(disk_bytes), vec![config::DISK.to_owned()]);
+        self.migrate(HOT, Some(self.inputs.assumptions.stored_copies()));
+    }
+
+    pub(super) fn own_disks_and_cloud(
+        &mut self,
+        disk_bytes: u64,
+        after_days: u32,
+        cloud: &CloudClass,
+    ) {
+        let place = format!("{} {CLOUD_PREREQUISITES}", with_disks(disk_bytes));
+        self.deploy_with_backups(
+            &place,
+            vec![config::DISK.to_owned(), config::cloud_backend(COLD, cloud)],
+        );
+        self.migrate(COLD, Some(self.inputs.assumptions.stored_copies()));
+
+        let rules = json!({ "Rules": [{
+            "ID": "move to the cloud",
+            "Status": "Enabled",
+            "Filter": { "Prefix": "" },
+            "Transitions": [{ "Days": after_days, "StorageClass": COLD }],
+        }] });
+        self.files.insert(LIFECYCLE_FILE.to_owned(), format!("{rules:#}\n"));
+
+        let commands = self.for_buckets(|bucket| {
+            let put = Provider::Amazon.put_command(bucket, LIFECYCLE_FILE);
+            format!("{put} --endpoint-url \"$CLUSTER_ENDPOINT\"")
+        });
+        self.step(
+            "Add your expiration rules to lifecycle.json. Set CLUSTER_ENDPOINT to the S3 address of the \
+             cluster, and apply the file with the access key of `admin`.",
+            commands,
+        );
+    }
+
+    fn deploy_with_backups(&mut self, place: &str, mut sections: Vec<String>) {
+        match config::backup(self.inputs.assumptions) {
+            Some(backup) => {
+                sections.push(backup);
+                self.step(
+                    "Create the backup passphrase. Put it beside the configuration file on every server, \
+                     and keep a copy elsewhere.",
+                    vec!["(umask 077; set -C; openssl rand -base64 24 > backup-passphrase)".to_owned()],
+                );
+            }
+            None => self.step(
+                "This configuration schedules no backups. Without one, losing the cluster's metadata \
+                 loses the data. See \"Backup and restore\" in the manual.",
+                Vec::new(),
+            ),
+        }
+        self.deploy(place, &sections);
+
+        self.step(
+            "Enable encryption, and move keys.json to a safe place away from the servers.",
+            vec!["vaultaire encryption export keys.json".to_owned()],
+        );
+    }
+
+    /// `place` ends the sentence that says which servers are needed.
+    fn deploy(&mut self, place: &str, sections: &[String]) {
+        let assumptions = self.inputs.assumptions;
+        self.files.insert(CONFIG_FILE.to_owned(), config::node(assumptions, sections));
+
+        let servers = match assumptions.servers {
+            1 => "one server".to_owned(),
+            servers => format!("{servers} servers"),
+        };
+        let instruction = format!(
+            "Prepare {servers} {place} Complete {CONFIG_FILE}, and start the cluster with it as \
+             \"Deploy a production cluster\" in the manual describes. Then create the owner of the buckets."
+        );
+        self.step(&instruction, vec!["vaultaire access-key create --name admin".to_owned()]);
+    }
+
+    fn adopt(&mut self, mode: &str) {
+        let (scheme, endpoint) = match Provider::of(self.inputs.book) {
+            Some(Provider::Amazon) => ("s3", ""),
+            Some(Provider::Azure) => ("az", ""),
+            Some(Provider::Google) => ("gs", ""),
+            None => ("s3", " --endpoint \"$SOURCE_ENDPOINT\""),
+        };
+        let commands = self.for_buckets(|bucket| {
+            format!(
+                "vaultaire adopt {} --mode {mode} --owner admin --access-key \"$SOURCE_ACCESS_KEY\" \
+                 --secret-key-file source-secret{endpoint}",
+                quoted(&format!("{scheme}://{bucket}"))
+            )
+        });
+
+        self.step(
+            "Set the SOURCE variables, put the secret key of the source into the file source-secret, \
+             and adopt the buckets.",
+            commands,
+        );
+    }
+
+    /// Brings all data into a tier of the cluster. `copies` is the replication factor on own disks.
+    fn migrate(&mut self, tier: &str, copies: Option<u32>) {
+        let set_copies = copies.map_or(Vec::new(), |copies| {
+            self.for_buckets(|bucket| {
+                format!("vaultaire bucket copies {} {copies}", quoted(bucket))
+            })
+        });
+        let moves = self.for_buckets(|bucket| {
+            let url = quoted(&format!("s3://{bucket}/"));
+            format!("vaultaire tier move {url} --prefix --to {tier} --wait")
+        });
+
+        // An adopted Azure container is read-only, so it cannot be migrated while it is in use.
+        if Provider::of(self.inputs.book) == Some(Provider::Azure) {
+            self.copy_from_azure(set_copies);
+            if tier != HOT {
+                self.step(
+                    "The copies are on the disks, which need room for all of them until this move.",
+                    moves,
+                );
+            }
+            return;
+        }
+
+        self.adopt("shared");
+
+        let own = self.for_buckets(|bucket| {
+            format!("vaultaire adopt {} --mode own --keep-originals", quoted(bucket))
+        });
+        self.step(
+            "Meet the prerequisites of \"Migrate a bucket\" in the manual: point all applications at the \
+             cluster, disable expiration rules at the source, and restore archived objects. Then cut over.",
+            own,
+        );
+        self.step(
+            "When `vaultaire adopt status` suggests it, move the data.",
+            [set_copies, moves].concat(),
+        );
+
+        let finish =
+            self.for_buckets(|bucket| format!("vaultaire adopt finish {}", quoted(bucket)));
+        self.step(
+            "Finish the migration. This cannot be undone. When `vaultaire adopt status` no longer lists a \
+             bucket, set its expiration rules in the cluster. The source is billed until you delete its data.",
+            finish,
+        );
+    }
+
+    fn copy_from_azure(&mut self, set_copies: Vec<String>) {
+        let create = self.for_buckets(|bucket| {
+            format!("vaultaire bucket create {} --owner admin", quoted(bucket))
+        });
+        self.step(
+            "Create the buckets. In rclone, configure Azure as the remote `source` and the cluster as \
+             `destination`.",
+            [create, set_copies, vec!["rclone config".to_owned()]].concat(),
+        );
+        self.copy_with_rclone();
+    }
+}
+
+fn with_disks(disk_bytes: u64) -> String {
+    format!(
+        "with disks for at least {} in all, plus room for growth and for the copies of a failed server.",
+        size(disk_bytes.into())
+    )
+}
+
+/// The name of the tier for a storage class, such as `glacier-ir`.
+fn tier_name(storage_class: &str) -> String {
+    storage_class.to_ascii_lowercase().replace(|letter: char| !letter.is_ascii_alphanumeric(), "-")
+}

@@ -1,0 +1,138 @@
+//! The steps of the options that need no cluster.
+
+use std::slice;
+
+use crate::hosting::option::Feature;
+use crate::hosting::setup::Setup;
+use crate::lifecycle::change::{Change, NamedTransition, NewRule};
+use crate::lifecycle::commands::quoted;
+use crate::lifecycle::file::FileRule;
+use crate::lifecycle::json;
+use crate::lifecycle::provider::Provider;
+
+impl Setup<'_> {
+    pub(super) fn enable_feature(&mut self, feature: Feature) {
+        let advice = self.inputs.advice;
+        let Some(provider) = advice.rules_provider else { return };
+
+        match feature {
+            Feature::Stay => {}
+            Feature::LifecycleRules => self.set_rules(provider, advice.change.clone()),
+            Feature::IntelligentTiering(tier) => match provider {
+                Provider::Amazon => self.set_rules(provider, self.all_to_class(tier)),
+                Provider::Google => self.enable_autoclass(),
+                Provider::Azure => {
+                    let class = &self.inputs.book.tiers[tier].name;
+                    self.step(&format!("Enable {class} for the storage account."), Vec::new());
+                }
+            },
+        }
+    }
+
+    pub(super) fn change_provider(&mut self, destination: &str) {
+        let instruction = format!(
+            "Open an account for {destination}. In rclone, configure the current provider as the \
+             remote `source` and the new one as `destination`."
+        );
+        self.step(&instruction, vec!["rclone config".to_owned()]);
+
+        self.copy_with_rclone();
+    }
+
+    /// Copies from the remote `source` to the remote `destination`, and deletes nothing.
+    pub(super) fn copy_with_rclone(&mut self) {
+        let rclone = |verb: &str, bucket: &str| {
+            let source = quoted(&format!("source:{bucket}"));
+            let destination = quoted(&format!("destination:{bucket}"));
+            format!("rclone {verb} {source} {destination}")
+        };
+        let copy = self.for_buckets(|bucket| rclone("copy --metadata", bucket));
+        let check = self.for_buckets(|bucket| rclone("check", bucket));
+
+        self.step(
+            "Restore archived objects, and copy the data. rclone does not copy noncurrent versions, \
+             tags, policies or lifecycle rules. The estimate assumes that your expiration rules \
+             continue, so set them again at the destination.",
+            copy.clone(),
+        );
+        self.step(
+            "Stop all writers, copy what has changed, and compare. Objects that were deleted since \
+             the first copy are reported as missing at the source.",
+            [copy, check].concat(),
+        );
+        self.step(
+            "Point all applications at the destination. The source is billed until you delete its data.",
+            Vec::new(),
+        );
+    }
+
+    fn set_rules(&mut self, provider: Provider, mut change: Change) {
+        if !change.present.is_given {
+            let fetch = self.inputs.advice.fetch_rules_command();
+            self.step(
+                "New lifecycle rules replace the current ones, which are not known. Save those, and \
+                 repeat the simulation with `--lifecycle present.json` and a new --setup directory. If \
+                 a bucket has no rules, this command fails and leaves an empty file, which is valid. \
+                 After any other error, do not use the file.",
+                fetch.into_iter().collect(),
+            );
+            return;
+        }
+
+        // Azure has one configuration for all containers.
+        let buckets = std::mem::take(&mut change.buckets);
+        let groups: Vec<&[String]> = match provider {
+            Provider::Azure => vec![buckets.as_slice()],
+            Provider::Amazon | Provider::Google => buckets.iter().map(slice::from_ref).collect(),
+        };
+
+        let mut commands = Vec::new();
+        for (index, group) in groups.into_iter().enumerate() {
+            change.buckets = group.to_vec();
+            if let Some((bucket, rules)) = group.first().zip(json::configuration(provider, &change))
+            {
+                let name = format!("rules-{}.json", index + 1);
+                commands.push(provider.put_command(bucket, &name));
+                self.files.insert(name, rules);
+            }
+        }
+
+        if !commands.is_empty() {
+            self.step("Apply the lifecycle rules. They keep the current expirations.", commands);
+        }
+    }
+
+    /// Replaces all current transitions by one to this class.
+    fn all_to_class(&self, tier: usize) -> Change {
+        let current = &self.inputs.advice.change;
+        let storage_class = self.inputs.book.tiers[tier].name.clone();
+        let transitions = vec![NamedTransition { days: 0, storage_class }];
+
+        let rules = current.buckets.iter().map(|bucket| NewRule {
+            bucket: bucket.clone(),
+            transitions: transitions.clone(),
+            ..NewRule::default()
+        });
+        let moves =
+            |rule: &FileRule| rule.parts.iter().any(|(_, part)| !part.transitions.is_empty());
+        let present = &current.present.rules;
+        let dropped = (0..present.len()).filter(|place| moves(&present[*place]));
+
+        Change { rules: rules.collect(), dropped: dropped.collect(), ..current.clone() }
+    }
+
+    fn enable_autoclass(&mut self) {
+        let commands = self.for_buckets(|bucket| {
+            format!(
+                "gcloud storage buckets update {} --enable-autoclass \
+                 --autoclass-terminal-storage-class=ARCHIVE",
+                quoted(&format!("gs://{bucket}"))
+            )
+        });
+        self.step(
+            "Remove lifecycle rules that set a storage class, and enable Autoclass. The estimate \
+             excludes Google's one-time enablement charge.",
+            commands,
+        );
+    }
+}

@@ -1,0 +1,146 @@
+//! Chooses an option, and says why. More effort needs a clear gain: another provider must beat the
+//! current one by a margin, and a cluster must beat the best option without one by that margin.
+
+use crate::advice::Advice;
+use crate::advice::actions::{ActionKind, SAVING_MIN_NANOUSD};
+use crate::hosting::assumptions::Assumptions;
+use crate::hosting::option::{Feature, HostingOption, Kind};
+use crate::page::text::{dollars, share};
+
+/// A smaller difference is within the error of the estimates.
+const MARGIN_PERCENT: i128 = 10;
+
+pub struct Judge<'a> {
+    pub assumptions: &'a Assumptions,
+    pub advice: &'a Advice,
+    /// The least that a month at the current provider could cost. None: the log is long enough to show
+    /// what its storage classes save.
+    pub staying_floor_nanousd: Option<i128>,
+}
+
+impl Judge<'_> {
+    /// The cheapest option at the current provider without a cluster. `options` begins with `stay`.
+    pub fn best_provider_feature<'o>(&self, options: &'o [HostingOption]) -> &'o HostingOption {
+        let stay = &options[0];
+        let saves = |option: &HostingOption| {
+            matches!(option.kind, Kind::Feature(_))
+                && stay.month_nanousd - option.month_nanousd >= SAVING_MIN_NANOUSD
+        };
+        self.cheapest(options, saves).unwrap_or(stay)
+    }
+
+    pub fn recommended<'o>(&self, options: &'o [HostingOption]) -> &'o HostingOption {
+        let simpler = self.best_without_cluster(options);
+        let pays = |option: &HostingOption| option.needs_vaultaire && self.beats(option, simpler);
+        self.cheapest(options, pays).unwrap_or(simpler)
+    }
+
+    pub fn explain(&self, options: &[HostingOption], recommended: &HostingOption) -> Vec<String> {
+        let stay = &options[0];
+        let mut sentences =
+            vec![format!("Recommended: {} ({}).", recommended.name, recommended.description)];
+
+        if recommended.saving_nanousd > 0 {
+            sentences.push(format!(
+                "It saves {} a month, or {} of the current cost.",
+                dollars(recommended.saving_nanousd),
+                share(recommended.saving_nanousd, stay.month_nanousd)
+            ));
+        }
+
+        if recommended.costs.exit_fee_nanousd > 0 {
+            sentences.push(format!(
+                "The exit fee of {} is paid back after {}.",
+                dollars(recommended.costs.exit_fee_nanousd),
+                recommended.payback_in_words()
+            ));
+        }
+
+        if recommended.kind == Kind::Feature(Feature::Stay) && self.has_action(&[ActionKind::Rules])
+        {
+            let later = "The recommended lifecycle rules are expected to save only after the period of this log.";
+            sentences.push(later.to_owned());
+        }
+
+        sentences.extend(self.about_cluster(options, recommended));
+        sentences
+    }
+
+    fn about_cluster(
+        &self,
+        options: &[HostingOption],
+        recommended: &HostingOption,
+    ) -> Option<String> {
+        let months = self.assumptions.months;
+        let simpler = self.best_without_cluster(options);
+        let gain =
+            |option: &HostingOption| simpler.total_nanousd(months) - option.total_nanousd(months);
+
+        if recommended.needs_vaultaire {
+            return Some(format!(
+                "Over {months} months, it costs {} less than {}, the best option without a cluster.",
+                dollars(gain(recommended)),
+                simpler.name
+            ));
+        }
+
+        let cluster = self.cheapest(options, |option| option.needs_vaultaire)?;
+        let outcome = match gain(cluster) {
+            gain @ ..=0 => format!("costs {} more than {}", dollars(-gain), simpler.name),
+            gain => format!(
+                "costs only {} less than {}, which is too little or too uncertain",
+                dollars(gain),
+                simpler.name
+            ),
+        };
+        let exception = if self.has_action(&[ActionKind::Compression, ActionKind::Packs]) {
+            ", except possibly for compression or packing"
+        } else {
+            ""
+        };
+
+        Some(format!(
+            "A Vaultaire cluster is not worth running for this data{exception}. Over {months} months, \
+             its cheapest option, {}, {outcome}.",
+            cluster.name
+        ))
+    }
+
+    fn best_without_cluster<'o>(&self, options: &'o [HostingOption]) -> &'o HostingOption {
+        let staying = self.best_provider_feature(options);
+        let pays =
+            |option: &HostingOption| option.kind == Kind::Provider && self.beats(option, staying);
+        self.cheapest(options, pays).unwrap_or(staying)
+    }
+
+    fn beats(&self, option: &HostingOption, simpler: &HostingOption) -> bool {
+        let months = self.assumptions.months;
+        let total = option.total_nanousd(months);
+        let saving_min =
+            self.assumptions.saving_min_nanousd.max(SAVING_MIN_NANOUSD) * i128::from(months);
+        let is_clearly_below =
+            |other: i128| other - total >= saving_min.max(other / 100 * MARGIN_PERCENT);
+
+        // A cache leaves the data where it is, so it also gains from whatever storage classes save later.
+        let moves_data = !matches!(option.kind, Kind::Cache { .. });
+        let floor = self.staying_floor_nanousd.filter(|_| moves_data);
+
+        is_clearly_below(simpler.total_nanousd(months))
+            && floor.is_none_or(|floor| is_clearly_below(floor * i128::from(months)))
+    }
+
+    /// Of equally cheap options, the first one wins. Those with an objection never do.
+    fn cheapest<'o>(
+        &self,
+        options: &'o [HostingOption],
+        is_candidate: impl Fn(&HostingOption) -> bool,
+    ) -> Option<&'o HostingOption> {
+        let candidates =
+            options.iter().filter(|option| option.objection.is_none() && is_candidate(option));
+        candidates.min_by_key(|option| option.total_nanousd(self.assumptions.months))
+    }
+
+    fn has_action(&self, kinds: &[ActionKind]) -> bool {
+        self.advice.actions.iter().any(|action| kinds.contains(&action.what))
+    }
+}

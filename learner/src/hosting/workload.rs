@@ -1,0 +1,350 @@
+//! Reads a log once, and sums the bytes and requests that each option would be billed for. The sums
+//! are integers, so they do not depend on the number of threads.
+
+use vaultaire_proto::prices::calendar::DAY_S;
+use vaultaire_proto::prices::exact::ExactAmount;
+use vaultaire_proto::prices::{Book, Tier};
+
+use crate::advice::survey::{Survey, Version};
+use crate::bill::ledger::Ledger;
+use crate::bill::pricing::{Itinerary, Mover, Prices, charge_moves};
+use crate::bill::report::{Bill, ByKind};
+use crate::error::Error;
+use crate::hosting::{Inputs, providers};
+use crate::lifecycle::provider::Provider;
+use crate::lifecycle::{Lifecycle, Transition, due_s};
+use crate::objects::history::{Life, Window};
+
+/// Monthly egress allowances are applied to periods of this length.
+const PERIOD_DAYS: u64 = 30;
+
+/// The ages at which objects may move from own disks to a cloud.
+const AGES_DAYS: [u32; 2] = [30, 90];
+
+pub struct Workload<'a> {
+    pub window: Window,
+    pub days: u64,
+    /// What the current provider charges over the period: as it is, with the recommended rules, and
+    /// with Intelligent-Tiering, whose class is given too.
+    pub current: ByKind,
+    pub with_rules: ByKind,
+    pub with_intelligent_tiering: Option<(usize, ByKind)>,
+    /// All versions at their actual sizes.
+    pub all: Quantities,
+    pub deleted_bytes: u128,
+    pub remaining: Remaining,
+    pub destinations: Vec<(Destination<'a>, Split)>,
+}
+
+/// A storage class that objects could move to.
+#[derive(Clone, Copy)]
+pub struct Destination<'a> {
+    pub book: &'a Book,
+    pub tier: usize,
+    /// New objects stay on own disks until this age. None: they are written here directly.
+    pub after_days: Option<u32>,
+}
+
+/// The use of a destination, and of the own disks in front of it.
+#[derive(Clone, Default)]
+pub struct Split {
+    pub disk_byte_seconds: u128,
+    pub cloud: Quantities,
+}
+
+#[derive(Clone, Default)]
+pub struct Quantities {
+    pub byte_seconds: u128,
+    pub puts: u128,
+    pub written_bytes: u128,
+    pub gets: u128,
+    read_bytes_by_period: Vec<u128>,
+}
+
+/// The current versions at the end of the log, which a migration has to move.
+#[derive(Clone, Copy, Default)]
+pub struct Remaining {
+    pub objects: u128,
+    pub bytes: u128,
+    /// The bytes outside the hot tier.
+    pub cold_bytes: u128,
+    /// The current provider's fees for reading and deleting them, without egress.
+    pub fees: ExactAmount,
+}
+
+/// What one thread has summed.
+struct Sums<'a> {
+    current: Ledger<'a>,
+    with_rules: Ledger<'a>,
+    with_intelligent_tiering: Ledger<'a>,
+    all: Quantities,
+    deleted_bytes: u128,
+    remaining: Remaining,
+    splits: Vec<Split>,
+}
+
+/// What all threads share.
+struct Scan<'a> {
+    survey: &'a Survey<'a>,
+    planned_rules: &'a [Lifecycle],
+    intelligent_tiering: Option<Lifecycle>,
+    destinations: &'a [Destination<'a>],
+}
+
+impl<'a> Workload<'a> {
+    pub fn measure(inputs: Inputs<'a>) -> Result<Self, Error> {
+        let Inputs { log, book, options, advice, .. } = inputs;
+        let survey = Survey::new(log, book, options)?;
+        let destinations = destinations(inputs);
+        let automatic_tier = book.tiers.iter().position(|tier| tier.native.is_some());
+        let scan = Scan {
+            survey: &survey,
+            planned_rules: &advice.planned_rules,
+            intelligent_tiering: automatic_tier
+                .map(|tier| Lifecycle::of_all(vec![Transition { days: 0, tier }])),
+            destinations: &destinations,
+        };
+
+        let mut sums = scan.empty_sums();
+        for share in
+            survey.each_version(|| scan.empty_sums(), |sums, version| scan.add(sums, &version))?
+        {
+            sums.merge(share);
+        }
+
+        let with_intelligent_tiering =
+            Bill::of(&sums.with_intelligent_tiering, &log.names)?.by_kind;
+        Ok(Self {
+            window: survey.window,
+            days: survey.window.days(),
+            current: Bill::of(&sums.current, &log.names)?.by_kind,
+            with_rules: Bill::of(&sums.with_rules, &log.names)?.by_kind,
+            with_intelligent_tiering: automatic_tier.map(|tier| (tier, with_intelligent_tiering)),
+            all: sums.all,
+            deleted_bytes: sums.deleted_bytes,
+            remaining: sums.remaining,
+            destinations: destinations.iter().copied().zip(sums.splits).collect(),
+        })
+    }
+}
+
+/// The default class of each other provider. Behind own disks, also each instant-access class of the
+/// current provider.
+fn destinations(inputs: Inputs<'_>) -> Vec<Destination<'_>> {
+    let Inputs { book, providers: others, .. } = inputs;
+    let mut destinations: Vec<Destination<'_>> =
+        others.iter().map(|book| Destination { book, tier: book.hot, after_days: None }).collect();
+
+    let is_plain = |tier: &usize| {
+        let tier = &book.tiers[*tier];
+        tier.restore.is_none() && tier.native.is_none()
+    };
+    let current_classes = (0..book.tiers.len()).filter(is_plain).map(|tier| (book, tier));
+    let classes = others.iter().map(|book| (book, book.hot)).chain(current_classes);
+
+    for (book, tier) in classes.filter(|(book, _)| providers::is_cloud(book)) {
+        destinations.extend(AGES_DAYS.map(|days| Destination {
+            book,
+            tier,
+            after_days: Some(days),
+        }));
+    }
+    destinations
+}
+
+impl<'a> Scan<'a> {
+    fn empty_sums(&self) -> Sums<'a> {
+        let survey = self.survey;
+        Sums {
+            current: survey.ledger(),
+            with_rules: survey.ledger(),
+            with_intelligent_tiering: survey.ledger(),
+            all: Quantities::default(),
+            deleted_bytes: 0,
+            remaining: Remaining::default(),
+            splits: vec![Split::default(); self.destinations.len()],
+        }
+    }
+
+    fn add(&self, sums: &mut Sums<'a>, version: &Version<'_>) {
+        let window = self.survey.window;
+        let Some(life) = version.life.within(window) else { return };
+
+        self.add_current_provider(sums, version, &life);
+
+        sums.all.add_requests(&life, life.from_s, window);
+        sums.all.byte_seconds += byte_seconds(life.size_bytes, life.from_s, life.until_s);
+        if life.has_ended {
+            sums.deleted_bytes += u128::from(life.size_bytes);
+        }
+
+        for (split, destination) in sums.splits.iter_mut().zip(self.destinations) {
+            split.add(&life, destination, window);
+        }
+    }
+
+    /// `life` is the part of the version that is charged.
+    fn add_current_provider(&self, sums: &mut Sums<'a>, version: &Version<'_>, life: &Life) {
+        let survey = self.survey;
+        let cards = survey.book.cards(life.size_bytes);
+        let prices = Prices {
+            book: survey.book,
+            ticks: &survey.ticks,
+            cards: &cards,
+            egress_byte: ExactAmount::ZERO,
+        };
+        let charge = |itinerary: &Itinerary, ledger: &mut Ledger<'a>| {
+            charge_moves(
+                Mover::Provider,
+                prices,
+                life,
+                itinerary,
+                ledger.for_bucket(version.bucket),
+            )
+        };
+
+        let current = version.course.itinerary(life);
+        let early_deletion = charge(&current, &mut sums.current);
+
+        let planned = self.planned_rules.get(version.bucket as usize);
+        let changed = planned.and_then(|rules| survey.itinerary_under(rules, version, life));
+        charge(changed.as_ref().unwrap_or(&current), &mut sums.with_rules);
+
+        if let Some(rules) = &self.intelligent_tiering {
+            let changed = survey.itinerary_under(rules, version, life);
+            charge(changed.as_ref().unwrap_or(&current), &mut sums.with_intelligent_tiering);
+        }
+
+        if !life.has_ended {
+            let tier = version.course.tier_at(life.until_s);
+            let card = &cards[tier];
+            let restore = card.restore.map_or(ExactAmount::ZERO, |restore| restore.retrieval);
+            let bytes = u128::from(life.size_bytes);
+
+            sums.remaining.merge(Remaining {
+                objects: 1,
+                bytes,
+                cold_bytes: if tier == survey.book.hot { 0 } else { bytes },
+                fees: card.get + card.retrieval(life.size_bytes) + restore + early_deletion,
+            });
+        }
+    }
+}
+
+impl Sums<'_> {
+    fn merge(&mut self, other: Self) {
+        self.current.merge(other.current);
+        self.with_rules.merge(other.with_rules);
+        self.with_intelligent_tiering.merge(other.with_intelligent_tiering);
+        self.all.merge(&other.all);
+        self.deleted_bytes += other.deleted_bytes;
+        self.remaining.merge(other.remaining);
+
+        for (own, theirs) in self.splits.iter_mut().zip(&other.splits) {
+            own.disk_byte_seconds += theirs.disk_byte_seconds;
+            own.cloud.merge(&theirs.cloud);
+        }
+    }
+}
+
+impl<'a> Destination<'a> {
+    pub fn class(&self) -> &'a Tier {
+        &self.book.tiers[self.tier]
+    }
+
+    /// When a version comes here. None: it stays on own disks.
+    fn arrival_s(&self, life: &Life) -> Option<u64> {
+        // A migration moves existing objects here directly.
+        let Some(days) = self.after_days.filter(|_| life.is_new) else { return Some(life.from_s) };
+
+        // A cluster's lifecycle rules have Amazon's minimum size.
+        let is_large_enough = life.size_bytes >= Provider::Amazon.bytes_min();
+        let at_s = due_s(life.created_s, days).max(life.from_s);
+        (is_large_enough && at_s < life.until_s).then_some(at_s)
+    }
+}
+
+impl Split {
+    fn add(&mut self, life: &Life, destination: &Destination<'_>, window: Window) {
+        let arrival_s = destination.arrival_s(life);
+        let on_disk_until_s = arrival_s.unwrap_or(life.until_s);
+        self.disk_byte_seconds += byte_seconds(life.size_bytes, life.from_s, on_disk_until_s);
+
+        let Some(arrival_s) = arrival_s else { return };
+        let class = destination.class();
+        let billed_bytes =
+            life.size_bytes.max(class.billed_bytes_min).saturating_add(class.overhead_bytes);
+        let stay_min_s = if life.has_ended { u64::from(class.stay_days_min) * DAY_S } else { 0 };
+        let billed_until_s = life.until_s.max(arrival_s + stay_min_s);
+
+        self.cloud.byte_seconds += byte_seconds(billed_bytes, arrival_s, billed_until_s);
+        self.cloud.add_requests(life, arrival_s, window);
+    }
+}
+
+impl Quantities {
+    pub fn read_bytes(&self) -> f64 {
+        self.read_bytes_by_period.iter().sum::<u128>() as f64
+    }
+
+    /// The average over a log of this many days.
+    pub fn stored_bytes(&self, days: u64) -> f64 {
+        self.byte_seconds as f64 / (days * DAY_S) as f64
+    }
+
+    /// What a share of the reads sends beyond a monthly allowance of `times` the stored bytes.
+    pub fn read_bytes_beyond(&self, times: u64, share: f64, days: u64) -> f64 {
+        let free_per_day = times as f64 * self.stored_bytes(days) / PERIOD_DAYS as f64;
+        let beyond = (0_u64..).zip(&self.read_bytes_by_period).map(|(period, bytes)| {
+            let period_days = days.saturating_sub(period * PERIOD_DAYS).min(PERIOD_DAYS);
+            (*bytes as f64 * share - free_per_day * period_days as f64).max(0.0)
+        });
+        beyond.sum()
+    }
+
+    /// Adds the write of a new version, and its reads from a time on.
+    fn add_requests(&mut self, life: &Life, from_s: u64, window: Window) {
+        if life.is_new {
+            self.puts += 1;
+            self.written_bytes += u128::from(life.size_bytes);
+        }
+
+        for read in life.reads.iter().filter(|read| read.at_s >= from_s) {
+            // The very end of the window counts as its last day.
+            let day = (read.at_s.saturating_sub(window.from_s) / DAY_S).min(window.days() - 1);
+            self.gets += u128::from(read.requests);
+            *self.period_mut((day / PERIOD_DAYS) as usize) += u128::from(read.bytes);
+        }
+    }
+
+    fn merge(&mut self, other: &Self) {
+        self.byte_seconds += other.byte_seconds;
+        self.puts += other.puts;
+        self.written_bytes += other.written_bytes;
+        self.gets += other.gets;
+
+        for (period, bytes) in other.read_bytes_by_period.iter().enumerate() {
+            *self.period_mut(period) += bytes;
+        }
+    }
+
+    fn period_mut(&mut self, period: usize) -> &mut u128 {
+        if self.read_bytes_by_period.len() <= period {
+            self.read_bytes_by_period.resize(period + 1, 0);
+        }
+        &mut self.read_bytes_by_period[period]
+    }
+}
+
+impl Remaining {
+    fn merge(&mut self, other: Self) {
+        self.objects += other.objects;
+        self.bytes += other.bytes;
+        self.cold_bytes += other.cold_bytes;
+        self.fees += other.fees;
+    }
+}
+
+fn byte_seconds(bytes: u64, from_s: u64, until_s: u64) -> u128 {
+    u128::from(bytes) * u128::from(until_s.saturating_sub(from_s))
+}

@@ -1,0 +1,75 @@
+//! The part of a report that compares the places where the data could be stored.
+
+use maud::{Markup, PreEscaped, html};
+
+use crate::hosting::Hosting;
+use crate::hosting::option::{Costs, HostingOption};
+use crate::page::bars::{self, Row, Unit};
+use crate::page::text::dollars;
+
+pub fn html(hosting: &Hosting) -> Markup {
+    let rows: Vec<Row> = hosting.options.iter().map(bar).collect();
+
+    html! {
+        section {
+            h2 { "Where to store the data" }
+            p.warning { (hosting.verdict.join(" ")) }
+            p { "Amounts are monthly averages over the period of the log. The exit fee is paid once." }
+            (PreEscaped(bars::stacked(&Costs::MONTHLY_NAMES, &rows)))
+            (table(hosting))
+            @for note in &hosting.notes { p { (note) } }
+            (assumptions(hosting))
+        }
+    }
+}
+
+fn bar(option: &HostingOption) -> Row {
+    Row {
+        name: option.name.clone(),
+        label: dollars(option.month_nanousd),
+        unit: Unit::Dollars,
+        parts: option.costs.monthly().into(),
+    }
+}
+
+fn table(hosting: &Hosting) -> Markup {
+    html! {
+        div.wide {
+            table.hosting {
+                tr {
+                    th { "Option" }
+                    @for name in Costs::MONTHLY_NAMES { th { (name) } }
+                    th { "Total" } th { "Exit fee" } th { "Payback" }
+                }
+                @for option in &hosting.options {
+                    tr {
+                        th {
+                            bdi { (option.name) }
+                            @if option.name == hosting.recommended { b { " (recommended)" } }
+                            small { (option.description) }
+                            small { "Redundancy: " (option.redundancy) }
+                        }
+                        @for amount in option.costs.monthly() { td { (dollars(amount)) } }
+                        td { (dollars(option.month_nanousd)) }
+                        td { (dollars(option.costs.exit_fee_nanousd)) }
+                        td { (option.payback_in_words()) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn assumptions(hosting: &Hosting) -> Markup {
+    html! {
+        details open {
+            summary { "Assumptions" }
+            table.named {
+                tr { th { "Command-line option" } th { "Value" } }
+                @for row in hosting.assumptions.listed() {
+                    tr { th { (row[0]) small { (row[2]) } } td { (row[1]) } }
+                }
+            }
+        }
+    }
+}
