@@ -33,7 +33,7 @@ use crate::hosting::option::HostingOption;
 use crate::hosting::verdict::Judge;
 use crate::hosting::workload::Workload;
 use crate::logs::Log;
-use crate::page::text::{days, share};
+use crate::page::text::{days, share, size};
 
 /// A simulation, and what to compare it with.
 #[derive(Clone, Copy)]
@@ -73,11 +73,13 @@ impl Hosting {
         let days_needed = days_enough(inputs.book, &inputs.options.allowed(inputs.book));
         let has_classes = inputs.book.tiers.len() > 1;
         let is_short = has_classes && workload.days < days_needed;
-        let judge = Judge {
-            assumptions: inputs.assumptions,
-            advice: inputs.advice,
-            staying_floor_nanousd: is_short.then(|| estimator.staying_floor()),
+        let staying_floor_nanousd = if is_short {
+            Some(estimator.cheapest_class_month())
+        } else {
+            estimator.settled_month().filter(|_| has_classes)
         };
+        let judge =
+            Judge { assumptions: inputs.assumptions, advice: inputs.advice, staying_floor_nanousd };
 
         let mut options = estimator.provider_features();
         let cache = estimator.cache(judge.best_provider_feature(&options))?;
@@ -101,6 +103,8 @@ impl Hosting {
                 days(days_needed)
             ));
         }
+
+        notes.extend(size_change(&workload));
 
         let recommended = judge.recommended(&options);
         Ok(Self {
@@ -126,6 +130,21 @@ impl Hosting {
             None => Ok(option),
         }
     }
+}
+
+/// A warning if the averages of the log are far from the present.
+fn size_change(workload: &Workload<'_>) -> Option<String> {
+    let average = workload.all.stored_bytes(workload.days) as i128;
+    let last = workload.remaining.bytes.cast_signed();
+
+    (average.max(last) / 3 > average.min(last) / 2).then(|| {
+        format!(
+            "The log stores {} on average, and {} at its end. Monthly costs follow the average, and \
+             exit fees the end: use --charge-from to price only recent months.",
+            size(average),
+            size(last)
+        )
+    })
 }
 
 fn notes(inputs: Inputs<'_>, options: &[HostingOption]) -> Vec<String> {

@@ -78,7 +78,7 @@ impl<'a> Estimator<'a> {
     }
 
     /// A month at the current provider if all data were in its cheapest class, without any fee.
-    pub fn staying_floor(&self) -> i128 {
+    pub fn cheapest_class_month(&self) -> i128 {
         let Inputs { book, options, .. } = self.inputs;
         let prices = options.allowed(book).into_iter().flat_map(|tier| {
             let tier = &book.tiers[tier];
@@ -88,6 +88,13 @@ impl<'a> Estimator<'a> {
 
         let storage = rent(book, prices.min().unwrap_or_default(), self.stored_bytes());
         amount(storage + self.current_egress())
+    }
+
+    /// A month at the current provider once existing objects have reached their storage classes.
+    pub fn settled_month(&self) -> Option<i128> {
+        let Inputs { book, advice, .. } = self.inputs;
+        let others = amount(self.other_requests(book) + self.current_egress());
+        Some(self.workload.settled_month_nanousd? + advice.former_versions.month_nanousd + others)
     }
 
     /// None: the policy of a cluster was not simulated, or the provider has no storage classes for it.

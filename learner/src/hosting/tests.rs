@@ -258,6 +258,18 @@ fn a_short_log_recommends_no_move_that_colder_classes_could_beat() {
 }
 
 #[test]
+fn the_first_months_of_intelligent_tiering_justify_no_move() {
+    let mut simulation = Simulation::new(&unread(100 * TB, 180));
+    simulation.advice.planned_rules.clear();
+    let hosting = simulation.compare(&Assumptions { months: 120, ..outside() });
+
+    let total = |name: &str| find(&hosting, name).total_nanousd(120);
+    assert!(total("backblaze-b2") * 10 < total(option::INTELLIGENT_TIERING) * 9);
+    assert_eq!(hosting.recommended, option::INTELLIGENT_TIERING);
+    assert!(hosting.verdict.concat().contains("backblaze-b2 costs"), "{:?}", hosting.verdict);
+}
+
+#[test]
 fn the_comparison_does_not_depend_on_threads() {
     let lines: String =
         (0..300).map(|day| line(day, &(day % 40).to_string(), "GET", TB + day % 40)).collect();

@@ -13,8 +13,8 @@ const MARGIN_PERCENT: i128 = 10;
 pub struct Judge<'a> {
     pub assumptions: &'a Assumptions,
     pub advice: &'a Advice,
-    /// The least that a month at the current provider could cost. None: the log is long enough to show
-    /// what its storage classes save.
+    /// What a month at the current provider may cost later. The average of a log overstates that,
+    /// because objects take months to reach colder storage classes. None: there are no such classes.
     pub staying_floor_nanousd: Option<i128>,
 }
 
@@ -62,8 +62,28 @@ impl Judge<'_> {
             sentences.push(later.to_owned());
         }
 
+        sentences.extend(self.about_cheaper_provider(options, recommended));
         sentences.extend(self.about_cluster(options, recommended));
         sentences
+    }
+
+    fn about_cheaper_provider(
+        &self,
+        options: &[HostingOption],
+        recommended: &HostingOption,
+    ) -> Option<String> {
+        let months = self.assumptions.months;
+        let provider = self.cheapest(options, |option| option.kind == Kind::Provider)?;
+        let gain = recommended.total_nanousd(months) - provider.total_nanousd(months);
+
+        (gain >= SAVING_MIN_NANOUSD).then(|| {
+            format!(
+                "Over {months} months, {} costs {} less, which is too little or too uncertain to \
+                 justify a move.",
+                provider.name,
+                dollars(gain)
+            )
+        })
     }
 
     fn about_cluster(

@@ -1,14 +1,14 @@
 //! Reads a log once, and sums the bytes and requests that each option would be billed for. The sums
 //! are integers, so they do not depend on the number of threads.
 
-use vaultaire_proto::prices::calendar::DAY_S;
+use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_proto::prices::exact::ExactAmount;
 use vaultaire_proto::prices::{Book, Tier};
 
 use crate::advice::survey::{Survey, Version};
 use crate::bill::ledger::Ledger;
 use crate::bill::pricing::{Itinerary, Mover, Prices, charge_moves};
-use crate::bill::report::{Bill, ByKind};
+use crate::bill::report::{Bill, ByKind, per_month};
 use crate::error::Error;
 use crate::hosting::{Inputs, providers};
 use crate::lifecycle::provider::Provider;
@@ -17,6 +17,9 @@ use crate::objects::history::{Life, Window};
 
 /// Monthly egress allowances are applied to periods of this length.
 const PERIOD_DAYS: u64 = 30;
+
+/// By then, idle objects have reached the coldest instant-access class.
+const SETTLING_DAYS: u64 = 92;
 
 /// The ages at which objects may move from own disks to a cloud.
 const AGES_DAYS: [u32; 2] = [30, 90];
@@ -29,6 +32,8 @@ pub struct Workload<'a> {
     pub current: ByKind,
     pub with_rules: ByKind,
     pub with_intelligent_tiering: Option<(usize, ByKind)>,
+    /// The lowest monthly cost of these three after the first moves. None: the log ends before that.
+    pub settled_month_nanousd: Option<i128>,
     /// All versions at their actual sizes.
     pub all: Quantities,
     pub deleted_bytes: u128,
@@ -112,20 +117,36 @@ impl<'a> Workload<'a> {
             sums.merge(share);
         }
 
-        let with_intelligent_tiering =
-            Bill::of(&sums.with_intelligent_tiering, &log.names)?.by_kind;
+        let window = survey.window;
+        let current = Bill::of(&sums.current, &log.names)?;
+        let with_rules = Bill::of(&sums.with_rules, &log.names)?;
+        let automatic = Bill::of(&sums.with_intelligent_tiering, &log.names)?;
+
+        let bills = [&current, &with_rules].into_iter().chain(automatic_tier.map(|_| &automatic));
+        let settled_month_nanousd = bills.filter_map(|bill| settled_month(bill, window)).min();
+
         Ok(Self {
-            window: survey.window,
-            days: survey.window.days(),
-            current: Bill::of(&sums.current, &log.names)?.by_kind,
-            with_rules: Bill::of(&sums.with_rules, &log.names)?.by_kind,
-            with_intelligent_tiering: automatic_tier.map(|tier| (tier, with_intelligent_tiering)),
+            window,
+            days: window.days(),
+            current: current.by_kind,
+            with_rules: with_rules.by_kind,
+            with_intelligent_tiering: automatic_tier.map(|tier| (tier, automatic.by_kind)),
+            settled_month_nanousd,
             all: sums.all,
             deleted_bytes: sums.deleted_bytes,
             remaining: sums.remaining,
             destinations: destinations.iter().copied().zip(sums.splits).collect(),
         })
     }
+}
+
+/// The monthly average of a bill without its first days. None: it has no others.
+fn settled_month(bill: &Bill, window: Window) -> Option<i128> {
+    let days = window.days().checked_sub(SETTLING_DAYS).filter(|days| *days > 0)?;
+    let first_date = Date::of_day(window.from_s / DAY_S + SETTLING_DAYS).to_string();
+
+    let total = bill.by_day.range(first_date..).map(|(_, amount)| amount).sum();
+    Some(per_month(total, days))
 }
 
 /// The default class of each other provider. Behind own disks, also each instant-access class of the
