@@ -66,15 +66,14 @@ pub struct Mover {
     /// None: it leaves the originals of owned buckets where they are.
     custodian: Option<Custodian>,
     lane: Lane,
+    /// What selected the moves before the position of each shard.
+    filter: Option<LaneFilter>,
     shards: BTreeMap<GroupId, ShardProgress>,
 }
 
 /// The position in a shard's queue of transitions.
 #[derive(Debug)]
 struct ShardProgress {
-    lane: Lane,
-    /// What selected the moves before this position.
-    filter: Option<LaneFilter>,
     after: u64,
     /// Why an object before this position could not be moved.
     blocked: Option<String>,
@@ -90,8 +89,6 @@ struct ShardProgress {
 impl ShardProgress {
     fn new(context: &DataContext, lane: Lane) -> Self {
         Self {
-            lane,
-            filter: None,
             after: 0,
             blocked: None,
             retry_at: None,
@@ -105,7 +102,7 @@ impl ShardProgress {
 
 impl Mover {
     pub fn new(limits: Arc<MoveLimits>) -> Self {
-        Self { limits, custodian: None, lane: Lane::All, shards: BTreeMap::new() }
+        Self { limits, custodian: None, lane: Lane::All, filter: None, shards: BTreeMap::new() }
     }
 
     pub fn in_lane(self, lane: Lane) -> Self {
@@ -133,13 +130,41 @@ impl Mover {
         for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
             self.shards.entry(shard).or_insert_with(|| ShardProgress::new(context, self.lane));
         }
+        if self.shards.is_empty() {
+            return;
+        }
+
+        match LaneFilter::read(self.lane, context).await {
+            Ok(filter) => self.follow(filter),
+            Err(error) => {
+                tracing::warn!(%error, "moves between tiers could not be processed; will retry");
+                return;
+            }
+        }
+        let Some(filter) = self.filter.as_ref().filter(|filter| !filter.takes_nothing()) else {
+            return;
+        };
+
         let (limits, custodian) = (&self.limits, self.custodian.as_ref());
         let steps = self.shards.iter_mut().map(|(shard, progress)| async move {
-            if let Err(error) = progress.advance(context, limits, custodian, *shard, until).await {
+            let advanced = progress.advance(context, limits, custodian, filter, *shard, until);
+            if let Err(error) = advanced.await {
                 tracing::warn!(%shard, %error, "moves between tiers could not be processed; will retry");
             }
         });
         join_all(steps).await;
+    }
+
+    /// Starts the queues over if the filter has changed, since skipped moves may now be in this lane.
+    fn follow(&mut self, filter: LaneFilter) {
+        if self.filter.as_ref() == Some(&filter) {
+            return;
+        }
+
+        self.filter = Some(filter);
+        for progress in self.shards.values_mut() {
+            progress.after = 0;
+        }
     }
 }
 
@@ -149,16 +174,12 @@ impl ShardProgress {
         context: &DataContext,
         limits: &MoveLimits,
         custodian: Option<&Custodian>,
+        filter: &LaneFilter,
         shard: GroupId,
         until: Instant,
     ) -> Result<(), Error> {
         let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
         while Instant::now() < until && (context.leads)(shard) {
-            self.follow(LaneFilter::read(self.lane, context).await?);
-            if self.filter.as_ref().is_some_and(LaneFilter::takes_nothing) {
-                return Ok(());
-            }
-
             let status = queries::cluster_status(catalog, stale).await?;
             let mut page = queries::transitions(catalog, stale, shard, self.after, PAGE).await?;
             context.metrics.transitions_left(shard, page.underway.objects);
@@ -174,8 +195,7 @@ impl ShardProgress {
                 return Ok(());
             };
 
-            page.rows
-                .retain(|(_, row)| self.filter.as_ref().is_some_and(|filter| filter.takes(row)));
+            page.rows.retain(|(_, row)| filter.takes(row));
             if page.rows.is_empty() {
                 self.after = last;
                 continue;
@@ -237,14 +257,6 @@ impl ShardProgress {
             self.after = last;
         }
         Ok(())
-    }
-
-    /// Starts the queue over if the filter has changed, since moves that were skipped may now be in this lane.
-    fn follow(&mut self, filter: LaneFilter) {
-        if self.filter.as_ref() != Some(&filter) {
-            self.filter = Some(filter);
-            self.after = 0;
-        }
     }
 
     fn note_parked(&mut self, parked: u64) {
