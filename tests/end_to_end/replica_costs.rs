@@ -1,7 +1,7 @@
 //! What replication costs, with two clusters of one node: the estimate, replicas that go straight into a
 //! tier, and egress in the ledger.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use aws_sdk_s3::types::{BucketVersioningStatus, VersioningConfiguration};
 use serde_json::{Value, json};
@@ -171,12 +171,15 @@ async fn a_first_copy_is_no_access_and_a_replaced_replica_pays_its_minimum_stay(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_ledger_pays_egress_for_what_leaves_a_store_and_for_what_clients_read() {
+    avoid_midnight().await;
     let (store, mut cluster) = (Server::start(Options::default()), Cluster::start(1));
     let section = cloud_section(&cluster, &store) + "[access_log]\nevery = \"1s\"\n";
     add_backend(&mut cluster, &[1], |_| section.clone());
     let book = cluster.node(1).config.with_file_name("ours.toml");
     let price = |egress: &str| {
-        let text = format!("base = \"aws-us-east-1\"\nname = \"ours\"\n{egress}");
+        // A plan charges storage until midnight, and `savings --stores` until now.
+        let free_storage = "[[tier]]\nname = \"GLACIER_IR\"\nstorage_gb_month = \"0\"\n";
+        let text = format!("base = \"aws-us-east-1\"\nname = \"ours\"\n{free_storage}{egress}");
         std::fs::write(&book, text).expect("a file can be written");
         let file = book.to_str().expect("text");
         cluster.run_cli(1, &["tier", "prices", file, "hot=STANDARD", "cloud=GLACIER_IR"]);
@@ -192,23 +195,56 @@ async fn the_ledger_pays_egress_for_what_leaves_a_store_and_for_what_clients_rea
             serde_json::from_slice(&cluster.try_run_cli(1, &SIMULATE).stdout).unwrap_or_default();
         report["log"]["transitions"] == 1 && report["log"]["lines"] == 3
     });
-    // All is asked again if a midnight came between.
-    let attempts = (0..2).map(|_| {
-        price("");
-        let before = cluster.run_cli(1, &["learner", "run"]);
-        price("[[egress]]\nto = \"nodes\"\ngb = \"0.1024\"\n[[egress]]\nto = \"clients\"\ngb = \"0.01024\"\n");
-        (before, cluster.run_cli(1, &["learner", "run"]), cluster.run_cli(1, &SIMULATE))
-    });
-    let mut attempts =
-        attempts.filter(|(before, _, simulated)| before["until"] == simulated["until"]);
-    let (before, after, simulated) = attempts.next().expect("one midnight at most");
-    let of =
-        |savings: &Value, cost: &str| savings["buckets"][BUCKET][cost].as_i64().expect("an amount");
-    let more = ["all_hot", "paid"].map(|cost| of(&after, cost) - of(&before, cost));
-    assert_eq!(more[0], 10_000, "{after}");
 
-    // The meter also charges for the store's other responses, which a simulation does not know.
-    assert!((109_990..112_000).contains(&more[1]), "{after}");
-    let estimate = simulated["today"]["total_nanousd"].as_i64().expect("an amount");
-    assert!((estimate..2 * estimate).contains(&of(&after, "paid")), "{simulated} {after}");
+    let before = ledger_and_meter(&cluster);
+    let simulated_before = cluster.run_cli(1, &SIMULATE);
+    price(
+        "[[egress]]\nto = \"nodes\"\ngb = \"0.1024\"\n[[egress]]\nto = \"clients\"\ngb = \"0.01024\"\n",
+    );
+    let after = ledger_and_meter(&cluster);
+    let simulated_after = cluster.run_cli(1, &SIMULATE);
+
+    let amount = |value: &Value| value.as_i64().expect("an amount");
+    let estimate = |simulated: &Value| amount(&simulated["today"]["total_nanousd"]);
+    assert_eq!(estimate(&simulated_after) - estimate(&simulated_before), 110_000);
+    assert_eq!(amount(&after.0["all_hot"]) - amount(&before.0["all_hot"]), 10_000);
+
+    // The meter knows neither the PUT to the disk nor the egress to the client.
+    for ((ledger, store), simulated, unmetered) in
+        [(before, simulated_before, 5_000), (after, simulated_after, 15_000)]
+    {
+        assert_eq!(store["read_bytes"], MIB, "{store}");
+        assert_eq!(store["charges"]["retrieval"], 29_297, "{store}");
+
+        // On the first day of metering, a bucket pays the larger of the two.
+        let expected = estimate(&simulated).max(unmetered + amount(&store["total"]));
+        assert_eq!(amount(&ledger["paid"]), expected, "{ledger} {store} {simulated}");
+    }
+}
+
+/// The bucket's ledger after a new plan, and the metered costs of the store that the plan has used.
+fn ledger_and_meter(cluster: &Cluster) -> (Value, Value) {
+    let metered = || cluster.run_cli(1, &["savings", "--stores"])["stores"][0].clone();
+
+    // Workers send requests to the store now and then.
+    for _ in 0..10 {
+        let earlier = metered();
+        let savings = cluster.run_cli(1, &["learner", "run"]);
+        let later = metered();
+        if earlier["total"] == later["total"] {
+            return (savings["buckets"][BUCKET].clone(), later);
+        }
+    }
+    panic!("the metered costs changed during every plan");
+}
+
+/// Waits for the next day (UTC) if this one has less than a minute left.
+async fn avoid_midnight() {
+    const DAY_S: u64 = 86_400;
+    let now_s = UNIX_EPOCH.elapsed().expect("a time after 1970").as_secs();
+    let left_s = DAY_S - now_s % DAY_S;
+
+    if left_s <= 60 {
+        tokio::time::sleep(Duration::from_secs(left_s + 1)).await;
+    }
 }
