@@ -38,9 +38,6 @@ pub const IDENTITY_LEVEL: u32 = 22;
 /// From this level on, shards know the disabled replication rules too.
 pub const DISABLED_RULES_LEVEL: u32 = 22;
 
-/// From this level on, every node meters its requests to cloud backends.
-pub const METERING_LEVEL: u32 = 22;
-
 /// From this level on, a cluster can join other sites.
 pub const SITES_LEVEL: u32 = 22;
 

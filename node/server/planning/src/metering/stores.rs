@@ -7,7 +7,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_learner::metering::charges::StorePrices;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::METERING_LEVEL;
+use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::prices::{Book, Tier};
 use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{BackendId, Consistency};
@@ -72,8 +72,8 @@ async fn look_up(objects: &InternalBucket) -> Result<Lookup, Error> {
         return Ok(Lookup::Unmetered(NO_BOOK));
     }
 
-    // The requests of an older node would be missing.
-    if queries::cluster_status(catalog, STALE).await?.kinds < METERING_LEVEL {
+    // The requests of an older node would be missing. Metering is in the same release as this level.
+    if queries::cluster_status(catalog, STALE).await?.kinds < MOVE_SOURCES_LEVEL {
         return Ok(Lookup::Unmetered(OLD_NODES));
     }
 
