@@ -10,14 +10,19 @@ use crate::bill::pricing::TierStep;
 /// No plan moves an object out of the hot tier for this long after it was sent there.
 pub const HOT_STAY_S: u64 = 7 * DAY_S;
 
+/// The return of a tiny object can cost a dozen reads. It is promoted by the read after this many whole
+/// ones in any case, so that no object pays for more than five.
+const READS_BEFORE_PROMOTION_MAX: i128 = 4;
+
 /// The prices that decide the promotion of one object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Threshold {
     /// How much more a request and a byte cost than in the hot tier.
     request: ExactAmount,
     byte: ExactAmount,
-    /// The rest of the minimum storage duration, the move, and the extra storage for [`HOT_STAY_S`].
-    promotion: ExactAmount,
+    /// The rest of the minimum storage duration, the move, and the extra storage for [`HOT_STAY_S`],
+    /// or the extra fees of [`READS_BEFORE_PROMOTION_MAX`] reads if those are less.
+    limit: ExactAmount,
 }
 
 impl Threshold {
@@ -33,15 +38,22 @@ impl Threshold {
         let extra_storage = (hot.storage() - cold.storage()).max(ExactAmount::ZERO);
         let hot_stay = extra_storage.times(book.ticks(now_s, now_s + HOT_STAY_S));
 
-        Self {
-            request: cold.get - hot.get,
-            byte: cold.read_byte - hot.read_byte,
-            promotion: early_deletion + transfer + hot_stay,
-        }
+        let promotion = early_deletion + transfer + hot_stay;
+
+        let request = cold.get - hot.get;
+        let byte = cold.read_byte - hot.read_byte;
+        let whole_read = request + byte.times(size_bytes.into());
+        let limit = if whole_read > ExactAmount::ZERO {
+            promotion.min(whole_read.times(READS_BEFORE_PROMOTION_MAX))
+        } else {
+            promotion
+        };
+
+        Self { request, byte, limit }
     }
 
     pub fn is_exceeded_by(&self, requests: u64, bytes: u64) -> bool {
-        self.request.times(requests.into()) + self.byte.times(bytes.into()) > self.promotion
+        self.request.times(requests.into()) + self.byte.times(bytes.into()) > self.limit
     }
 }
 
@@ -77,6 +89,19 @@ mod tests {
         assert_eq!(reads_until_promotion("STANDARD_IA", 1 << 30, 0), Some(3));
         assert_eq!(reads_until_promotion("STANDARD_IA", 1 << 30, 30), Some(2));
         assert_eq!(reads_until_promotion("INTELLIGENT_TIERING", 1 << 30, 0), None);
+    }
+
+    #[test]
+    fn no_object_takes_more_than_five_reads() {
+        // The return costs as much as twelve reads.
+        assert_eq!(reads_until_promotion("STANDARD_IA", 10_000, 0), Some(5));
+
+        for class in ["STANDARD_IA", "GLACIER_IR"] {
+            for size_bytes in [1, 1 << 10, 128 << 10, 1 << 20, 1 << 40] {
+                let reads = reads_until_promotion(class, size_bytes, 0).unwrap();
+                assert!(reads <= 5, "{class}, {size_bytes} bytes: {reads}");
+            }
+        }
     }
 
     #[test]
