@@ -17,7 +17,7 @@ from faults import encoded
 from harness import MIB, check, payload, same
 from locations import Bucket
 from stores import Answer, Witness
-from trial import same_range
+from trial import Route, Trial, same_range
 
 KIB = 1024
 GIB = 1024 * MIB
@@ -37,6 +37,7 @@ PIECE_BYTES = 16 * KIB
 FAULT_EVERY = 23
 SETTLE_S = 30
 SLOW_DOWN = Answer(503, {"content-type": "application/xml"}, b"<Error><Code>SlowDown</Code></Error>")
+DENIED = Answer(403, {"content-type": "application/xml"}, b"<Error><Code>AccessDenied</Code></Error>")
 
 
 def storage_month(sizes):
@@ -327,3 +328,47 @@ def minio_metered_buckets(case):
     idle = node.bucket("idle")
     noncurrent_reads(node, read, idle)
     sparse_packs(node, idle)
+
+
+class RecordRefusingProxy(Witness):
+    """Refuses the reads of the records of stored bytes while `refuses` is set."""
+
+    refuses = False
+    refusals = 0
+
+    def serve(self, request, forward):
+        answer = forward()
+        if self.refuses and request.command == "GET" and b'"first_scan_s"' in answer.body:
+            self.refusals += 1
+            answer = DENIED
+        request.wfile.write(encoded(request, answer))
+
+
+def minio_unreadable_metering(case):
+    """A plan that cannot read the metering records is made with estimates, and the next one is metered again."""
+    store = servers.minio(case)
+    proxy = RecordRefusingProxy(case, store)
+    trial = Trial(case, "here", store, Route(proxy.endpoint.url), 0)
+    here = trial.here
+
+    # The internal bucket is written to the store too.
+    trial.configure_backend(store.backend_location())
+    here.start()
+    here.cli("bucket", "copies", BUCKET, 1)
+    here.cli("tier", "prices", "aws-us-east-1", "hot=STANDARD_IA", "cloud=STANDARD")
+    here.cli("tier", "bucket", BUCKET)
+    trial.local.write("a", payload(KIB))
+
+    def is_plan_metered():
+        here.cli("tier", "plan")
+        return "metered_from" in here.cli("savings")
+
+    eventually(lambda: here.attempt("tier", "plan").returncode == 0, "a plan")
+    eventually(is_plan_metered, "a metered plan")
+
+    proxy.refuses = True
+    check(not is_plan_metered(), "a plan without records claims to be metered")
+    check(proxy.refusals > 0, "no record was refused")
+
+    proxy.refuses = False
+    eventually(is_plan_metered, "a metered plan after the refusals")

@@ -115,7 +115,7 @@ impl StoreMeter {
     }
 
     /// Replaces the ledger's estimates for cloud backends with what was metered. `book` and `rules`
-    /// are those of the plan.
+    /// are those of the plan. After an error, `savings` is unchanged.
     pub async fn apply_to(
         &self,
         savings: &mut Savings,
@@ -124,7 +124,9 @@ impl StoreMeter {
         rules: &BTreeMap<String, BucketRules>,
     ) -> Result<(), Error> {
         let Some(stores) = Stores::read(&self.objects).await? else { return Ok(()) };
-        self.flush(&stores).await?;
+        if let Err(error) = self.flush(&stores).await {
+            tracing::warn!(%error, "the plan leaves out this node's latest usage of cloud backends");
+        }
 
         let time_s = savings.from / DAY_S * DAY_S..savings.until;
         let records = records::read(&self.objects, time_s.clone()).await?;

@@ -72,12 +72,19 @@ impl NightlyPlan<'_> {
         let compare = wanted.compare || month(former.until) != month(now_s);
         let mut planned = self.plan(book.clone(), rules.clone(), (planned_s, compare)).await?;
         let savings = &mut planned.savings;
-        if wanted.all {
-            planner.meter.rescan().await?;
+        if wanted.all
+            && let Err(error) = planner.meter.rescan().await
+        {
+            tracing::warn!(%error, "the bytes in cloud backends could not be counted for the plan");
         }
         // The days of a demonstration are not those of the meter.
-        if planner.notes.clock.haste.is_none() {
-            planner.meter.apply_to(savings, buckets, &book, &rules).await?;
+        if planner.notes.clock.haste.is_none()
+            && let Err(error) = planner.meter.apply_to(savings, buckets, &book, &rules).await
+        {
+            tracing::warn!(
+                %error,
+                "the metered costs could not be read, so the savings are estimates until the next plan"
+            );
         }
         if !compare && !is_future {
             (savings.rules, savings.least, savings.compared) =
