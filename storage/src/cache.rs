@@ -7,6 +7,7 @@
 pub mod piece;
 mod index;
 mod fill;
+pub mod hold;
 mod reader;
 mod directory;
 
@@ -18,15 +19,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::future::BoxFuture;
 
 use self::directory::Directory;
 use self::fill::SharedFills;
+use self::hold::{Hold, Holds};
 use self::index::Index;
 use self::piece::{Content, Piece};
-use self::reader::Reader;
-use crate::backend::{ByteStream, one_chunk_stream};
+use self::reader::{Reader, Role};
+use crate::backend::ByteStream;
 use crate::error::Error;
 
 /// How long a read waits for another read of the same bytes, before it asks the store itself.
@@ -80,6 +81,7 @@ pub struct ReadCache {
     memory: Index<Bytes>,
     directory: Option<Directory>,
     fills: SharedFills,
+    holds: Holds,
     hit_bytes: AtomicU64,
     fetched_bytes: AtomicU64,
 }
@@ -92,6 +94,7 @@ impl ReadCache {
             directory: settings.directory.as_ref().map(Directory::open),
             settings,
             fills: SharedFills::default(),
+            holds: Holds::default(),
             hit_bytes: AtomicU64::new(0),
             fetched_bytes: AtomicU64::new(0),
         }
@@ -111,16 +114,11 @@ impl ReadCache {
             return Err(Error::RangeNotSatisfiable { start, end, size_bytes });
         }
 
-        let mut reader = Reader::new(Arc::clone(self), content, range, fetch);
-        let first = one_chunk_stream(reader.next().await?.unwrap_or_default());
-        if reader.is_finished() {
-            return Ok(first);
-        }
-        Ok(first.chain(reader.into_stream()).boxed())
+        Reader::new(Arc::clone(self), content, range, fetch).open().await
     }
 
-    /// Passes on a response that the caller has requested itself, and keeps its bytes. Other reads can
-    /// join it at once. `range` is that of `body`, and is not empty.
+    /// Passes on a response that the caller has requested itself, and keeps its bytes. If there is room
+    /// to hold them, other reads of that range can share it. `range` is that of `body`, and is not empty.
     pub fn record(
         self: &Arc<Self>,
         content: Content,
@@ -128,21 +126,22 @@ impl ReadCache {
         body: ByteStream,
         fetch: Fetch,
     ) -> ByteStream {
-        Reader::new(Arc::clone(self), content, range, fetch).with_response(body).into_stream()
+        let reader = match Hold::of_response(self, content, &range, body) {
+            Ok(hold) => Reader::of_hold(hold, fetch, Role::Started),
+            Err(body) => Reader::new(Arc::clone(self), content, range, fetch).with_response(body),
+        };
+        reader.into_stream()
     }
 
-    /// Whether all bytes of a range are cached or being fetched. They can still be evicted afterwards.
-    pub fn covers(&self, content: Content, range: &Range<u64>) -> bool {
-        for piece in Piece::all(content, range) {
-            // A fill stores its piece before it advances, so no piece is overlooked in this order.
-            if self.fills.find(piece).is_some_and(|fill| fill.end() >= range.end) {
-                return true;
-            }
-            if !piece.holders().any(|holder| self.contains(&holder)) {
-                return false;
-            }
-        }
-        true
+    /// Protects a range from eviction, for content that its store may replace. `None`: some bytes are
+    /// neither cached nor being recorded, or there is no room to hold them.
+    pub fn hold(self: &Arc<Self>, content: Content, range: &Range<u64>) -> Option<Arc<Hold>> {
+        self.holds.find(content, range).or_else(|| Hold::of_cached(self, content, range))
+    }
+
+    /// Like [`Self::read`]. It uses `fetch` only if a file or the shared response fails.
+    pub async fn read_held(hold: Arc<Hold>, fetch: Fetch) -> Result<ByteStream, Error> {
+        Reader::of_hold(hold, fetch, Role::Joined).open().await
     }
 
     /// Removes the pieces that a read of this range would use.
@@ -191,11 +190,6 @@ impl ReadCache {
         }
     }
 
-    fn contains(&self, piece: &Piece) -> bool {
-        self.memory.contains(piece)
-            || self.directory.as_ref().is_some_and(|one| one.index().contains(piece))
-    }
-
     /// The bytes from `offset` to the end of a piece, or beyond it to the end of its block.
     fn get_from_memory(&self, piece: Piece, offset: u64) -> Option<Bytes> {
         piece.holders().find_map(|holder| {
@@ -211,8 +205,9 @@ impl ReadCache {
     /// The same from the directory.
     async fn get_from_directory(&self, piece: Piece, offset: u64) -> Option<Bytes> {
         let directory = self.directory.as_ref()?;
-        let holder = piece.holders().find(|holder| directory.index().contains(holder))?;
-        let bytes = directory.read(holder).await?;
+        let (holder, file) =
+            piece.holders().find_map(|holder| Some((holder, directory.index().get(&holder)?)))?;
+        let bytes = directory.read(holder, file).await?;
 
         self.memory.insert(holder, bytes.clone(), holder.size_bytes() + ENTRY_BYTES);
         Some(bytes.slice(holder.place_of(offset)..))

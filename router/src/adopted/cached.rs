@@ -16,6 +16,7 @@ use http::header::{CONTENT_LENGTH, CONTENT_RANGE, IF_MATCH, IF_RANGE, RANGE};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use vaultaire_proto::BucketId;
 use vaultaire_storage::backend::ByteStream;
+use vaultaire_storage::cache::hold::Hold;
 use vaultaire_storage::cache::piece::Content;
 use vaultaire_storage::cache::{Fetch, ReadCache};
 use vaultaire_storage::error::{Error as StorageError, Source};
@@ -103,6 +104,7 @@ struct Candidate {
     content: Content,
     range: Range<u64>,
     checksums: HeaderMap,
+    hold: Arc<Hold>,
 }
 
 impl CachedGet<'_> {
@@ -145,7 +147,8 @@ impl CachedGet<'_> {
         };
         let checksums = if self.wants_checksums() { checksums? } else { HeaderMap::new() };
 
-        self.cache.covers(content, &range).then_some(Candidate { content, range, checksums })
+        let hold = self.cache.hold(content, &range)?;
+        Some(Candidate { content, range, checksums, hold })
     }
 
     /// `None`: the client's request must be forwarded.
@@ -174,7 +177,7 @@ impl CachedGet<'_> {
         let (mut head, first_byte) = answer.into_parts();
         _ = origin::whole(first_byte).await;
 
-        let read = self.cache.read(candidate.content, candidate.range.clone(), self.fetch(&now));
+        let read = ReadCache::read_held(Arc::clone(&candidate.hold), self.fetch(&now));
         let Ok(bytes) = read.await else { return Ok(None) };
 
         head.status = self.success_status();
@@ -184,7 +187,7 @@ impl CachedGet<'_> {
 
     /// The origin's current headers, but for those that describe the range.
     fn headers_of_hit(&self, current: &HeaderMap, candidate: Candidate) -> HeaderMap {
-        let Candidate { content, range, checksums } = candidate;
+        let Candidate { content, range, checksums, .. } = candidate;
         let mut headers = request::kept(current, |name| !name.starts_with(CHECKSUM_PREFIX));
         headers.extend(checksums);
         headers.insert(CONTENT_LENGTH, HeaderValue::from(range.end - range.start));
@@ -247,7 +250,7 @@ impl CachedGet<'_> {
     }
 }
 
-/// Fetches bytes that have left the cache during a response.
+/// Fetches the rest of a range after a file of the cache or a shared response has failed.
 struct Refetch {
     origin: Arc<Origin>,
     key: String,

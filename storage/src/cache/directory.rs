@@ -23,7 +23,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::DirectorySettings;
-use super::index::Index;
+use super::index::{Entry, Index};
 use super::piece::Piece;
 use crate::pipeline::seal;
 use crate::space::Space;
@@ -119,9 +119,9 @@ impl Directory {
         _ = self.writes.try_send((piece, bytes));
     }
 
-    pub async fn read(&self, piece: Piece) -> Option<Bytes> {
-        match timeout(READ_WAIT_MAX, self.read_file(piece)).await {
-            Ok(Ok(bytes)) => bytes,
+    pub async fn read(&self, piece: Piece, entry: Arc<Entry<PieceFile>>) -> Option<Bytes> {
+        match timeout(READ_WAIT_MAX, self.read_file(piece, entry)).await {
+            Ok(Ok(bytes)) => Some(bytes),
             Ok(Err(error)) => {
                 self.files.index.remove(&piece);
                 self.files.report(&error);
@@ -134,8 +134,7 @@ impl Directory {
         }
     }
 
-    async fn read_file(&self, piece: Piece) -> io::Result<Option<Bytes>> {
-        let Some(entry) = self.files.index.get(&piece) else { return Ok(None) };
+    async fn read_file(&self, piece: Piece, entry: Arc<Entry<PieceFile>>) -> io::Result<Bytes> {
         let permit = Arc::clone(&self.reads).acquire_owned().await.map_err(io::Error::other)?;
 
         let files = Arc::clone(&self.files);
@@ -143,7 +142,7 @@ impl Directory {
             let _held = permit;
             files.read(&entry.value, piece)
         });
-        reading.await.map_err(io::Error::other)?.map(Some)
+        reading.await.map_err(io::Error::other)?
     }
 }
 

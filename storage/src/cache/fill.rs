@@ -20,7 +20,11 @@ use super::{JOIN_WAIT_MAX, ReadCache};
 use crate::backend::ByteStream;
 use crate::error::Error;
 
+/// The complete pieces of a fill, for reads that must not depend on the cache to keep them.
+pub(super) type Retained = Arc<Mutex<HashMap<Piece, Bytes>>>;
+
 pub(super) struct Fill {
+    retained: Option<Retained>,
     cache: Arc<ReadCache>,
     range: Range<u64>,
     /// The start of the current piece, so that a read that has fallen behind needs no lock.
@@ -57,6 +61,7 @@ impl Fill {
         content: Content,
         range: Range<u64>,
         response: ByteStream,
+        retained: Option<Retained>,
     ) -> Arc<Self> {
         let progress = Progress {
             response: Some(response),
@@ -65,15 +70,12 @@ impl Fill {
             received: Vec::new(),
         };
         Arc::new(Self {
+            retained,
             cache,
             position: AtomicU64::new(range.start),
             range,
             progress: AsyncMutex::new(progress),
         })
-    }
-
-    pub fn end(&self) -> u64 {
-        self.range.end
     }
 
     pub async fn read(&self, offset: u64) -> Outcome {
@@ -137,7 +139,11 @@ impl Fill {
 
     fn finish_piece(&self, progress: &mut Progress) {
         let finished = progress.piece;
-        self.cache.insert(finished, std::mem::take(&mut progress.received).into());
+        let bytes = Bytes::from(std::mem::take(&mut progress.received));
+        if let Some(retained) = &self.retained {
+            retained.lock().insert(finished, bytes.clone());
+        }
+        self.cache.insert(finished, bytes);
 
         let is_last = finished.end == self.range.end;
         if is_last {
@@ -172,11 +178,6 @@ fn too_short() -> Error {
 pub(super) struct SharedFills(Mutex<HashMap<Piece, Weak<Fill>>>);
 
 impl SharedFills {
-    pub fn find(&self, piece: Piece) -> Option<Arc<Fill>> {
-        let fills = self.0.lock();
-        piece.holders().find_map(|holder| fills.get(&holder)?.upgrade())
-    }
-
     /// Lets other reads join a new fill. If another fill is at that piece, returns it instead.
     pub fn share(&self, fill: &Arc<Fill>, first: Piece) -> Option<Arc<Fill>> {
         let mut fills = self.0.lock();

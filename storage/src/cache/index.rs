@@ -66,8 +66,9 @@ impl<T> Index<T> {
         Some(entry)
     }
 
-    pub fn contains(&self, piece: &Piece) -> bool {
-        self.entries.contains_key(piece)
+    /// Does not count as a read.
+    pub fn peek(&self, piece: &Piece) -> Option<Arc<Entry<T>>> {
+        self.entries.peek(piece)
     }
 
     pub fn insert(&self, piece: Piece, value: T, weight_bytes: u64) {

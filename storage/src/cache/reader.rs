@@ -9,12 +9,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use futures::{TryFutureExt, stream};
+use futures::{StreamExt, TryFutureExt, stream};
 
 use super::fill::{Fill, Outcome};
+use super::hold::Hold;
 use super::piece::{Content, Piece};
 use super::{Fetch, ReadCache};
-use crate::backend::ByteStream;
+use crate::backend::{ByteStream, one_chunk_stream};
 use crate::error::Error;
 
 /// After this many attempts to get one piece from other reads, a read fetches it alone.
@@ -27,33 +28,61 @@ pub(super) struct Reader {
     offset: u64,
     fetch: Fetch,
     fill: Option<(Arc<Fill>, Role)>,
+    hold: Option<Arc<Hold>>,
     /// Whether its next fill may be a shared one. Otherwise a fill gives it all remaining bytes, or
     /// the error with which it ends.
     may_share: bool,
 }
 
 #[derive(Clone, Copy)]
-enum Role {
+pub(super) enum Role {
     Started,
     Joined,
 }
 
 impl Reader {
     pub fn new(cache: Arc<ReadCache>, content: Content, range: Range<u64>, fetch: Fetch) -> Self {
-        Self { cache, content, offset: range.start, range, fetch, fill: None, may_share: true }
+        Self {
+            cache,
+            content,
+            offset: range.start,
+            range,
+            fetch,
+            fill: None,
+            hold: None,
+            may_share: true,
+        }
     }
 
-    /// Uses a response for the whole range that is already open.
-    pub fn with_response(mut self, response: ByteStream) -> Self {
-        let fill = Fill::new(Arc::clone(&self.cache), self.content, self.range.clone(), response);
-        self.cache.fills.share(&fill, self.piece());
+    /// `role` is its part in the hold's response, if there is one.
+    pub fn of_hold(hold: Arc<Hold>, fetch: Fetch, role: Role) -> Self {
+        let mut reader =
+            Self::new(Arc::clone(&hold.cache), hold.content, hold.range.clone(), fetch);
+        reader.fill = hold.fill.clone().map(|fill| (fill, role));
+        reader.hold = Some(hold);
+        reader.may_share = false;
+        reader
+    }
 
+    /// Uses a response for the whole range that is already open, and shares it with no other read.
+    pub fn with_response(mut self, response: ByteStream) -> Self {
+        let fill =
+            Fill::new(Arc::clone(&self.cache), self.content, self.range.clone(), response, None);
         self.fill = Some((fill, Role::Started));
         self.may_share = false;
         self
     }
 
-    pub fn is_finished(&self) -> bool {
+    /// Returns once the first bytes are there.
+    pub async fn open(mut self) -> Result<ByteStream, Error> {
+        let first = one_chunk_stream(self.next().await?.unwrap_or_default());
+        if self.is_finished() {
+            return Ok(first);
+        }
+        Ok(first.chain(self.into_stream()).boxed())
+    }
+
+    fn is_finished(&self) -> bool {
         self.offset >= self.range.end
     }
 
@@ -63,7 +92,7 @@ impl Reader {
         }))
     }
 
-    pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
+    async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         if self.is_finished() {
             return Ok(None);
         }
@@ -104,6 +133,11 @@ impl Reader {
             if let Some(bytes) = self.cache.get_from_directory(piece, self.offset).await {
                 return Ok((bytes, true));
             }
+            if let Some(hold) = &self.hold
+                && let Some(bytes) = hold.get(piece, self.offset).await
+            {
+                return Ok((bytes, true));
+            }
 
             self.may_share &= joins < JOINS_MAX;
             joins += 1;
@@ -118,7 +152,7 @@ impl Reader {
         let rest = piece.start..self.range.end;
         // The request is sent only when the fill is read.
         let response = Box::pin((self.fetch)(rest.clone()).try_flatten_stream());
-        let fill = Fill::new(Arc::clone(&self.cache), self.content, rest, response);
+        let fill = Fill::new(Arc::clone(&self.cache), self.content, rest, response, None);
 
         if self.may_share {
             if let Some(other) = self.cache.fills.share(&fill, piece) {

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use futures::future::join_all;
-use futures::{FutureExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -85,6 +85,21 @@ impl Object {
         Box::new(move |range: Range<u64>| object.clone().respond(range).boxed())
     }
 
+    fn is_in(&self, cache: &Arc<ReadCache>) -> bool {
+        cache.hold(self.content, &self.whole()).is_some()
+    }
+
+    /// Begins a miss, as the read of an adopted bucket does.
+    async fn record(&self, cache: &Arc<ReadCache>) -> ByteStream {
+        let body = self.clone().respond(self.whole()).await.unwrap();
+        cache.record(self.content, self.whole(), body, self.fetch())
+    }
+
+    async fn open_held(&self, cache: &Arc<ReadCache>) -> ByteStream {
+        let hold = cache.hold(self.content, &self.whole()).unwrap();
+        ReadCache::read_held(hold, self.fetch()).await.unwrap()
+    }
+
     async fn open(&self, cache: &Arc<ReadCache>) -> ByteStream {
         cache.read(self.content, self.whole(), self.fetch()).await.unwrap()
     }
@@ -131,7 +146,7 @@ async fn store_on_disk(cache: &Arc<ReadCache>, object: &Object) {
     object.check(cache).await;
 
     cache.memory.clear();
-    until("the files", || cache.covers(object.content, &object.whole())).await;
+    until("the files", || object.is_in(cache)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -221,15 +236,65 @@ async fn a_stalled_read_delays_nobody_and_still_gets_its_bytes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_shared_response_and_a_hit_need_no_request_after_an_eviction() {
+    let cache = in_memory(4 * MIB);
+    let object = Object::new(1, MIB + 7);
+
+    let overtaken = object.record(&cache).await;
+    assert!(collect(object.open_held(&cache).await).await.unwrap() == object.bytes);
+    cache.memory.clear();
+    assert!(collect(overtaken).await.unwrap() == object.bytes);
+    assert_eq!(object.requests().len(), 1);
+    assert!(!object.is_in(&cache), "the hold has ended with its reads");
+
+    object.check(&cache).await;
+    let hit = object.open_held(&cache).await;
+    cache.memory.clear();
+    assert!(collect(hit).await.unwrap() == object.bytes);
+    assert_eq!(object.requests().len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_response_without_room_for_a_hold_is_not_shared() {
+    let cache = in_memory(4 * MIB);
+    let first = Object::new(1, 2 * MIB);
+    let second = Object::new(2, MIB);
+
+    let held = first.record(&cache).await;
+    let private = second.record(&cache).await;
+    assert!(first.is_in(&cache) && !second.is_in(&cache));
+    assert!(collect(private).await.unwrap() == second.bytes);
+    assert!(second.is_in(&cache), "a hit has room beside the misses");
+
+    drop(held);
+    let third = Object::new(3, 2 * MIB);
+    let _held = third.record(&cache).await;
+    assert!(third.is_in(&cache), "the room of ended holds is free again");
+}
+
+#[tokio::test]
+async fn a_held_file_outlasts_its_eviction() {
+    let folder = tempfile::tempdir().unwrap();
+    let cache = on_disk(folder.path(), 8 * MIB);
+    let object = Object::new(1, MIB);
+    store_on_disk(&cache, &object).await;
+
+    let hit = object.open_held(&cache).await;
+    cache.forget(object.content, &object.whole());
+    assert!(collect(hit).await.unwrap() == object.bytes);
+    assert_eq!(object.requests().len(), 1);
+    until("the deletions", || piece_files(folder.path()).is_empty()).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_aborted_read_fetches_no_more() {
     let cache = in_memory(4 * MIB);
     let object = Object::new(1, MIB);
 
     let aborted = object.open(&cache).await;
-    assert!(cache.covers(object.content, &object.whole()));
     drop(aborted);
 
-    assert!(!cache.covers(object.content, &object.whole()));
+    assert!(!object.is_in(&cache));
     assert_eq!(cache.usage().fetched_bytes, CHUNK_BYTES as u64);
     assert_eq!(cache.usage().memory_bytes, 0);
 }
@@ -279,14 +344,14 @@ async fn what_is_not_read_expires() {
     unread.check(&cache).await;
 
     for _ in 0..2 {
-        assert!(cache.covers(unread.content, &unread.whole()));
+        assert!(unread.is_in(&cache));
         popular.check(&cache).await;
         tokio::time::advance(half).await;
         cache.expire().await;
     }
 
-    assert!(!cache.covers(unread.content, &unread.whole()));
-    assert!(cache.covers(popular.content, &popular.whole()));
+    assert!(!unread.is_in(&cache));
+    assert!(popular.is_in(&cache));
 }
 
 #[tokio::test]
@@ -317,7 +382,7 @@ async fn files_are_encrypted_and_damaged_ones_are_misses() {
         assert_eq!(object.requests().len(), before + 1);
 
         cache.memory.clear();
-        until("the new file", || cache.covers(object.content, &object.whole())).await;
+        until("the new file", || object.is_in(&cache)).await;
     }
     assert_eq!(cache.usage().disk_errors, 3);
 }
