@@ -123,7 +123,7 @@ async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<R
     if call.operation == Operation::GetObject
         && let Some(read) = answer::access(&answer)
     {
-        ctx.log_access(&bucket.name, call.object_key()?, read);
+        ctx.log_access(&bucket.name, call.object_key()?, cached::at_origin(read, &answer));
     }
 
     let mut reply = answer::reply(call, &origin, answer);

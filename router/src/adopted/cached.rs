@@ -27,6 +27,7 @@ use self::description::{CUSTOMER_KEY_PREFIX, Description};
 use self::known::{Knowledge, KnownObjects, ObjectName};
 use super::clients::Origin;
 use super::request;
+use crate::accesses::AccessKind;
 use crate::caching::Caching;
 use crate::call::{Call, Context};
 use crate::error::Error;
@@ -41,6 +42,10 @@ const CHECKSUM_MODE: &str = "x-amz-checksum-mode";
 const CHECKSUM_PREFIX: &str = "x-amz-checksum-";
 
 type Answer = Response<AnswerBody>;
+
+/// The extension of a response whose bytes come from the cache.
+#[derive(Clone, Copy)]
+struct Hit;
 
 /// Sends a read to the origin. `version` takes the place of the one that the client has named.
 pub async fn send(
@@ -67,6 +72,17 @@ pub async fn send(
         range: call.header("range").and_then(range::parse),
     };
     Box::pin(get.answer()).await
+}
+
+/// What the origin has sent for a client's read. The ledger and the planner price that, so a hit is a
+/// read of one byte, as it is in the origin's own log.
+pub(super) fn at_origin(read: AccessKind, answer: &Answer) -> AccessKind {
+    match read {
+        AccessKind::Get { size_bytes, .. } if answer.extensions().get::<Hit>().is_some() => {
+            AccessKind::Get { size_bytes, sent_bytes: FIRST_BYTE.end }
+        }
+        AccessKind::Get { .. } | AccessKind::Put { .. } | AccessKind::Delete => read,
+    }
 }
 
 fn may_use_cache(call: &Call) -> bool {
@@ -181,6 +197,7 @@ impl CachedGet<'_> {
         let Ok(bytes) = read.await else { return Ok(None) };
 
         head.status = self.success_status();
+        head.extensions.insert(Hit);
         head.headers = self.headers_of_hit(&head.headers, candidate);
         Ok(Some(Response::from_parts(head, as_answer_body(bytes))))
     }

@@ -319,7 +319,12 @@ def transfer(case):
     here.configure("", '\n[access_log]\nevery = "1s"\n')
     here.cli("adopt", HERE, "--prices", "aws-us-east-1", "--nodes-in", "internet", "--all-traffic-here")
     equal(here.cli("adopt", "rule", HERE)["LifecycleConfiguration"]["Rules"][:2], store.s3.get_bucket_lifecycle_configuration(Bucket=THERE)["Rules"], "the rules")
-    client(here.endpoint).get_object(Bucket=HERE, Key="a b")["Body"].read()
+    s3 = client(here.endpoint)
+    for _ in range(3):
+        s3.get_object(Bucket=HERE, Key="a b")["Body"].read()
+    # A stop stores the access log, so the plan sees all three reads.
+    here.stop()
+    here.start()
     saving = eventually(lambda: (told := plan(here))["transfer_month_nano_usd"] and told, "the read in the ledger")
-    equal(saving["transfer_month_nano_usd"], round(0.09e9 / 1024), "a megabyte to the internet")
+    equal(saving["transfer_month_nano_usd"], round(0.09e9 / 1024), "a megabyte to the internet, and two cache hits")
     check(saving["saved_nano_usd"] < -saving["transfer_month_nano_usd"] and saving["decides_ms"], f"{saving}")
