@@ -4,6 +4,7 @@ import calendar
 import collections
 import datetime
 import json
+import pathlib
 import re
 import threading
 import time
@@ -17,7 +18,7 @@ from faults import encoded
 from harness import MIB, check, payload, same
 from locations import Bucket
 from stores import Answer, Witness
-from trial import Route, Trial, same_range
+from trial import same_range
 
 KIB = 1024
 GIB = 1024 * MIB
@@ -57,6 +58,7 @@ class BillingProxy(Witness):
         self.bill = collections.Counter()
         self.events = collections.Counter()
         self.has_faults = False
+        self.refuses_records = False
         super().__init__(case, store)
 
     def add(self, counter, name, amount=1):
@@ -75,6 +77,9 @@ class BillingProxy(Witness):
         if request.command == "DELETE" and not url.query:
             self.bill_early_deletion(key)
         answer = forward()
+        if self.refuses_records and b'"first_scan_s"' in answer.body:
+            self.add(self.events, "refused")
+            answer = DENIED
         self.add(self.bill, "requests", request_price(request.command, key, url.query))
 
         whole = encoded(request, answer)
@@ -330,45 +335,23 @@ def minio_metered_buckets(case):
     sparse_packs(node, idle)
 
 
-class RecordRefusingProxy(Witness):
-    """Refuses the reads of the records of stored bytes while `refuses` is set."""
-
-    refuses = False
-    refusals = 0
-
-    def serve(self, request, forward):
-        answer = forward()
-        if self.refuses and request.command == "GET" and b'"first_scan_s"' in answer.body:
-            self.refusals += 1
-            answer = DENIED
-        request.wfile.write(encoded(request, answer))
-
-
 def minio_unreadable_metering(case):
     """A plan that cannot read the metering records is made with estimates, and the next one is metered again."""
-    store = servers.minio(case)
-    proxy = RecordRefusingProxy(case, store)
-    trial = Trial(case, "here", store, Route(proxy.endpoint.url), 0)
-    here = trial.here
+    node = Metered(case)
 
-    # The internal bucket is written to the store too.
-    trial.configure_backend(store.backend_location())
-    here.start()
-    here.cli("bucket", "copies", BUCKET, 1)
-    here.cli("tier", "prices", "aws-us-east-1", "hot=STANDARD_IA", "cloud=STANDARD")
-    here.cli("tier", "bucket", BUCKET)
-    trial.local.write("a", payload(KIB))
+    # The internal bucket is then in the store too.
+    config = pathlib.Path(node.here.nodes[0].config)
+    node.here.stop()
+    config.write_text(re.sub(r"write_to = .*", 'write_to = ["cloud"]', config.read_text()))
+    node.here.start()
 
-    def is_plan_metered():
-        here.cli("tier", "plan")
-        return "metered_from" in here.cli("savings")
+    node.begin("aws-us-east-1")
+    node.bucket(BUCKET).write("a", payload(KIB))
+    check("metered_from" in node.plan(), "the first plan is not metered")
 
-    eventually(lambda: here.attempt("tier", "plan").returncode == 0, "a plan")
-    eventually(is_plan_metered, "a metered plan")
+    node.proxy.refuses_records = True
+    check("metered_from" not in node.plan(), "a plan without records claims to be metered")
+    check(node.proxy.events["refused"] > 0, "no record was refused")
 
-    proxy.refuses = True
-    check(not is_plan_metered(), "a plan without records claims to be metered")
-    check(proxy.refusals > 0, "no record was refused")
-
-    proxy.refuses = False
-    eventually(is_plan_metered, "a metered plan after the refusals")
+    node.proxy.refuses_records = False
+    check("metered_from" in node.plan(), "the plan after the refusals is not metered")
