@@ -32,8 +32,6 @@ class ColdTier:
         self.local = trial.local
 
         trial.configure_backend(self.location, write_to="hot")
-        with open(self.here.nodes[0].config, "a", encoding="utf-8") as config:
-            config.write('[cache]\nmemory = "0B"\n')
         self.here.start()
         self.here.cli("bucket", "copies", BUCKET, 1)
         self.here.cli("tier", "prices", "aws-us-east-1", "hot=STANDARD", "cloud=GLACIER_IR")

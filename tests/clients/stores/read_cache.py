@@ -100,7 +100,7 @@ def with_backend(case):
     location = store.backend_location()
     node = CachingNode(case, store, BUCKET, "/w/")
 
-    node.trial.configure_backend(location)
+    node.trial.configure_backend(location, has_cache=True)
     node.here.start()
     node.here.cli("bucket", "copies", BUCKET, 1)
     return node, location

@@ -71,8 +71,8 @@ class Trial:
         self.secret_file = self.here.file("store-secret", store.endpoint.secret_key)
         self.local = Bucket(self.here.s3, BUCKET)
 
-    def configure_backend(self, location, write_to="cloud"):
-        """Stops the node, and adds the backend `cloud` to its configuration."""
+    def configure_backend(self, location, write_to="cloud", has_cache=False):
+        """Stops the node, and adds the backend `cloud`. Without the read cache, every read tests the store."""
         key = self.store.endpoint.access_key
         if self.store.kind == "azure":
             secret = "account_key"
@@ -85,6 +85,8 @@ class Trial:
 
         lines = [f"{name} = {json.dumps(value)}" for name, value in settings.items()]
         lines.append(f"{secret} = {{ file = {json.dumps(self.secret_file)} }}")
+        if not has_cache:
+            lines += ["[cache]", 'memory = "0B"']
 
         self.here.stop()
         config = pathlib.Path(self.here.nodes[0].config)
