@@ -35,7 +35,7 @@ use crate::caching::Caching;
 use crate::call::Context;
 use crate::error::Error;
 use crate::limits;
-use crate::promotion::{self, ReadAccount};
+use crate::promotion::ReadMeter;
 use excerpt::{Excerpt, Segment};
 
 /// The bytes as the body of a response.
@@ -153,7 +153,7 @@ struct SegmentReader {
     missing_copies: Vec<Location>,
     /// Copies that took too long. They are tried again, without a limit, after all others.
     slow_copies: Vec<Location>,
-    account: Option<Arc<dyn ReadAccount>>,
+    meter: Option<Arc<ReadMeter>>,
 }
 
 impl ExcerptReader {
@@ -179,8 +179,8 @@ impl ExcerptReader {
                 let customer_key = self.excerpt.customer_key.as_ref();
                 let key = key_of(&self.ctx, customer_key, &segment.blob).await?;
                 let reader = SegmentReader::new(&self.ctx, segment, key, self.excerpt.caching);
-                let account = self.excerpt.account.clone();
-                self.current = Some(SegmentReader { account, ..reader });
+                let meter = self.excerpt.meter.clone();
+                self.current = Some(SegmentReader { meter, ..reader });
             }
             let Some(reading) = &mut self.current else {
                 return Ok(None);
@@ -271,7 +271,7 @@ impl SegmentReader {
             failed_copies: Vec::new(),
             missing_copies: Vec::new(),
             slow_copies: Vec::new(),
-            account: None,
+            meter: None,
             segment,
         }
     }
@@ -362,9 +362,9 @@ impl SegmentReader {
                     ([copy.backend], patience(&self.copies, &self.slow_copies, Some(copy)));
                 let opened = {
                     let blob = &self.segment.blob;
-                    let account = self.account.clone();
+                    let meter = self.meter.clone();
                     let mut opening =
-                        pin!(open(ctx, copy, wanted.clone(), blob, self.caching, account));
+                        pin!(open(ctx, copy, wanted.clone(), blob, self.caching, meter));
                     // What is in the page cache comes at once, and needs no timers.
                     match poll_immediate(&mut opening).await {
                         None => {
@@ -554,7 +554,7 @@ async fn open(
     range: Range<u64>,
     blob: &Blob,
     caching: Caching,
-    account: Option<Arc<dyn ReadAccount>>,
+    meter: Option<Arc<ReadMeter>>,
 ) -> Result<ByteStream, StorageError> {
     let backend = ctx.registry.get(copy.backend)?;
     let key = copy.key.backend_key(ctx.catalog.cluster().cluster);
@@ -563,12 +563,12 @@ async fn open(
     // Only a corrupt frame table asks for more than the blob has.
     let cache = cache_for(ctx, caching, &*backend).filter(|_| range.end <= blob.size_bytes);
     let Some(cache) = cache else {
-        return fetch(backend, key, range, content.size_bytes, account).await;
+        return fetch(backend, key, range, content.size_bytes, meter).await;
     };
 
     let fetch_missing: Fetch = Box::new(move |missing: Range<u64>| {
         let backend = Arc::clone(&backend);
-        fetch(backend, key.clone(), missing, content.size_bytes, account.clone()).boxed()
+        fetch(backend, key.clone(), missing, content.size_bytes, meter.clone()).boxed()
     });
     Box::pin(cache.read(content, range, fetch_missing)).await
 }
@@ -579,12 +579,19 @@ async fn fetch(
     key: BackendKey,
     range: Range<u64>,
     recorded_bytes: u64,
-    account: Option<Arc<dyn ReadAccount>>,
+    meter: Option<Arc<ReadMeter>>,
 ) -> Result<ByteStream, StorageError> {
+    if let Some(meter) = &meter {
+        meter.expect_fetch();
+    }
+
     let whole = range == (0..recorded_bytes);
     match backend.get(&key, (!whole).then_some(range)).await {
         Ok(object) if object.size_bytes == recorded_bytes => {
-            return Ok(promotion::charged(object.stream, account));
+            return Ok(match meter {
+                Some(meter) => meter.charged(object.stream),
+                None => object.stream,
+            });
         }
         Ok(_) => {}
         // What lies there ends before the range begins.

@@ -74,7 +74,7 @@ def minio_promotion(case):
     large = payload(PART_BYTES + MIB)
     tier.here.make_versioned()
 
-    for key in ("burst", "once", "unread"):
+    for key in ("burst", "simultaneous", "once", "unread"):
         tier.local.write(key, small)
     noncurrent = tier.local.write("replaced", small)["VersionId"]
     tier.local.write_parts("parts", large)
@@ -91,6 +91,11 @@ def minio_promotion(case):
     ):
         requests = tier.read(key, content, times, **request)
         check(0 < requests <= (PAID_READS_MAX + 1) * blobs, f"{times} reads of {key} took {requests} requests")
+
+    before = tier.blob_requests("GET")
+    each(lambda _: same(tier.local.read("simultaneous"), small, "a simultaneous read"), range(200))
+    requests = tier.blob_requests("GET") - before
+    check(requests <= PAID_READS_MAX + 1, f"simultaneous reads took {requests} requests")
 
     found = [tier.tiers_of(key) for key in ("burst", "parts", "once", "unread")]
     equal(found, [["hot"], ["hot"], ["cloud"], ["cloud"]], "the tiers")

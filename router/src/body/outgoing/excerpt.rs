@@ -16,7 +16,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::lookup::PinnedVersion;
-use crate::promotion::{self, ReadAccount};
+use crate::promotion::{self, ReadAccount, ReadMeter};
 
 /// A piece of one blob. The range counts the client's bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,8 +36,8 @@ pub struct Excerpt {
     /// The index of a blob that is read as it is stored. Its segment counts stored bytes.
     stored_place: Option<usize>,
     pub caching: Caching,
-    /// What the fetches from backends are charged to, if they can lead to a promotion.
-    pub account: Option<Arc<dyn ReadAccount>>,
+    /// Charges the fetches from backends, if they can lead to a promotion.
+    pub meter: Option<Arc<ReadMeter>>,
 }
 
 impl Excerpt {
@@ -57,7 +57,7 @@ impl Excerpt {
             customer_key: None,
             stored_place: None,
             caching: Caching::Bypassed,
-            account: None,
+            meter: None,
         })
     }
 
@@ -87,7 +87,7 @@ impl Excerpt {
             customer_key: None,
             stored_place: None,
             caching: Caching::Bypassed,
-            account: None,
+            meter: None,
         })
     }
 
@@ -112,11 +112,12 @@ impl Excerpt {
     }
 
     pub fn charged_to(self, account: Option<Arc<dyn ReadAccount>>) -> Self {
-        Self { account, ..self }
+        let meter = account.map(|account| ReadMeter::new(account, self.size_bytes()));
+        Self { meter, ..self }
     }
 
     pub fn is_delayed(&self) -> bool {
-        self.account.as_ref().is_some_and(|account| account.delays_reads())
+        self.meter.as_ref().is_some_and(|meter| meter.delays_reads())
     }
 
     /// Waits until the bytes have moved, and takes their new locations. Whatever else happens, the read

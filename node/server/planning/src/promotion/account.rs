@@ -47,6 +47,9 @@ pub struct Account {
 struct Tally {
     requests: u64,
     bytes: u64,
+    /// What the reads in progress have yet to fetch.
+    reserved_requests: u64,
+    reserved_bytes: u64,
     last_queued: Option<Instant>,
     delays_until: Option<Instant>,
 }
@@ -95,8 +98,28 @@ impl ReadAccount for Account {
         }
     }
 
+    fn reserve(&self, requests: u64, bytes: u64) {
+        let mut tally = self.tally.lock();
+        tally.reserved_requests = tally.reserved_requests.saturating_add(requests);
+        tally.reserved_bytes = tally.reserved_bytes.saturating_add(bytes);
+    }
+
+    fn release(&self, requests: u64, bytes: u64) {
+        let mut tally = self.tally.lock();
+        tally.reserved_requests = tally.reserved_requests.saturating_sub(requests);
+        tally.reserved_bytes = tally.reserved_bytes.saturating_sub(bytes);
+    }
+
     fn delays_reads(&self) -> bool {
-        self.tally.lock().delays_until.is_some_and(|until| Instant::now() < until)
+        let tally = self.tally.lock();
+        if tally.last_queued.is_some() || self.size_bytes > DELAYED_BYTES_MAX {
+            return tally.delays_until.is_some_and(|until| Instant::now() < until);
+        }
+
+        // The reads in progress will cause a promotion, unless they are aborted.
+        let requests = tally.requests.saturating_add(tally.reserved_requests);
+        let bytes = tally.bytes.saturating_add(tally.reserved_bytes);
+        self.threshold.is_exceeded_by(requests, bytes)
     }
 }
 
@@ -114,6 +137,10 @@ impl PendingReturn {
 
 impl ReadAccount for PendingReturn {
     fn charge(self: Arc<Self>, _requests: u64, _bytes: u64) {}
+
+    fn reserve(&self, _requests: u64, _bytes: u64) {}
+
+    fn release(&self, _requests: u64, _bytes: u64) {}
 
     fn delays_reads(&self) -> bool {
         Instant::now() < self.delays_until
@@ -196,6 +223,18 @@ mod tests {
         tokio::time::advance(RETRY_PAUSE).await;
         read(&account, 1);
         assert_eq!((queue.take().len(), account.delays_reads()), (1, false));
+    }
+
+    #[test]
+    fn reads_in_progress_delay_others_and_promote_nothing() {
+        let queue = Arc::new(Queue::new(Arc::default()));
+        let account = account(4 << 20, &queue);
+
+        account.reserve(2, 8 << 20);
+        assert_eq!((queue.take().len(), account.delays_reads()), (0, true));
+
+        account.release(1, 4 << 20);
+        assert!(!account.delays_reads());
     }
 
     #[tokio::test(start_paused = true)]
