@@ -35,6 +35,9 @@ use crate::hosting::workload::Workload;
 use crate::logs::Log;
 use crate::page::text::{days, share, size};
 
+/// A log that fills less of its days gets a note.
+const PARTIAL_DAYS_SHARE: f64 = 0.95;
+
 /// A simulation, and what to compare it with.
 #[derive(Clone, Copy)]
 pub struct Inputs<'a> {
@@ -105,6 +108,11 @@ impl Hosting {
         }
 
         notes.extend(size_change(&workload));
+        if workload.spans.request_days < PARTIAL_DAYS_SHARE * workload.days as f64 {
+            let partial = "The log begins or ends within a day. This table uses its exact duration; \
+                           the other amounts count whole days, and are therefore lower.";
+            notes.push(partial.to_owned());
+        }
 
         let recommended = judge.recommended(&options);
         Ok(Self {
@@ -134,7 +142,7 @@ impl Hosting {
 
 /// A warning if the averages of the log are far from the present.
 fn size_change(workload: &Workload<'_>) -> Option<String> {
-    let average = workload.all.stored_bytes(workload.days) as i128;
+    let average = workload.all.stored_bytes(workload.spans) as i128;
     let last = workload.remaining.bytes.cast_signed();
 
     (average.max(last) / 3 > average.min(last) / 2).then(|| {

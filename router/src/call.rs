@@ -67,7 +67,7 @@ pub struct Context {
     pub lost_copies: LostCopies,
     pub origins: Arc<Origins>,
     /// The objects of adopted buckets that the read cache may have.
-    pub known_objects: KnownObjects,
+    pub known_objects: Arc<KnownObjects>,
 }
 
 impl Context {
@@ -85,7 +85,7 @@ impl Context {
         let (budget_in, budget_out) = (budget(), budget());
         let access = AccessCache::default();
         let keys = KeyRing::new(Arc::clone(&catalog), Arc::clone(&secrets));
-        let known_objects = KnownObjects::new(settings.cache.as_deref());
+        let known_objects = Arc::new(KnownObjects::new(settings.cache.as_deref()));
         Self {
             catalog,
             registry,

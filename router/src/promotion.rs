@@ -15,6 +15,9 @@ use vaultaire_storage::backend::ByteStream;
 /// The longest that a GET waits for the promotion of its object. Then it reads from the colder tier.
 pub const WAIT_MAX: Duration = Duration::from_secs(5);
 
+/// A larger version would not arrive while a GET waits.
+pub const DELAYED_BYTES_MAX: u64 = 256 << 20;
+
 /// How often a waiting GET looks its object up.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(100);
 

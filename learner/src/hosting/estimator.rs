@@ -5,7 +5,7 @@ use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Month};
 
-use crate::bill::report::{ByKind, per_month};
+use crate::bill::report::ByKind;
 use crate::error::Error;
 use crate::guard;
 use crate::hosting::cache::{self, Cache};
@@ -243,7 +243,8 @@ impl<'a> Estimator<'a> {
         let book = destination.book;
         let class = destination.class();
 
-        let young_bytes = split.disk_byte_seconds as f64 / (self.workload.days * DAY_S) as f64;
+        let young_bytes =
+            split.disk_byte_seconds as f64 / (self.workload.spans.storage_days * DAY_S as f64);
         let disk_bytes =
             (young_bytes + self.retained_bytes()) * f64::from(assumptions.stored_copies());
         let sent_bytes = self.workload.all.read_bytes() + split.cloud.written_bytes as f64;
@@ -253,7 +254,7 @@ impl<'a> Estimator<'a> {
         let uploading = moved_bytes / OWN_GIGABYTE * assumptions.bandwidth_gb_nanousd as f64;
         let verifying = self.moved_objects() * class.requests.get.0 as f64
             + for_bytes(book, class.retrieval, moved_bytes)
-            + sending(book, moved_bytes);
+            + self.sending_all(book, split.cloud.read_bytes());
 
         let mut costs = self.at_destination(destination, &split.cloud);
         costs.storage_nanousd += amount(self.disks(disk_bytes));
@@ -291,7 +292,7 @@ impl<'a> Estimator<'a> {
 
     fn egress_objection(&self, book: &Book, cloud: &Quantities) -> Option<String> {
         let times = providers::egress_times_stored_max(book)?;
-        let is_exceeded = cloud.read_bytes_beyond(times, 1.0, self.workload.days) > 0.0;
+        let is_exceeded = cloud.read_bytes_beyond(times, 1.0, self.workload.spans) > 0.0;
         is_exceeded.then(|| {
             "the provider may limit an account that reads this much of its data".to_owned()
         })
@@ -300,13 +301,13 @@ impl<'a> Estimator<'a> {
     /// `bill` covers the whole period. Its egress is replaced, so that all options share one assumption.
     fn at_current_provider(&self, bill: ByKind) -> Costs {
         let Inputs { book, advice, .. } = self.inputs;
-        let days = self.workload.days;
         let storage = bill.storage + bill.early_delete + bill.monitoring + bill.restore_copy;
-        let requests = bill.requests + bill.retrieval + bill.transitions;
+        let storage = storage as f64 * MONTH_DAYS / self.workload.spans.storage_days;
+        let requests = self.monthly((bill.requests + bill.retrieval + bill.transitions) as f64);
 
         Costs {
-            storage_nanousd: per_month(storage, days) + advice.former_versions.month_nanousd,
-            requests_nanousd: per_month(requests, days) + amount(self.other_requests(book)),
+            storage_nanousd: amount(storage) + advice.former_versions.month_nanousd,
+            requests_nanousd: amount(requests + self.other_requests(book)),
             egress_nanousd: amount(self.current_egress()),
             ..Costs::default()
         }
@@ -317,7 +318,7 @@ impl<'a> Estimator<'a> {
         let book = destination.book;
         let class = destination.class();
 
-        let stored_bytes = cloud.stored_bytes(self.workload.days) + self.former_bytes();
+        let stored_bytes = cloud.stored_bytes(self.workload.spans) + self.former_bytes();
         let billed_bytes = stored_bytes.max(providers::account_bytes_min(book) as f64);
         let requests = cloud.puts as f64 * class.requests.put.0 as f64
             + cloud.gets as f64 * class.requests.get.0 as f64
@@ -375,13 +376,25 @@ impl<'a> Estimator<'a> {
 
     fn internet_egress(&self, book: &Book, quantities: &Quantities, share: f64) -> f64 {
         let free_times = providers::free_egress_times_stored(book);
-        let bytes = quantities.read_bytes_beyond(free_times, share, self.workload.days);
+        let bytes = quantities.read_bytes_beyond(free_times, share, self.workload.spans);
         self.monthly(sending(book, bytes))
     }
 
     /// What the current provider charges once for all data to leave.
     fn leaving_fees(&self) -> f64 {
-        self.removal_fees + sending(self.inputs.book, self.moved_bytes())
+        let Inputs { book, assumptions, .. } = self.inputs;
+        let read_bytes = self.workload.all.read_bytes() * assumptions.outside_share();
+        self.removal_fees + self.sending_all(book, read_bytes)
+    }
+
+    /// The egress for reading all data once. It is free within what the period's reads leave of a
+    /// monthly allowance.
+    fn sending_all(&self, book: &Book, read_bytes: f64) -> f64 {
+        let moved_bytes = self.moved_bytes();
+        let allowance = providers::free_egress_times_stored(book) as f64 * moved_bytes;
+        let free_bytes = (allowance - self.monthly(read_bytes)).max(0.0);
+
+        sending(book, (moved_bytes - free_bytes).max(0.0))
     }
 
     /// The monthly cost of own disks.
@@ -394,19 +407,19 @@ impl<'a> Estimator<'a> {
         self.monthly(bytes / OWN_GIGABYTE * self.inputs.assumptions.bandwidth_gb_nanousd as f64)
     }
 
-    /// The monthly average of a cost of the whole period.
+    /// The monthly average of what the requests of the whole period have caused.
     fn monthly(&self, total: f64) -> f64 {
-        total * MONTH_DAYS / self.workload.days as f64
+        total * MONTH_DAYS / self.workload.spans.request_days
     }
 
     /// The average over the period.
     fn stored_bytes(&self) -> f64 {
-        self.workload.all.stored_bytes(self.workload.days) + self.former_bytes()
+        self.workload.all.stored_bytes(self.workload.spans) + self.former_bytes()
     }
 
     /// The average of the deleted data that a cluster keeps for its backups.
     fn retained_bytes(&self) -> f64 {
-        let deleted_per_day = self.workload.deleted_bytes as f64 / self.workload.days as f64;
+        let deleted_per_day = self.workload.deleted_bytes as f64 / self.workload.spans.request_days;
         deleted_per_day * f64::from(self.inputs.assumptions.backup_days)
     }
 

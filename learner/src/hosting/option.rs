@@ -3,6 +3,8 @@
 use serde::Serialize;
 use vaultaire_proto::prices::Book;
 
+use crate::advice::actions::SAVING_MIN_NANOUSD;
+
 pub const STAY: &str = "stay";
 pub const LIFECYCLE_RULES: &str = "lifecycle-rules";
 pub const INTELLIGENT_TIERING: &str = "intelligent-tiering";
@@ -129,7 +131,7 @@ impl HostingOption {
 
     pub fn payback_in_words(&self) -> String {
         match self.payback_months {
-            _ if self.costs.exit_fee_nanousd == 0 => "-".to_owned(),
+            _ if self.costs.exit_fee_nanousd < SAVING_MIN_NANOUSD => "-".to_owned(),
             None => "never".to_owned(),
             Some(1) => "1 month".to_owned(),
             Some(months) => format!("{months} months"),

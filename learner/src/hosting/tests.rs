@@ -8,6 +8,7 @@ use vaultaire_proto::prices::books;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use super::*;
+use crate::advice::actions::ActionKind;
 use crate::bill::decisions::RecordingOptions;
 use crate::bill::simulate;
 use crate::lifecycle::file::LifecycleFile;
@@ -258,6 +259,26 @@ fn a_short_log_recommends_no_move_that_colder_classes_could_beat() {
 }
 
 #[test]
+fn a_short_log_is_averaged_over_its_exact_duration_and_gets_the_advised_rules() {
+    let hours = (12..=60_u64).map(|hour| {
+        let sent_bytes = if hour < 60 { GIB } else { 0 };
+        format!("{},b,{},GET,{},{sent_bytes}\n", START_S + hour * 3_600, hour, 1_000 * GIB)
+    });
+    let mut simulation = Simulation::new(&hours.collect::<String>());
+    let hosting = simulation.compare(&outside());
+
+    let stay = find(&hosting, option::STAY).costs;
+    assert_dollars(stay.egress_nanousd, 24.0 * 0.09 * MONTH_DAYS);
+    assert_dollars(stay.storage_nanousd, 49.0 * 23.0 * MONTH_DAYS / 31.0);
+
+    let idle = line(0, "data", "GET", 100 * TB).replace(",\n", ",1\n") + &line(2, "end", "PUT", 0);
+    simulation = Simulation::new(&idle);
+    let is_advised = simulation.advice.actions.iter().any(|one| one.what == ActionKind::Rules);
+    assert!(is_advised);
+    assert_eq!(simulation.compare(&outside()).recommended, option::LIFECYCLE_RULES);
+}
+
+#[test]
 fn the_first_months_of_intelligent_tiering_justify_no_move() {
     let mut simulation = Simulation::new(&unread(100 * TB, 180));
     simulation.advice.planned_rules.clear();
@@ -339,7 +360,10 @@ fn names_stay_text_in_the_steps() {
     let files = simulation.setup(&outside(), &name);
     let steps = &files[setup::STEPS_FILE];
 
-    assert!(steps.contains("rclone check 'source:a$b c' 'destination:a$b c'"), "{steps}");
+    assert!(
+        steps.contains("rclone check --fast-list 'source:a$b c' 'destination:a$b c'"),
+        "{steps}"
+    );
     let is_expected =
         |line: &str| line.is_empty() || line.starts_with('#') || line.starts_with("rclone ");
     assert!(steps.lines().all(is_expected), "{steps}");

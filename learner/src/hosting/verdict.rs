@@ -26,7 +26,14 @@ impl Judge<'_> {
             matches!(option.kind, Kind::Feature(_))
                 && stay.month_nanousd - option.month_nanousd >= SAVING_MIN_NANOUSD
         };
-        self.cheapest(options, saves).unwrap_or(stay)
+
+        // A short log ends before the rules save anything.
+        let saves_later = |option: &HostingOption| {
+            option.kind == Kind::Feature(Feature::LifecycleRules)
+                && self.has_action(&[ActionKind::Rules])
+        };
+        let best = self.cheapest(options, saves).or_else(|| self.cheapest(options, saves_later));
+        best.unwrap_or(stay)
     }
 
     pub fn recommended<'o>(&self, options: &'o [HostingOption]) -> &'o HostingOption {
@@ -40,7 +47,7 @@ impl Judge<'_> {
         let mut sentences =
             vec![format!("Recommended: {} ({}).", recommended.name, recommended.description)];
 
-        if recommended.saving_nanousd > 0 {
+        if recommended.saving_nanousd >= SAVING_MIN_NANOUSD {
             sentences.push(format!(
                 "It saves {} a month, or {} of the current cost.",
                 dollars(recommended.saving_nanousd),
@@ -48,15 +55,16 @@ impl Judge<'_> {
             ));
         }
 
-        if recommended.costs.exit_fee_nanousd > 0 {
+        if recommended.costs.exit_fee_nanousd >= SAVING_MIN_NANOUSD {
             sentences.push(format!(
-                "The exit fee of {} is paid back after {}.",
+                "The exit fee of {} is paid back after {}, compared with changing nothing.",
                 dollars(recommended.costs.exit_fee_nanousd),
                 recommended.payback_in_words()
             ));
         }
 
-        if recommended.kind == Kind::Feature(Feature::Stay) && self.has_action(&[ActionKind::Rules])
+        if recommended.kind == Kind::Feature(Feature::LifecycleRules)
+            && recommended.saving_nanousd < SAVING_MIN_NANOUSD
         {
             let later = "The recommended lifecycle rules are expected to save only after the period of this log.";
             sentences.push(later.to_owned());
@@ -64,7 +72,29 @@ impl Judge<'_> {
 
         sentences.extend(self.about_cheaper_provider(options, recommended));
         sentences.extend(self.about_cluster(options, recommended));
+        sentences.extend(self.about_floor(options, recommended));
         sentences
+    }
+
+    /// Explains why an option that is cheaper in the table has lost.
+    fn about_floor(
+        &self,
+        options: &[HostingOption],
+        recommended: &HostingOption,
+    ) -> Option<String> {
+        let months = self.assumptions.months;
+        let floor = self.staying_floor_nanousd?;
+        let cheapest = self.cheapest(options, |_| true)?;
+
+        let is_decisive = matches!(recommended.kind, Kind::Feature(_))
+            && floor < recommended.month_nanousd
+            && cheapest.total_nanousd(months) < recommended.total_nanousd(months);
+        is_decisive.then(|| {
+            format!(
+                "Without a move, colder storage classes may lower the cost to {} a month.",
+                dollars(floor)
+            )
+        })
     }
 
     fn about_cheaper_provider(
@@ -108,7 +138,7 @@ impl Judge<'_> {
         let outcome = match gain(cluster) {
             gain @ ..=0 => format!("costs {} more than {}", dollars(-gain), simpler.name),
             gain => format!(
-                "costs only {} less than {}, which is too little or too uncertain",
+                "costs {} less than {}, which is too little or too uncertain",
                 dollars(gain),
                 simpler.name
             ),

@@ -18,6 +18,9 @@ use crate::objects::history::{Life, Window};
 /// Monthly egress allowances are applied to periods of this length.
 const PERIOD_DAYS: u64 = 30;
 
+/// The requests of a shorter log are not extrapolated further.
+const SPAN_MIN_S: u64 = 60 * 60;
+
 /// By then, idle objects have reached the coldest instant-access class.
 const SETTLING_DAYS: u64 = 92;
 
@@ -27,6 +30,7 @@ const AGES_DAYS: [u32; 2] = [30, 90];
 pub struct Workload<'a> {
     pub window: Window,
     pub days: u64,
+    pub spans: Spans,
     /// What the current provider charges over the period: as it is, with the recommended rules, and
     /// with Intelligent-Tiering, whose class is given too.
     pub current: ByKind,
@@ -39,6 +43,22 @@ pub struct Workload<'a> {
     pub deleted_bytes: u128,
     pub remaining: Remaining,
     pub destinations: Vec<(Destination<'a>, Split)>,
+}
+
+/// The times that sums are averaged over, in days. A log rarely begins and ends at midnight.
+#[derive(Clone, Copy)]
+pub struct Spans {
+    /// Storage is charged until the midnight after the last request.
+    pub storage_days: f64,
+    pub request_days: f64,
+}
+
+impl Spans {
+    fn new(window: Window, last_request_s: u64) -> Self {
+        let days_until =
+            |end_s: u64| end_s.saturating_sub(window.from_s).max(SPAN_MIN_S) as f64 / DAY_S as f64;
+        Self { storage_days: days_until(window.until_s), request_days: days_until(last_request_s) }
+    }
 }
 
 /// A storage class that objects could move to.
@@ -128,6 +148,7 @@ impl<'a> Workload<'a> {
         Ok(Self {
             window,
             days: window.days(),
+            spans: Spans::new(window, log.last_s),
             current: current.by_kind,
             with_rules: with_rules.by_kind,
             with_intelligent_tiering: automatic_tier.map(|tier| (tier, automatic.by_kind)),
@@ -308,17 +329,18 @@ impl Quantities {
         self.read_bytes_by_period.iter().sum::<u128>() as f64
     }
 
-    /// The average over a log of this many days.
-    pub fn stored_bytes(&self, days: u64) -> f64 {
-        self.byte_seconds as f64 / (days * DAY_S) as f64
+    /// The average over the log.
+    pub fn stored_bytes(&self, spans: Spans) -> f64 {
+        self.byte_seconds as f64 / (spans.storage_days * DAY_S as f64)
     }
 
     /// What a share of the reads sends beyond a monthly allowance of `times` the stored bytes.
-    pub fn read_bytes_beyond(&self, times: u64, share: f64, days: u64) -> f64 {
-        let free_per_day = times as f64 * self.stored_bytes(days) / PERIOD_DAYS as f64;
+    pub fn read_bytes_beyond(&self, times: u64, share: f64, spans: Spans) -> f64 {
+        let free_per_day = times as f64 * self.stored_bytes(spans) / PERIOD_DAYS as f64;
         let beyond = (0_u64..).zip(&self.read_bytes_by_period).map(|(period, bytes)| {
-            let period_days = days.saturating_sub(period * PERIOD_DAYS).min(PERIOD_DAYS);
-            (*bytes as f64 * share - free_per_day * period_days as f64).max(0.0)
+            let days_left = spans.request_days - (period * PERIOD_DAYS) as f64;
+            let period_days = days_left.clamp(0.0, PERIOD_DAYS as f64);
+            (*bytes as f64 * share - free_per_day * period_days).max(0.0)
         });
         beyond.sum()
     }

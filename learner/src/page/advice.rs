@@ -37,7 +37,7 @@ fn header(advice: &Advice) -> Markup {
         header {
             @if saving > 0 {
                 h1.headline {
-                    b { (rounded(saving)) } " estimated monthly savings over the next 12 months"
+                    b { (rounded(saving)) } " estimated monthly savings over the next 12 months, at the current provider"
                     @if advice.logged.is_none() { ", assuming no reads" }
                 }
             } @else {

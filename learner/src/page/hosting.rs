@@ -14,7 +14,7 @@ pub fn html(hosting: &Hosting) -> Markup {
         section {
             h2 { "Where to store the data" }
             p.warning { (hosting.verdict.join(" ")) }
-            p { "Amounts are monthly averages over the period of the log. The exit fee is paid once." }
+            p { "Amounts are monthly averages over the period of the log. The exit fee is paid once, and paid back compared with changing nothing." }
             (PreEscaped(bars::stacked(&Costs::MONTHLY_NAMES, &rows)))
             (table(hosting))
             @for note in &hosting.notes { p { (note) } }

@@ -7,6 +7,7 @@
 
 pub mod known;
 mod description;
+mod verification;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use vaultaire_storage::origin::{self, AnswerBody, OriginRequest, VIA};
 
 use self::description::{CUSTOMER_KEY_PREFIX, Description};
 use self::known::{Knowledge, KnownObjects, ObjectName};
+use self::verification::ExpectedDigest;
 use super::clients::Origin;
 use super::request;
 use crate::accesses::AccessKind;
@@ -105,7 +107,7 @@ fn is_worth_caching(range: &Range<u64>) -> bool {
 
 struct CachedGet<'a> {
     cache: &'a Arc<ReadCache>,
-    known: &'a KnownObjects,
+    known: &'a Arc<KnownObjects>,
     call: &'a Call,
     origin: &'a Arc<Origin>,
     key: &'a str,
@@ -128,7 +130,10 @@ impl CachedGet<'_> {
         if let Some(answer) = self.try_cache().await? {
             return Ok(answer);
         }
-        if matches!(self.known.peek(self.name), Some(Knowledge::Uncacheable)) {
+        if matches!(
+            self.known.peek(self.name),
+            Some(Knowledge::Uncacheable | Knowledge::Mismatched(_))
+        ) {
             return self.forward().await;
         }
 
@@ -233,13 +238,35 @@ impl CachedGet<'_> {
         };
 
         let checksums = self.wants_checksums().then(|| checksums_in(answer.headers()));
-        self.known.note_cacheable(self.name, described.content, checksums);
+        if !self.known.note_cacheable(self.name, described.content, checksums) {
+            return Ok(answer);
+        }
 
+        let expected = ExpectedDigest::of(answer.headers());
+        Ok(answer.map(|body| as_answer_body(self.record(described, expected, body))))
+    }
+
+    fn record(
+        &self,
+        described: Description,
+        expected: Option<ExpectedDigest>,
+        body: AnswerBody,
+    ) -> ByteStream {
         let fetch = self.fetch(&described);
         let Description { content, range, .. } = described;
-        Ok(answer.map(|body| {
-            as_answer_body(self.cache.record(content, range, as_byte_stream(body), fetch))
-        }))
+        let whole = 0..content.size_bytes;
+        let expected = expected.filter(|_| range == whole);
+
+        let recorded = self.cache.record(content, range, as_byte_stream(body), fetch);
+        let Some(expected) = expected else { return recorded };
+
+        let cache = Arc::clone(self.cache);
+        let known = Arc::clone(self.known);
+        let name = self.name;
+        expected.watch(recorded, content.size_bytes, move || {
+            known.note_mismatch(name, content);
+            cache.forget(content, &whole);
+        })
     }
 
     /// An origin sends checksums only with a whole object, so the revalidation has none.

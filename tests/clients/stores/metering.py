@@ -325,6 +325,15 @@ def sparse_packs(node, bucket):
     until_empty(difference, "the monthly cost of sparse packs")
 
 
+def removal_keeps_costs(node, bucket):
+    node.move(bucket, "", "hot")
+    node.here.cli("backend", "drain", "cloud", "--wait")
+    paid = node.plan()["buckets"][bucket.name]["paid"]
+
+    node.here.cli("backend", "remove", "cloud")
+    check(node.plan()["buckets"][bucket.name]["paid"] >= 0.99 * paid, "the removal has reduced past costs")
+
+
 def minio_metered_buckets(case):
     """A bucket pays for reads of its noncurrent versions, and a prefix for the unused space in its packs."""
     node = Metered(case)
@@ -333,6 +342,7 @@ def minio_metered_buckets(case):
     idle = node.bucket("idle")
     noncurrent_reads(node, read, idle)
     sparse_packs(node, idle)
+    removal_keeps_costs(node, read)
 
 
 def minio_unreadable_metering(case):

@@ -28,13 +28,13 @@ PER_RESPONSE_HEADERS = ("date", "x-amz-request-id", "x-amz-id-2")
 
 
 class Proxy(stores.Witness):
-    """Flips one bit of the response to the next GET of a blob if `corrupts` is set."""
+    """Flips one bit of the response to the next GET of a blob or adopted object if `corrupts` is set."""
 
     corrupts = False
 
     def serve(self, request, forward):
         answer = forward()
-        if self.corrupts and request.command == "GET" and "/w/" in request.path:
+        if self.corrupts and request.command == "GET" and re.search("/w/|/data/", request.path):
             self.corrupts = False
             answer = answer._replace(body=answer.body[:-1] + bytes([answer.body[-1] ^ 1]))
         request.wfile.write(stores.head_of(answer) + answer.body)
@@ -196,6 +196,7 @@ def cache_of_source(case):
 
     hits_equal_misses(node, source)
     changes_are_seen(node, source)
+    corruption_is_not_repeated(node, source)
 
     source.write("data/kms", secret, ServerSideEncryption="aws:kms", SSEKMSKeyId="own-key")
     fetched_bytes = node.metric("fetched_bytes_total")
@@ -237,4 +238,16 @@ def changes_are_seen(node, source):
 
     source.delete(key)
     equal(node.get(key).status, 404, "an object that was deleted at the source")
+    node.take_ranges()
+
+
+def corruption_is_not_repeated(node, source):
+    body = payload(600_000, "corrupted")
+    for key, headers in (("data/by-etag", {}), ("data/by-checksum", {"x-amz-checksum-mode": "ENABLED"})):
+        source.write(key, body, ChecksumAlgorithm="CRC32")
+        node.proxy.corrupts = True
+        check(node.get(key, headers).body != body, "the response was not corrupted")
+
+        node.read(key, body, headers)
+        node.read(key, body[-5000:], {"range": "bytes=-5000"})
     node.take_ranges()

@@ -254,7 +254,7 @@ def minio_clock_ahead(case):
     restore(here, backup, sealed)
     own(here).cli(*move_line())
 
-    here.refuses("catalog", "reconcile", "--discard", 1, saying=["salvage"])
+    equal(here.cli("catalog", "reconcile")["unrecovered"], 1, "the blobs that are marked as not salvaged")
     salvage = ("catalog", "salvage", f"s3://{HERE}/doc", "--replace-older")
     refusal = here.refuses(*salvage, saying=["which is newer", "--content"])
     here.cli(*salvage, "--content", re.search(r'"content_id": ?"(\w+)"', refusal)[1])

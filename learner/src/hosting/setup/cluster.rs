@@ -64,7 +64,9 @@ impl Setup<'_> {
                 names.join(",")
             )
         }));
-        self.step("Enable automatic tiering. Objects move once the cluster has logged two weeks of requests.", commands);
+        self.step(
+            "When `vaultaire adopt status` lists no bucket, enable automatic tiering. Objects move once \
+             the cluster has logged two weeks of requests.", commands);
     }
 
     pub(super) fn cache(&mut self, node_bytes: u64) {
@@ -115,8 +117,8 @@ impl Setup<'_> {
             format!("{put} --endpoint-url \"$CLUSTER_ENDPOINT\"")
         });
         self.step(
-            "Add your expiration rules to lifecycle.json. Set CLUSTER_ENDPOINT to the S3 address of the \
-             cluster, and apply the file with the access key of `admin`.",
+            "When `vaultaire adopt status` lists no bucket, add your expiration rules to lifecycle.json. \
+             Set CLUSTER_ENDPOINT to the S3 address of the cluster, and apply the file with the access key of `admin`.",
             commands,
         );
     }
@@ -245,6 +247,10 @@ impl Setup<'_> {
 }
 
 fn with_disks(disk_bytes: u64) -> String {
+    if disk_bytes == 0 {
+        return "with disks for backups and new objects.".to_owned();
+    }
+
     format!(
         "with disks for at least {} in all, plus room for growth and for the copies of a failed server.",
         size(disk_bytes.into())

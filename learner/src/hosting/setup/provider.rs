@@ -47,7 +47,8 @@ impl Setup<'_> {
             format!("rclone {verb} {source} {destination}")
         };
         let copy = self.for_buckets(|bucket| rclone("copy --metadata", bucket));
-        let check = self.for_buckets(|bucket| rclone("check", bucket));
+        // Folder by folder, rclone misses the same keys in the comparison as in the copy.
+        let check = self.for_buckets(|bucket| rclone("check --fast-list", bucket));
 
         self.step(
             "Restore archived objects, and copy the data. rclone does not copy noncurrent versions, \
@@ -57,7 +58,9 @@ impl Setup<'_> {
         );
         self.step(
             "Stop all writers, copy what has changed, and compare. Objects that were deleted since \
-             the first copy are reported as missing at the source.",
+             the first copy are reported as missing at the source. rclone cannot copy keys with `.` or \
+             `..` as a path segment: copy them with another tool until the comparison finds none \
+             missing at the destination. It neither copies nor compares empty keys that end in `/`.",
             [copy, check].concat(),
         );
         self.step(

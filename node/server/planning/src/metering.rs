@@ -3,17 +3,19 @@
 //! cluster has a price book and a cloud backend, and every node's release supports it.
 //!
 //! In reading order: `stores` (what is metered), `records` (objects in the internal bucket), `usage`
-//! (every node attributes its own requests), `recorder` (stores them), `alert` (unusual spending),
-//! `scan` (one node counts the stored bytes).
+//! (every node attributes its own requests), `unsaved` and `recorder` (store them), `alert` (unusual
+//! spending), `scan` (one node counts the stored bytes).
 
 mod stores;
 mod records;
 mod usage;
+mod unsaved;
 mod recorder;
 mod alert;
 pub mod scan;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -37,6 +39,7 @@ use vaultaire_runtime::{admin, handlers};
 use crate::metering::alert::SpendAlert;
 use crate::metering::recorder::Recorder;
 use crate::metering::stores::Stores;
+use crate::metering::unsaved::UnsavedFile;
 
 pub const PAUSE: Duration = Duration::from_secs(2);
 
@@ -59,12 +62,17 @@ handlers! {
 }
 
 impl StoreMeter {
-    pub fn new(objects: InternalBucket, metrics: Arc<Metrics>, run: NodeRun) -> Self {
+    pub fn new(
+        objects: InternalBucket,
+        metrics: Arc<Metrics>,
+        run: NodeRun,
+        data_dir: &Path,
+    ) -> Self {
         Self {
             objects,
             metrics,
             is_active: AtomicBool::new(false),
-            recorder: Mutex::new(Recorder::new(run)),
+            recorder: Mutex::new(Recorder::new(run, UnsavedFile::new(data_dir))),
             alert: Mutex::new(SpendAlert::new()),
         }
     }
@@ -100,18 +108,20 @@ impl StoreMeter {
         if !self.is_active.load(Ordering::Relaxed) {
             return Ok(());
         }
-        match Stores::read(&self.objects).await? {
-            Some(stores) => self.flush(&stores).await,
-            None => Ok(()),
-        }
+        let Some(stores) = Stores::read(&self.objects).await? else { return Ok(()) };
+
+        let mut recorder = self.recorder.lock().await;
+        recorder.collect(&self.objects, &stores, &self.metrics).await;
+        recorder.close(&self.objects).await
     }
 
     /// Counts the stored bytes now, instead of at the next scan.
     pub async fn rescan(&self) -> Result<(), Error> {
-        match Stores::read(&self.objects).await? {
-            Some(stores) => scan::record(&self.objects, &stores).await.map(drop),
-            None => Ok(()),
-        }
+        let Some(stores) = Stores::read(&self.objects).await? else { return Ok(()) };
+
+        let stored = scan::record(&self.objects, &stores).await?;
+        self.metrics.stores_scanned(scan::gauges(stored));
+        Ok(())
     }
 
     /// Replaces the ledger's estimates for cloud backends with what was metered. `book` and `rules`
@@ -130,10 +140,8 @@ impl StoreMeter {
 
         let time_s = savings.from / DAY_S * DAY_S..savings.until;
         let records = records::read(&self.objects, time_s.clone()).await?;
-        let mut days = stores.prices.days(&records, time_s).map_err(Error::simulation)?;
+        let days = stores.prices.days(&records, time_s).map_err(Error::simulation)?;
 
-        // A plan no longer treats the tier of a removed backend as a store.
-        days.retain(|day| stores.backends.contains_key(&day.tier));
         buckets::apply(savings, &stores.prices.book, &ledger_buckets(tiered, book, rules), &days);
         Ok(())
     }

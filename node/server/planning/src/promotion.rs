@@ -21,11 +21,11 @@ use vaultaire_proto::object::{Blob, Body, Version};
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{Clock, ObjectKey};
-use vaultaire_router::promotion::{self, Promotions, ReadAccount};
+use vaultaire_router::promotion::{self, DELAYED_BYTES_MAX, Promotions, ReadAccount};
 use vaultaire_runtime::log_clock::LogClock;
 use vaultaire_runtime::workers::Workers;
 
-use self::account::{Account, DELAYED_BYTES_MAX, PendingReturn, Queue, Subject};
+use self::account::{Account, PendingReturn, Queue, Subject};
 use self::rules::Rules;
 
 /// The most versions whose reads a node counts. Those that were read only once are dropped first.

@@ -263,7 +263,9 @@ impl Node {
         }
         let runner = Arc::new(Runner::new(settings.functions_socket.clone()));
         let run = NodeRun { node: engine.node, incarnation: engine.incarnation };
-        let meter = Arc::new(StoreMeter::new(objects.clone(), Arc::clone(&metrics), run));
+        let meter =
+            StoreMeter::new(objects.clone(), Arc::clone(&metrics), run, self.data_dir.path());
+        let meter = Arc::new(meter);
         self.meter = Some(Arc::clone(&meter));
         let planner = Arc::new(Planner {
             meter,
@@ -429,7 +431,7 @@ impl Node {
         if let Some(meter) = &self.meter
             && !matches!(tokio::time::timeout(CLOSE_MAX, meter.close()).await, Ok(Ok(())))
         {
-            tracing::warn!("the latest usage of cloud backends could not be stored and is lost");
+            tracing::info!("the latest usage of cloud backends is stored at the next start");
         }
         if tokio::time::timeout(CLOSE_MAX, self.epochs.close_all()).await.is_err() {
             tracing::info!(

@@ -185,6 +185,8 @@ pub fn spawn_all(
             => |mover, node| mover.step(&node.data);
         "hot-transitions", mover::PAUSE, Mover::new(Arc::clone(&live.moves)).with_origins(parts.custodian.clone()).in_lane(Lane::Returns)
             => |mover, node| mover.step(&node.data);
+        "large-hot-transitions", mover::PAUSE, Mover::new(Arc::clone(&live.moves)).with_origins(parts.custodian.clone()).in_lane(Lane::LargeReturns)
+            => |mover, node| mover.step(&node.data);
         "custody", custody::PAUSE, Stewards::new(parts.custodian.clone(), Arc::clone(&live.moves))
             => |stewards, node| stewards.step(&node.context);
         "restores", restorer::PAUSE, Restorer::default()

@@ -45,6 +45,8 @@ pub(super) enum Knowledge {
         checksums: Option<HeaderMap>,
     },
     Uncacheable,
+    /// This content has once arrived with a wrong digest, and is not cached again.
+    Mismatched(Content),
 }
 
 #[derive(Debug)]
@@ -85,18 +87,25 @@ impl KnownObjects {
         self.objects.peek(&name)
     }
 
+    /// Returns false if the content must not be cached after all.
     pub(super) fn note_cacheable(
         &self,
         name: ObjectName,
         content: Content,
         checksums: Option<HeaderMap>,
-    ) {
+    ) -> bool {
         let former = match self.peek(name) {
+            Some(Knowledge::Mismatched(same)) if same == content => return false,
             Some(Knowledge::Cacheable { content: same, checksums }) if same == content => checksums,
             Some(_) | None => None,
         };
         let checksums = checksums.or(former);
         self.objects.insert(name, Knowledge::Cacheable { content, checksums });
+        true
+    }
+
+    pub(super) fn note_mismatch(&self, name: ObjectName, content: Content) {
+        self.objects.insert(name, Knowledge::Mismatched(content));
     }
 
     pub(super) fn note_uncacheable(&self, name: ObjectName) {

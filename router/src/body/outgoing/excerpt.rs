@@ -112,8 +112,17 @@ impl Excerpt {
     }
 
     pub fn charged_to(self, account: Option<Arc<dyn ReadAccount>>) -> Self {
-        let meter = account.map(|account| ReadMeter::new(account, self.size_bytes()));
+        let meter = account.map(|account| ReadMeter::new(account, self.stored_bytes()));
         Self { meter, ..self }
+    }
+
+    /// An estimate of what backends send for it, which compression reduces.
+    fn stored_bytes(&self) -> u64 {
+        let sizes = self.segments.iter().map(|Segment { blob, range }| {
+            let scaled = u128::from(range.end - range.start) * u128::from(blob.size_bytes);
+            u64::try_from(scaled / u128::from(blob.content_bytes().max(1))).unwrap_or(u64::MAX)
+        });
+        sizes.fold(0, u64::saturating_add)
     }
 
     pub fn is_delayed(&self) -> bool {

@@ -27,7 +27,7 @@ pub fn text(hosting: &Hosting) -> String {
     let notes: Vec<String> = hosting.notes.iter().map(|note| format!("- {note}")).collect();
 
     let parts = [
-        "\nWhere to store the data, per month over the period of the log. The exit fee is paid once:".to_owned(),
+        "\nWhere to store the data, per month over the period of the log. The exit fee is paid once, and paid back compared with `stay`:".to_owned(),
         table(&HEADER, hosting.options.iter().map(row)),
         chart(&hosting.options),
         table(&["ASSUMPTION", "VALUE", "MEANING"], assumptions),

@@ -181,12 +181,13 @@ impl BackendSync {
         })
     }
 
-    /// Asks the disks and the backends of other nodes whether they are well, and how much room they
-    /// have. Stores charge for each request: those of this node are only asked if they failed or take
-    /// long, so that no further request has to find out whether they are down.
+    /// Asks the disks of all nodes whether they are well, and how much room they
+    /// have. Stores charge for each request: they are only asked if they failed or take long, so
+    /// that no further request has to find out whether they are down.
     async fn probe(&self) {
         let is_asked = |one: &Arc<dyn Backend>| {
-            let is_free = one.is_relayed() || one.kind() == BackendKind::Disk;
+            let is_of_other_node = one.is_relayed() && one.kind().is_of_node();
+            let is_free = is_of_other_node || one.kind() == BackendKind::Disk;
             is_free || self.targets.is_doubtful(one.id())
         };
         let probes = self.registry.all().into_iter().filter(is_asked).map(|backend| async move {

@@ -34,7 +34,11 @@ pub async fn terms(objects: &InternalBucket, bucket: &Bucket) -> Result<Terms, E
     let catalog = objects.proposer.catalog();
     let backends = queries::backends(catalog, FRESH).await?;
     let archive = queries::bucket_extras(catalog, FRESH, bucket.id).await?.archive;
-    let stores = backends.iter().filter(|row| row.node.is_none() && !row.state.is_gone());
+    // The ledger still prices the past of a removed store, unless disks have taken over its name.
+    let is_of_disks = |tier: &str| {
+        backends.iter().any(|row| row.tier() == tier && row.node.is_some() && !row.state.is_gone())
+    };
+    let stores = backends.iter().filter(|row| row.node.is_none() && !is_of_disks(row.tier()));
     let pack_tiers = PackTiers::read(catalog, &objects.targets).await?;
     Ok(Terms {
         copies: book::copies(&backends, bucket.copies.unwrap_or_default()),

@@ -82,7 +82,7 @@ struct ShardProgress {
     retry_pause: Duration,
     gathering: Gathering,
     parked: u64,
-    /// None: the mover of the other lane reports the shard's parked moves.
+    /// None: the mover of another lane reports the shard's parked moves.
     parked_gauge: Option<GaugeShare>,
 }
 
@@ -95,7 +95,7 @@ impl ShardProgress {
             retry_pause: REST_MIN,
             gathering: Gathering::default(),
             parked: 0,
-            parked_gauge: (lane != Lane::Returns).then(|| context.metrics.parked_moves()),
+            parked_gauge: (!lane.is_for_returns()).then(|| context.metrics.parked_moves()),
         }
     }
 }

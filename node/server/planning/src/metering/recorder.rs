@@ -17,6 +17,7 @@ use vaultaire_storage::metering::{self, EventKind};
 
 use super::records::{self, WRITE_TIMES};
 use super::stores::Stores;
+use super::unsaved::{UnsavedFile, UsageRecords};
 use super::usage::Attribution;
 
 const SAVE_EVERY: Duration = Duration::from_secs(5 * 60);
@@ -24,6 +25,8 @@ const SAVE_EVERY: Duration = Duration::from_secs(5 * 60);
 /// Less than a tenth of a cent waits longer, since storing a record can itself be a billed request.
 const SMALL_NANO_USD: i64 = 1_000_000;
 const SAVE_SMALL_EVERY: Duration = Duration::from_secs(60 * 60);
+
+const SAVE_INHERITED_EVERY: Duration = Duration::from_secs(5);
 
 const WRITE_TIMES_AGE_MAX: Duration = Duration::from_secs(10 * 60);
 
@@ -36,6 +39,9 @@ pub struct Recorder {
     days: BTreeMap<u64, ByBucket<Usage>>,
     unsaved_days: BTreeSet<u64>,
     unsaved_nano_usd: i64,
+    file: UnsavedFile,
+    /// What earlier runs could not store.
+    inherited: UsageRecords,
     /// The last attempt.
     saved_at: Instant,
     write_times: WriteTimes,
@@ -44,12 +50,14 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    pub fn new(run: NodeRun) -> Self {
+    pub fn new(run: NodeRun, file: UnsavedFile) -> Self {
         Self {
             run,
             days: BTreeMap::new(),
             unsaved_days: BTreeSet::new(),
             unsaved_nano_usd: 0,
+            inherited: file.read(),
+            file,
             saved_at: Instant::now(),
             write_times: WriteTimes::default(),
             write_times_read_at: None,
@@ -92,6 +100,10 @@ impl Recorder {
     }
 
     pub fn is_due(&self) -> bool {
+        if !self.inherited.is_empty() {
+            return self.saved_at.elapsed() >= SAVE_INHERITED_EVERY;
+        }
+
         let is_small = self.unsaved_nano_usd < SMALL_NANO_USD;
         let pause = if is_small { SAVE_SMALL_EVERY } else { SAVE_EVERY };
         !self.unsaved_days.is_empty() && self.saved_at.elapsed() >= pause
@@ -101,6 +113,14 @@ impl Recorder {
     pub async fn save(&mut self, objects: &InternalBucket) -> Result<(), Error> {
         self.saved_at = Instant::now();
         let generation = objects.proposer.catalog().cluster().generation;
+
+        for (name, usage) in &self.inherited {
+            records::put(objects, name, usage).await?;
+        }
+        if !self.inherited.is_empty() {
+            self.inherited.clear();
+            self.file.remove().await;
+        }
 
         while let Some(day) = self.unsaved_days.first().copied() {
             if let Some(usage) = self.days.get(&day) {
@@ -114,6 +134,22 @@ impl Recorder {
         let today = records::now_s(objects) / DAY_S;
         self.days.retain(|day, _| day.abs_diff(today) < DAYS_KEPT);
         Ok(())
+    }
+
+    /// Writes the file first, because storing the records waits for a quorum.
+    pub async fn close(&mut self, objects: &InternalBucket) -> Result<(), Error> {
+        let generation = objects.proposer.catalog().cluster().generation;
+        for (day, usage) in self.days.iter().filter(|(day, _)| self.unsaved_days.contains(day)) {
+            self.inherited.insert(records::usage_name(*day, generation, self.run), usage.clone());
+        }
+        self.unsaved_days.clear();
+
+        if !self.inherited.is_empty()
+            && let Err(error) = self.file.write(&self.inherited).await
+        {
+            tracing::warn!(%error, "the latest usage of cloud backends is lost unless there is a quorum");
+        }
+        self.save(objects).await
     }
 
     /// Without the table, deletions count as unpriced, which reports say.

@@ -58,6 +58,8 @@ impl Scanner {
     pub async fn step(&mut self, groups: &Groups) {
         if !groups.replicas().first().is_some_and(|control| control.leads()) {
             self.meter.metrics.stores_scanned(Vec::new());
+            self.next_round = None;
+            self.next_scan = None;
             return;
         }
         if self.next_round.is_some_and(|at| Instant::now() < at) {
@@ -174,7 +176,7 @@ fn of_row(location: Location, row: &BlobRow, class: Option<&Tier>) -> Option<Sto
 }
 
 /// Each tier with its billed and its live bytes.
-fn gauges(stored: ByBucket<Stored>) -> Vec<(String, u64, u64)> {
+pub(super) fn gauges(stored: ByBucket<Stored>) -> Vec<(String, u64, u64)> {
     let size = |bytes: u128| u64::try_from(bytes).unwrap_or(u64::MAX);
     let gauges = stored.into_iter().map(|(tier, buckets)| {
         let mut sum = Stored::default();

@@ -8,14 +8,11 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use vaultaire_learner::live::promotion::Threshold;
 use vaultaire_proto::{BackendId, BucketId, ObjectKey, VersionId};
-use vaultaire_router::promotion::{self, ReadAccount};
+use vaultaire_router::promotion::{self, DELAYED_BYTES_MAX, ReadAccount};
 use vaultaire_runtime::workers::Workers;
 
 /// The name of the worker that empties the queue.
 const WORKER: &str = "promotions";
-
-/// A larger version would not arrive while a GET waits.
-pub const DELAYED_BYTES_MAX: u64 = 256 << 20;
 
 /// A version that was not promoted is queued again by the first read after this pause.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
@@ -50,6 +47,8 @@ struct Tally {
     /// What the reads in progress have yet to fetch.
     reserved_requests: u64,
     reserved_bytes: u64,
+    /// Stalled downloads delay other reads only once.
+    reserved_until: Option<Instant>,
     last_queued: Option<Instant>,
     delays_until: Option<Instant>,
 }
@@ -111,7 +110,7 @@ impl ReadAccount for Account {
     }
 
     fn delays_reads(&self) -> bool {
-        let tally = self.tally.lock();
+        let mut tally = self.tally.lock();
         if tally.last_queued.is_some() || self.size_bytes > DELAYED_BYTES_MAX {
             return tally.delays_until.is_some_and(|until| Instant::now() < until);
         }
@@ -119,7 +118,13 @@ impl ReadAccount for Account {
         // The reads in progress will cause a promotion, unless they are aborted.
         let requests = tally.requests.saturating_add(tally.reserved_requests);
         let bytes = tally.bytes.saturating_add(tally.reserved_bytes);
-        self.threshold.is_exceeded_by(requests, bytes)
+        if !self.threshold.is_exceeded_by(requests, bytes) {
+            tally.reserved_until = None;
+            return false;
+        }
+
+        let now = Instant::now();
+        now < *tally.reserved_until.get_or_insert(now + promotion::WAIT_MAX)
     }
 }
 
@@ -225,8 +230,8 @@ mod tests {
         assert_eq!((queue.take().len(), account.delays_reads()), (1, false));
     }
 
-    #[test]
-    fn reads_in_progress_delay_others_and_promote_nothing() {
+    #[tokio::test(start_paused = true)]
+    async fn reads_in_progress_delay_others_and_promote_nothing() {
         let queue = Arc::new(Queue::new(Arc::default()));
         let account = account(4 << 20, &queue);
 
@@ -234,6 +239,11 @@ mod tests {
         assert_eq!((queue.take().len(), account.delays_reads()), (0, true));
 
         account.release(1, 4 << 20);
+        assert!(!account.delays_reads());
+
+        account.reserve(1, 4 << 20);
+        assert!(account.delays_reads());
+        tokio::time::advance(promotion::WAIT_MAX).await;
         assert!(!account.delays_reads());
     }
 

@@ -1,5 +1,5 @@
-//! Divides the queue of moves between two movers. An object that waits for its return to the hot tier pays
-//! for every read, so it must not wait behind the many moves of a nightly plan.
+//! Divides the queue of moves between three movers. An object that waits for its return to the hot tier pays
+//! for every read, so it must not wait behind the many moves of a nightly plan, or behind a large return.
 
 use std::collections::BTreeSet;
 
@@ -7,6 +7,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Transition;
 use vaultaire_proto::{BucketId, Consistency};
+use vaultaire_router::promotion::DELAYED_BYTES_MAX;
 
 use crate::data::DataContext;
 
@@ -14,9 +15,17 @@ use crate::data::DataContext;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
     All,
-    /// Moves to the hot tier in buckets whose tiering is live.
+    /// Moves to the hot tier in buckets whose tiering is live, of objects that GETs wait for.
     Returns,
+    /// The same for larger objects.
+    LargeReturns,
     Others,
+}
+
+impl Lane {
+    pub fn is_for_returns(self) -> bool {
+        matches!(self, Self::Returns | Self::LargeReturns)
+    }
 }
 
 /// A lane with the settings that decide which moves are returns.
@@ -41,7 +50,7 @@ impl LaneFilter {
     }
 
     pub fn takes_nothing(&self) -> bool {
-        self.lane == Lane::Returns && self.hot_tier.is_none()
+        self.lane.is_for_returns() && self.hot_tier.is_none()
     }
 
     pub fn takes(&self, row: &Transition) -> bool {
@@ -50,8 +59,43 @@ impl LaneFilter {
 
         match self.lane {
             Lane::All => true,
-            Lane::Returns => is_return,
+            Lane::Returns => is_return && row.size_bytes <= DELAYED_BYTES_MAX,
+            Lane::LargeReturns => is_return && row.size_bytes > DELAYED_BYTES_MAX,
             Lane::Others => !is_return,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use vaultaire_proto::row::MoveFailures;
+    use vaultaire_proto::{ObjectKey, VersionId};
+
+    use super::*;
+
+    #[test]
+    fn each_move_is_in_one_lane() {
+        for (bucket, tier, size_bytes, expected) in [
+            (1, "hot", DELAYED_BYTES_MAX, Lane::Returns),
+            (1, "hot", DELAYED_BYTES_MAX + 1, Lane::LargeReturns),
+            (1, "cold", 1, Lane::Others),
+            (2, "hot", 1, Lane::Others),
+        ] {
+            let row = Transition {
+                bucket: BucketId(bucket),
+                key: ObjectKey::parse("key").unwrap(),
+                version: VersionId::default(),
+                null: true,
+                tier: tier.to_owned(),
+                size_bytes,
+                failures: MoveFailures::default(),
+            };
+
+            for lane in [Lane::Returns, Lane::LargeReturns, Lane::Others] {
+                let live_buckets = BTreeSet::from([BucketId(1)]);
+                let filter = LaneFilter { lane, hot_tier: Some("hot".to_owned()), live_buckets };
+                assert_eq!(filter.takes(&row), lane == expected, "{row:?} in {lane:?}");
+            }
         }
     }
 }
