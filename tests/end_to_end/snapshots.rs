@@ -15,8 +15,9 @@ use vaultaire_tests::process::Background;
 const OBJECTS: usize = 3000;
 const PUTS_AT_ONCE: usize = 32;
 
-/// Slow enough that a chunk takes half a second.
-const SLOW: &str = "snapshot_bytes_per_second = \"512KiB\"\n";
+/// A chunk takes a second. At a higher rate, the rest of a snapshot can reach the stopped node's socket
+/// buffer before the sender closes the connection, and then nothing has to be resumed.
+const SLOW: &str = "snapshot_bytes_per_second = \"256KiB\"\n";
 
 /// Longer than the other nodes keep a silent connection.
 const SILENCE: Duration = Duration::from_secs(6);
