@@ -22,6 +22,7 @@ pub fn configure() {
 }
 
 /// `free` returns only the end of an arena. The free pages between live blocks need `malloc_trim`.
+/// This limits the peak: pages that are freed after the last growth stay with the process.
 fn trim_after_growth() {
     let mut baseline_bytes = 0;
 

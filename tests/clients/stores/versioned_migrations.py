@@ -261,6 +261,33 @@ def minio_clock_ahead(case):
     equal(here.s3.get_object(**bucket.address("doc"))["Body"].read(), b"written after the cutover", "the write")
 
 
+def minio_clock_ahead_unexamined(case):
+    """Salvage does not prefer a migrated copy with a later date to a blob that it cannot examine."""
+    store = servers.minio(case)
+    source = store.new_bucket("source")
+    write_ahead(source, "doc")
+
+    here, bucket = share(case, store, source)
+    backup = os.path.join(here.folder, "backup")
+    sealed = here.file("passphrase", "correct horse battery staple")
+    here.cli("backup", "create", backup, "--passphrase-file", sealed)
+    own(here).cli(*move_line())
+
+    # The backup lacks the key of this write.
+    here.cli("encryption", "rotate")
+    here.cli("encryption", "export", os.path.join(here.folder, "keys"), "--passphrase-file", sealed)
+    here.stop()
+    here.start()
+    bucket.write("doc", b"newer", ServerSideEncryption="AES256")
+
+    restore(here, backup, sealed)
+    here.cli("unadopt", HERE)
+    here.s3.create_bucket(Bucket=HERE)
+    here.refuses("catalog", "salvage", f"s3://{HERE}/", saying=["may be in an unexamined blob"])
+    with refused("NoSuchKey"):
+        bucket.read("doc")
+
+
 def minio_locks(case):
     """Locks protect a version before its move, a failure to read them protects it too, and changes here last."""
     store = servers.minio(case)

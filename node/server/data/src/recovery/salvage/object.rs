@@ -338,7 +338,10 @@ impl Salvage<'_> {
         if self.search.tally.unlisted_backends > 0 {
             return Ok(Some("a backend that could not be listed"));
         }
-        if self.search.hidden_ms.get(&shard).is_some_and(|hidden| *hidden >= found.written_ms) {
+
+        // The date of a copy from a migration is from the source's clock, which may be ahead.
+        let may_be_newer = |hidden_ms: &u64| found.is_migrated() || *hidden_ms >= found.written_ms;
+        if self.search.hidden_ms.get(&shard).is_some_and(may_be_newer) {
             return Ok(Some("an unexamined blob"));
         }
 
