@@ -275,7 +275,7 @@ def minio_clock_ahead_unexamined(case):
 
     # The backup lacks the key of this write.
     here.cli("encryption", "rotate")
-    here.cli("encryption", "export", os.path.join(here.folder, "keys"), "--passphrase-file", sealed)
+    here.cli("encryption", "export", os.path.join(here.folder, "keys"))
     here.stop()
     here.start()
     bucket.write("doc", b"newer", ServerSideEncryption="AES256")
