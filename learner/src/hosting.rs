@@ -35,6 +35,9 @@ use crate::hosting::workload::Workload;
 use crate::logs::Log;
 use crate::page::text::{days, share, size};
 
+/// A shorter log does not even show a weekly pattern.
+const MOVE_DAYS_MIN: u64 = 7;
+
 /// A log that fills less of its days gets a note.
 const PARTIAL_DAYS_SHARE: f64 = 0.95;
 
@@ -81,8 +84,12 @@ impl Hosting {
         } else {
             estimator.settled_month().filter(|_| has_classes)
         };
-        let judge =
-            Judge { assumptions: inputs.assumptions, advice: inputs.advice, staying_floor_nanousd };
+        let judge = Judge {
+            assumptions: inputs.assumptions,
+            advice: inputs.advice,
+            staying_floor_nanousd,
+            is_log_too_short: workload.days < MOVE_DAYS_MIN,
+        };
 
         let mut options = estimator.provider_features();
         let cache = estimator.cache(judge.best_provider_feature(&options))?;
@@ -109,7 +116,7 @@ impl Hosting {
 
         notes.extend(size_change(&workload));
         if workload.spans.request_days < PARTIAL_DAYS_SHARE * workload.days as f64 {
-            let partial = "The log begins or ends within a day. This table uses its exact duration; \
+            let partial = "The log begins or ends within a day. This table uses its own duration; \
                            the other amounts count whole days, and are therefore lower.";
             notes.push(partial.to_owned());
         }

@@ -347,7 +347,10 @@ fn the_setup_of_an_option_is_written_whole_or_not_at_all() {
     assert_eq!(found["hosting"]["recommended"], "backblaze-b2", "{found}");
 
     let steps = fs::read_to_string(plan.join("steps.txt")).expect("it was written");
-    assert!(steps.contains("\nrclone check source:films destination:films\n"), "{steps}");
+    assert!(
+        steps.contains("\nrclone check --fast-list source:films destination:films\n"),
+        "{steps}"
+    );
     simulate(&[]).refused(2, &["already exists"]);
 
     refused(&["simulate", "--inventory", &log, "--servers", "5"], 2, "--log");

@@ -279,6 +279,19 @@ fn a_short_log_is_averaged_over_its_exact_duration_and_gets_the_advised_rules() 
 }
 
 #[test]
+fn a_daily_job_is_not_extrapolated_and_a_few_days_justify_no_move() {
+    for (days, may_move) in [(2, false), (7, true)] {
+        let at_noon = |day: u64| START_S + day * DAY_S + DAY_S / 2;
+        let reads = (0..days).map(|day| format!("{},b,k,GET,{},\n", at_noon(day), 1_000 * GIB));
+        let hosting = Simulation::new(&reads.collect::<String>()).compare(&outside());
+
+        let egress = find(&hosting, option::STAY).costs.egress_nanousd as f64 / 1e9;
+        assert!((egress / (90.0 * MONTH_DAYS) - 1.0).abs() < 0.03, "{egress} in {days} days");
+        assert_eq!(hosting.recommended != option::STAY, may_move, "{:?}", hosting.verdict);
+    }
+}
+
+#[test]
 fn the_first_months_of_intelligent_tiering_justify_no_move() {
     let mut simulation = Simulation::new(&unread(100 * TB, 180));
     simulation.advice.planned_rules.clear();

@@ -16,6 +16,8 @@ pub struct Judge<'a> {
     /// What a month at the current provider may cost later. The average of a log overstates that,
     /// because objects take months to reach colder storage classes. None: there are no such classes.
     pub staying_floor_nanousd: Option<i128>,
+    /// Whether the log is too short to justify a move or a cluster.
+    pub is_log_too_short: bool,
 }
 
 impl Judge<'_> {
@@ -68,6 +70,12 @@ impl Judge<'_> {
         {
             let later = "The recommended lifecycle rules are expected to save only after the period of this log.";
             sentences.push(later.to_owned());
+        }
+
+        if self.is_log_too_short {
+            let short = "The log covers less than a week, which is too little to recommend a move or a cluster.";
+            sentences.push(short.to_owned());
+            return sentences;
         }
 
         sentences.extend(self.about_cheaper_provider(options, recommended));
@@ -175,7 +183,8 @@ impl Judge<'_> {
         let moves_data = !matches!(option.kind, Kind::Cache { .. });
         let floor = self.staying_floor_nanousd.filter(|_| moves_data);
 
-        is_clearly_below(simpler.total_nanousd(months))
+        !self.is_log_too_short
+            && is_clearly_below(simpler.total_nanousd(months))
             && floor.is_none_or(|floor| is_clearly_below(floor * i128::from(months)))
     }
 

@@ -18,8 +18,7 @@ use crate::objects::history::{Life, Window};
 /// Monthly egress allowances are applied to periods of this length.
 const PERIOD_DAYS: u64 = 30;
 
-/// The requests of a shorter log are not extrapolated further.
-const SPAN_MIN_S: u64 = 60 * 60;
+const HOUR_S: u64 = 60 * 60;
 
 /// By then, idle objects have reached the coldest instant-access class.
 const SETTLING_DAYS: u64 = 92;
@@ -54,10 +53,19 @@ pub struct Spans {
 }
 
 impl Spans {
-    fn new(window: Window, last_request_s: u64) -> Self {
-        let days_until =
-            |end_s: u64| end_s.saturating_sub(window.from_s).max(SPAN_MIN_S) as f64 / DAY_S as f64;
-        Self { storage_days: days_until(window.until_s), request_days: days_until(last_request_s) }
+    /// A job that runs once a day covers seven days with seven runs, although only six lie between
+    /// them. The longest pause of up to a day therefore counts as part of the log.
+    fn new(window: Window, last_request_s: u64, has_reads_by_hour: &[bool]) -> Self {
+        let pauses = has_reads_by_hour.split(|has_reads| *has_reads).map(<[bool]>::len);
+        let pause_s = (pauses.max().unwrap_or(0) as u64 * HOUR_S).min(DAY_S);
+        let logged_s = last_request_s.saturating_sub(window.from_s) + pause_s;
+
+        let request_s = logged_s.clamp(DAY_S, window.days() * DAY_S);
+        let storage_s = window.until_s.saturating_sub(window.from_s).max(1);
+        Self {
+            storage_days: storage_s as f64 / DAY_S as f64,
+            request_days: request_s as f64 / DAY_S as f64,
+        }
     }
 }
 
@@ -106,6 +114,8 @@ struct Sums<'a> {
     deleted_bytes: u128,
     remaining: Remaining,
     splits: Vec<Split>,
+    /// From the start of the window to its last read.
+    has_reads_by_hour: Vec<bool>,
 }
 
 /// What all threads share.
@@ -148,7 +158,7 @@ impl<'a> Workload<'a> {
         Ok(Self {
             window,
             days: window.days(),
-            spans: Spans::new(window, log.last_s),
+            spans: Spans::new(window, log.last_s, &sums.has_reads_by_hour),
             current: current.by_kind,
             with_rules: with_rules.by_kind,
             with_intelligent_tiering: automatic_tier.map(|tier| (tier, automatic.by_kind)),
@@ -205,6 +215,7 @@ impl<'a> Scan<'a> {
             deleted_bytes: 0,
             remaining: Remaining::default(),
             splits: vec![Split::default(); self.destinations.len()],
+            has_reads_by_hour: Vec::new(),
         }
     }
 
@@ -218,6 +229,10 @@ impl<'a> Scan<'a> {
         sums.all.byte_seconds += byte_seconds(life.size_bytes, life.from_s, life.until_s);
         if life.has_ended {
             sums.deleted_bytes += u128::from(life.size_bytes);
+        }
+
+        for read in &life.reads {
+            sums.note_read((read.at_s.saturating_sub(window.from_s) / HOUR_S) as usize);
         }
 
         for (split, destination) in sums.splits.iter_mut().zip(self.destinations) {
@@ -274,6 +289,13 @@ impl<'a> Scan<'a> {
 }
 
 impl Sums<'_> {
+    fn note_read(&mut self, hour: usize) {
+        if self.has_reads_by_hour.len() <= hour {
+            self.has_reads_by_hour.resize(hour + 1, false);
+        }
+        self.has_reads_by_hour[hour] = true;
+    }
+
     fn merge(&mut self, other: Self) {
         self.current.merge(other.current);
         self.with_rules.merge(other.with_rules);
@@ -281,6 +303,12 @@ impl Sums<'_> {
         self.all.merge(&other.all);
         self.deleted_bytes += other.deleted_bytes;
         self.remaining.merge(other.remaining);
+
+        for (hour, has_reads) in other.has_reads_by_hour.into_iter().enumerate() {
+            if has_reads {
+                self.note_read(hour);
+            }
+        }
 
         for (own, theirs) in self.splits.iter_mut().zip(&other.splits) {
             own.disk_byte_seconds += theirs.disk_byte_seconds;

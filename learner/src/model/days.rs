@@ -34,10 +34,32 @@ struct Change {
     read: u32,
 }
 
+/// The first two bursts of a group. A single burst says little about the other objects, and would
+/// dominate their mean. Once there is another, bursts count in full.
+#[derive(Debug, Default)]
+struct Bursts(Vec<(u32, Sent)>);
+
+impl Bursts {
+    fn add(&mut self, day: u32, excess: Sent) {
+        self.0.push((day, excess));
+        self.0.sort_unstable();
+        self.0.truncate(2);
+    }
+
+    /// The excess of the only burst before this day.
+    fn only_before(&self, today: u32) -> Sent {
+        match self.0[..self.0.partition_point(|(day, _)| *day < today)] {
+            [(_, excess)] => excess,
+            _ => Sent::default(),
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 struct Counted {
     changes: ByDay<Change>,
     sent: ByDay<[Sent; HABITS]>,
+    bursts: [Bursts; HABITS],
 }
 
 impl Counted {
@@ -49,6 +71,12 @@ impl Counted {
             own.read = own.read.saturating_add(change.read);
         }
         other.sent.0.iter().for_each(|(day, sent)| add_sent(self.sent.on(*day), sent));
+
+        for (own, theirs) in self.bursts.iter_mut().zip(&other.bursts) {
+            for (day, excess) in &theirs.0 {
+                own.add(*day, *excess);
+            }
+        }
     }
 }
 
@@ -99,6 +127,12 @@ impl Counter {
         day[habit(days_before)] = day[habit(days_before)].and(sent);
     }
 
+    /// That day was a burst, with this much more than a usual day has at most.
+    pub fn burst(&mut self, group: u32, at_s: u64, days_before: u64, excess: Sent) {
+        let day = day_of(at_s).max(self.sent_day_min);
+        self.groups.get_or_default(group).bursts[habit(days_before)].add(day, excess);
+    }
+
     fn of(&mut self, group: u32, at_s: u64) -> &mut Change {
         self.groups.get_or_default(group).changes.on(day_of(at_s))
     }
@@ -125,6 +159,7 @@ struct Summed {
     days: Vec<Until>,
     /// The totals at the end of each day.
     sent: ByDay<[Sent; HABITS]>,
+    bursts: [Bursts; HABITS],
 }
 
 /// What is known of a group at a midnight.
@@ -138,7 +173,7 @@ pub struct Glance {
     pub crawl_days: f32,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Sent {
     /// Days with reads, summed over objects.
     pub days: u64,
@@ -153,6 +188,15 @@ impl Sent {
             days: self.days + other.days,
             requests: self.requests + other.requests,
             sent_q8: self.sent_q8 + other.sent_q8,
+        }
+    }
+
+    /// Each quantity ends at zero.
+    pub fn without(self, other: Self) -> Self {
+        Self {
+            days: self.days.saturating_sub(other.days),
+            requests: self.requests.saturating_sub(other.requests),
+            sent_q8: self.sent_q8.saturating_sub(other.sent_q8),
         }
     }
 }
@@ -209,9 +253,12 @@ impl Days {
 
     /// Totals over all days with reads of objects that had this [`habit`] then, until the last midnight.
     pub fn sent(&self, group: u32, at_s: u64, habit: usize) -> Sent {
-        let days = self.groups.get(group).map_or(&[][..], |summed| &summed.sent.0);
+        let Some(summed) = self.groups.get(group) else { return Sent::default() };
+        let days = &summed.sent.0;
         let known = &days[..days.partition_point(|(day, _)| *day < day_of(at_s))];
-        known.last().map(|(_, sent)| sent[habit]).unwrap_or_default()
+
+        let total = known.last().map(|(_, sent)| sent[habit]).unwrap_or_default();
+        total.without(summed.bursts[habit].only_before(day_of(at_s)))
     }
 
     fn before(&self, group: u32, at_s: u64) -> &[Until] {
@@ -221,7 +268,7 @@ impl Days {
 }
 
 impl Summed {
-    fn of(Counted { changes, mut sent }: Counted) -> Self {
+    fn of(Counted { changes, mut sent, bursts }: Counted) -> Self {
         let mut until =
             Until { idle_days: LONG_AGO_DAYS, crawl_days: LONG_AGO_DAYS, ..Until::default() };
         let mut live = 0_i64;
@@ -244,7 +291,7 @@ impl Summed {
             add_sent(&mut total, of_day);
             *of_day = total;
         }
-        Self { days: days.collect(), sent }
+        Self { days: days.collect(), sent, bursts }
     }
 }
 

@@ -11,9 +11,9 @@ use crate::objects::points;
 use crate::objects::prefixes::PrefixGroups;
 use crate::objects::source::{self, ObjectSource};
 
-/// One day of one object adds at most this many whole reads to the mean of its group, which is the
-/// forecast for objects that were never read. After that many, promotion has usually ended the fees.
-const GROUP_READS_MAX: u64 = 5;
+/// A day on which one object has more whole reads is a burst. After that many, promotion has usually
+/// ended the fees.
+const USUAL_READS_MAX: u64 = 5;
 
 /// Clients download large objects in ranges of about this size.
 const RANGE_BYTES: u64 = 8 << 20;
@@ -48,15 +48,17 @@ impl ReadDay {
         })
     }
 
-    /// What this day adds to the totals of its object's group.
-    fn contribution(self, size_bytes: u64) -> Sent {
-        let ranges = size_bytes.div_ceil(RANGE_BYTES).max(1);
+    fn sent(self, size_bytes: u64) -> Sent {
+        Sent { days: 1, requests: self.requests, sent_q8: times_q8(self.bytes, size_bytes) }
+    }
 
-        Sent {
-            days: 1,
-            requests: self.requests.min(GROUP_READS_MAX * ranges),
-            sent_q8: times_q8(self.bytes, size_bytes).min(GROUP_READS_MAX << 8),
-        }
+    /// How far this day exceeds a usual one. None: it is no burst.
+    fn excess(self, size_bytes: u64) -> Option<Sent> {
+        let ranges = size_bytes.div_ceil(RANGE_BYTES).max(1);
+        let usual =
+            Sent { days: 1, requests: USUAL_READS_MAX * ranges, sent_q8: USUAL_READS_MAX << 8 };
+
+        Some(self.sent(size_bytes).without(usual)).filter(|excess| *excess != Sent::default())
     }
 }
 
@@ -146,7 +148,10 @@ impl Counters {
         lasted(Kind::ReadByAge, created_s, (from_s, life.until_s), false);
         lasted(Kind::EndByAge, created_s, (seen_s, life.until_s), ended);
         for (before, day) in ReadDay::of(&life.reads).enumerate() {
-            self.days.read(group, day.first_s, before as u64, day.contribution(life.size_bytes));
+            self.days.read(group, day.first_s, before as u64, day.sent(life.size_bytes));
+            if let Some(excess) = day.excess(life.size_bytes) {
+                self.days.burst(group, day.first_s, before as u64, excess);
+            }
         }
         if ended {
             self.days.gone(group, life.until_s);
@@ -160,9 +165,11 @@ mod tests {
     use crate::objects::source::LoggedObjects;
     use crate::traces::options::START_S;
 
-    /// The totals of a folder in which one object of 4 MiB is read so many times on one day.
-    fn totals_after(reads: u64) -> Sent {
-        let line = |at_s: u64, operation: &str| format!("{at_s},b,k,{operation},4194304,\n");
+    /// The totals of a folder in which each object of 4 MiB is read so many times on one day.
+    fn totals_after(objects: u64, reads: u64) -> Sent {
+        let line = |at_s: u64, operation: &str| -> String {
+            (0..objects).map(|key| format!("{at_s},b,k{key},{operation},4194304,\n")).collect()
+        };
         let mut lines = line(START_S, "PUT");
         for read in 0..reads {
             lines += &line(START_S + 17 * DAY_S + 60 * read, "GET");
@@ -172,18 +179,23 @@ mod tests {
         let now_s = START_S + 18 * DAY_S;
         let window = Window { from_s: now_s, until_s: now_s };
         let (statistics, _) = Statistics::new(&LoggedObjects::new(&log, 1), window).unwrap();
-        statistics.days.sent(statistics.prefixes.of(0, "k"), now_s, days::habit(0))
+        statistics.days.sent(statistics.prefixes.of(0, "k0"), now_s, days::habit(0))
     }
 
     #[test]
     fn a_burst_adds_only_a_few_reads_to_the_forecast_for_unread_objects() {
-        assert_eq!(totals_after(2), Sent { days: 1, requests: 2, sent_q8: 2 << 8 });
-        assert_eq!(totals_after(1000), Sent { days: 1, requests: 5, sent_q8: 5 << 8 });
+        assert_eq!(totals_after(1, 2), Sent { days: 1, requests: 2, sent_q8: 2 << 8 });
+        assert_eq!(totals_after(1, 1000), Sent { days: 1, requests: 5, sent_q8: 5 << 8 });
     }
 
     #[test]
-    fn a_download_in_ranges_counts_in_full() {
+    fn repeated_bursts_count_in_full() {
+        assert_eq!(totals_after(2, 100), Sent { days: 2, requests: 200, sent_q8: 200 << 8 });
+    }
+
+    #[test]
+    fn a_download_in_ranges_is_no_burst() {
         let day = ReadDay { first_s: 0, last_s: 0, requests: 128, bytes: 1 << 30 };
-        assert_eq!(day.contribution(1 << 30), Sent { days: 1, requests: 128, sent_q8: 1 << 8 });
+        assert_eq!(day.excess(1 << 30), None);
     }
 }

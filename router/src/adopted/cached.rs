@@ -257,16 +257,19 @@ impl CachedGet<'_> {
         let whole = 0..content.size_bytes;
         let expected = expected.filter(|_| range == whole);
 
-        let recorded = self.cache.record(content, range, as_byte_stream(body), fetch);
-        let Some(expected) = expected else { return recorded };
+        // The response itself is watched, since any of the reads that share it may be the last one.
+        let mut body = as_byte_stream(body);
+        if let Some(expected) = expected {
+            let cache = Arc::clone(self.cache);
+            let known = Arc::clone(self.known);
+            let name = self.name;
 
-        let cache = Arc::clone(self.cache);
-        let known = Arc::clone(self.known);
-        let name = self.name;
-        expected.watch(recorded, content.size_bytes, move || {
-            known.note_mismatch(name, content);
-            cache.forget(content, &whole);
-        })
+            body = expected.watch(body, content.size_bytes, move || {
+                known.note_mismatch(name, content);
+                cache.forget(content, &whole);
+            });
+        }
+        self.cache.record(content, range, body, fetch)
     }
 
     /// An origin sends checksums only with a whole object, so the revalidation has none.

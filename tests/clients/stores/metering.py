@@ -326,12 +326,14 @@ def sparse_packs(node, bucket):
 
 
 def removal_keeps_costs(node, bucket):
-    node.move(bucket, "", "hot")
     node.here.cli("backend", "drain", "cloud", "--wait")
     paid = node.plan()["buckets"][bucket.name]["paid"]
 
     node.here.cli("backend", "remove", "cloud")
     check(node.plan()["buckets"][bucket.name]["paid"] >= 0.99 * paid, "the removal has reduced past costs")
+
+    ledger = node.here.cli("savings")
+    equal([tier["tier"] for tier in ledger["tiers"] if tier["objects"]], ["hot"] * 2, "the tiers with objects")
 
 
 def minio_metered_buckets(case):

@@ -321,7 +321,9 @@ async fn explain(
     held.sort();
     held.dedup();
     let sent = version.tiered.as_ref();
-    let moves_to = sent.filter(|sent| held != [sent.tier.clone()]);
+    let receiving = stock::receiving_tiers(&rows);
+    let moves_to =
+        sent.filter(|sent| held != [sent.tier.clone()] && receiving.contains(sent.tier.as_str()));
     let since = sent.map_or(version.modified, |sent| sent.since);
     let in_log = |time| ctx.planner.notes.clock.of(time).0 / 1000;
     // Of an object on its way it is not known when it came to where it is. It was there no

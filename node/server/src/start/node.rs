@@ -431,7 +431,9 @@ impl Node {
         if let Some(meter) = &self.meter
             && !matches!(tokio::time::timeout(CLOSE_MAX, meter.close()).await, Ok(Ok(())))
         {
-            tracing::info!("the latest usage of cloud backends is stored at the next start");
+            tracing::info!(
+                "the latest usage of cloud backends was not stored; the next start stores what unsaved-usage.json has"
+            );
         }
         if tokio::time::timeout(CLOSE_MAX, self.epochs.close_all()).await.is_err() {
             tracing::info!(

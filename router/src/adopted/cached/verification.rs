@@ -33,6 +33,7 @@ impl ExpectedDigest {
     }
 
     /// Calls `on_mismatch` before the last bytes are passed on, so a retry already avoids the cache.
+    /// Calls it again when the body is dropped, and those bytes have entered the cache.
     pub fn watch(
         self,
         body: ByteStream,
@@ -43,6 +44,7 @@ impl ExpectedDigest {
         let algorithms = Algorithms { md5, ..checksum::algorithms(Some(self.algorithm)) };
         let mut digests = Some(Box::new(Digests::new(algorithms)));
         let mut left_bytes = size_bytes;
+        let mut alarm = Alarm { on_mismatch, is_raised: false };
 
         Box::pin(body.inspect_ok(move |chunk| {
             if let Some(digests) = &mut digests {
@@ -53,8 +55,28 @@ impl ExpectedDigest {
             let Some(complete) = digests.take_if(|_| left_bytes == 0) else { return };
             let found = checksum::value_of(self.algorithm, &complete.finish());
             if found.as_ref() != Some(&self.value) {
-                on_mismatch();
+                alarm.raise();
             }
         }))
+    }
+}
+
+struct Alarm<F: Fn()> {
+    on_mismatch: F,
+    is_raised: bool,
+}
+
+impl<F: Fn()> Alarm<F> {
+    fn raise(&mut self) {
+        self.is_raised = true;
+        (self.on_mismatch)();
+    }
+}
+
+impl<F: Fn()> Drop for Alarm<F> {
+    fn drop(&mut self) {
+        if self.is_raised {
+            (self.on_mismatch)();
+        }
     }
 }

@@ -185,10 +185,15 @@ impl BackendSync {
     /// have. Stores charge for each request: they are only asked if they failed or take long, so
     /// that no further request has to find out whether they are down.
     async fn probe(&self) {
+        let is_of_other_node = |one: &Arc<dyn Backend>| one.is_relayed() && one.kind().is_of_node();
+        let is_doubtful = |one: &Arc<dyn Backend>| self.targets.is_doubtful(one.id());
+
+        // A relayed store is unavailable together with the node that relays it.
+        let may_lack_node =
+            self.registry.all().into_iter().any(|one| is_of_other_node(&one) && is_doubtful(&one));
         let is_asked = |one: &Arc<dyn Backend>| {
-            let is_of_other_node = one.is_relayed() && one.kind().is_of_node();
-            let is_free = is_of_other_node || one.kind() == BackendKind::Disk;
-            is_free || self.targets.is_doubtful(one.id())
+            let is_free = is_of_other_node(one) || one.kind() == BackendKind::Disk;
+            is_free || is_doubtful(one) || (one.is_relayed() && may_lack_node)
         };
         let probes = self.registry.all().into_iter().filter(is_asked).map(|backend| async move {
             let id = backend.id();

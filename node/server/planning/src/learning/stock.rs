@@ -1,6 +1,6 @@
 //! The objects in buckets that use tiers, and the tiers that hold them, read from all shards.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
@@ -10,6 +10,7 @@ use vaultaire_learner::digest::stock::{Stock, StockSorter, StockedObject};
 use vaultaire_learner::objects::source::Handle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
+use vaultaire_proto::row::{BackendRow, BackendState};
 use vaultaire_proto::{BackendId, BucketId, Consistency, TimeMs, VersionId};
 use vaultaire_runtime::log_clock::LogClock;
 
@@ -48,6 +49,7 @@ pub async fn take(
     let rows = queries::backends(catalog, Consistency::Linearizable).await?;
     let tiers: HashMap<BackendId, String> =
         rows.iter().map(|row| (row.id, row.tier().to_owned())).collect();
+    let receiving = receiving_tiers(&rows);
     let mut sorter = StockSorter::default();
     for shard in proposer.shards() {
         // The first page waits until this node has applied all that was committed before.
@@ -62,7 +64,7 @@ pub async fn take(
                 let VersionEntry::Object(version) = entry else { return None };
                 let (bucket, key) =
                     (*buckets.get(&position.bucket)?, position.key.as_str().to_owned());
-                Some(StockedObject { bucket, key, ..stocked(version, &tiers, clock) })
+                Some(StockedObject { bucket, key, ..stocked(version, &tiers, &receiving, clock) })
             });
             let objects: Vec<_> = objects.collect();
             sorter = blocking::change(sorter, |sorter| {
@@ -77,7 +79,18 @@ pub async fn take(
     blocking::run(|| sorter.finish()).await
 }
 
-fn stocked(version: Version, tiers: &HashMap<BackendId, String>, clock: LogClock) -> StockedObject {
+/// The tiers that a move can still arrive in. A drain takes the copies out of any other tier, while
+/// their versions still name it.
+pub fn receiving_tiers(rows: &[BackendRow]) -> HashSet<&str> {
+    rows.iter().filter(|row| row.state == BackendState::Active).map(BackendRow::tier).collect()
+}
+
+fn stocked(
+    version: Version,
+    tiers: &HashMap<BackendId, String>,
+    receiving: &HashSet<&str>,
+    clock: LogClock,
+) -> StockedObject {
     let in_log = |time: TimeMs| clock.of(TimeMs(time.0 / 1000 * 1000)).0 / 1000;
     let (written_s, transition) =
         (in_log(version.modified), version.tiered.as_ref().map(|sent| sent.transition));
@@ -86,11 +99,19 @@ fn stocked(version: Version, tiers: &HashMap<BackendId, String>, clock: LogClock
         .archived
         .and_then(|archived| archived.restore)
         .filter(|restore| !restore.is_underway);
+
+    // The time of a drain is not recorded, so the ledger charges the present tier from the last move on.
+    let held = common_tier(&version.body, tiers);
+    let sent = version.tiered.map(|sent| {
+        let drained_to = held.clone().filter(|_| !receiving.contains(sent.tier.as_str()));
+        (in_log(sent.since), drained_to.unwrap_or(sent.tier))
+    });
+
     StockedObject {
         size_bytes,
         written_s,
-        tier: common_tier(&version.body, tiers).unwrap_or_default(),
-        sent: version.tiered.map(|sent| (in_log(sent.since), sent.tier)),
+        tier: held.unwrap_or_default(),
+        sent,
         restored: restore
             .and_then(|restore| Some(clock.renewal(restore.requested..restore.readable_until?))),
         handle: PlannedVersion { version: version.id, transition, written_s }.handle(),
