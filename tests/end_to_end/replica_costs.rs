@@ -178,8 +178,10 @@ async fn the_ledger_pays_egress_for_what_leaves_a_store_and_for_what_clients_rea
     let book = cluster.node(1).config.with_file_name("ours.toml");
     let price = |egress: &str| {
         // A plan charges storage until midnight, and `savings --stores` until now.
-        let free_storage = "[[tier]]\nname = \"GLACIER_IR\"\nstorage_gb_month = \"0\"\n";
-        let text = format!("base = \"aws-us-east-1\"\nname = \"ours\"\n{free_storage}{egress}");
+        let negligible_storage =
+            "[[tier]]\nname = \"GLACIER_IR\"\nstorage_gb_month = \"0.000000001\"\n";
+        let text =
+            format!("base = \"aws-us-east-1\"\nname = \"ours\"\n{negligible_storage}{egress}");
         std::fs::write(&book, text).expect("a file can be written");
         let file = book.to_str().expect("text");
         cluster.run_cli(1, &["tier", "prices", file, "hot=STANDARD", "cloud=GLACIER_IR"]);
