@@ -8,7 +8,7 @@ use vaultaire_proto::prices::books;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use super::*;
-use crate::advice::actions::ActionKind;
+use crate::advice::actions::{Action, ActionKind};
 use crate::bill::decisions::RecordingOptions;
 use crate::bill::simulate;
 use crate::lifecycle::file::LifecycleFile;
@@ -259,22 +259,32 @@ fn a_short_log_recommends_no_move_that_colder_classes_could_beat() {
 }
 
 #[test]
-fn a_short_log_is_averaged_over_its_exact_duration_and_gets_the_advised_rules() {
+fn a_short_log_is_averaged_over_its_exact_duration() {
     let hours = (12..=60_u64).map(|hour| {
         let sent_bytes = if hour < 60 { GIB } else { 0 };
         format!("{},b,{},GET,{},{sent_bytes}\n", START_S + hour * 3_600, hour, 1_000 * GIB)
     });
-    let mut simulation = Simulation::new(&hours.collect::<String>());
-    let hosting = simulation.compare(&outside());
+    let hosting = Simulation::new(&hours.collect::<String>()).compare(&outside());
 
     let stay = find(&hosting, option::STAY).costs;
     assert_dollars(stay.egress_nanousd, 24.0 * 0.09 * MONTH_DAYS);
     assert_dollars(stay.storage_nanousd, 49.0 * 23.0 * MONTH_DAYS / 31.0);
+}
 
-    let idle = line(0, "data", "GET", 100 * TB).replace(",\n", ",1\n") + &line(2, "end", "PUT", 0);
-    simulation = Simulation::new(&idle);
-    let is_advised = simulation.advice.actions.iter().any(|one| one.what == ActionKind::Rules);
-    assert!(is_advised);
+#[test]
+fn advised_rules_are_recommended_before_the_log_shows_their_saving() {
+    let mut simulation = Simulation::new(&unread(100 * TB, 2));
+    assert_eq!(simulation.compare(&outside()).recommended, option::STAY);
+
+    simulation.advice.actions.push(Action {
+        what: ActionKind::Rules,
+        title: String::new(),
+        month_nanousd: 1_000_000_000_000,
+        is_at_most: false,
+        details: String::new(),
+        commands: Vec::new(),
+        needs_vaultaire: false,
+    });
     assert_eq!(simulation.compare(&outside()).recommended, option::LIFECYCLE_RULES);
 }
 
