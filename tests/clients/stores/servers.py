@@ -8,6 +8,7 @@ import tempfile
 import containers
 import stores
 import tools
+from case import eventually
 from cluster import ACCESS_KEY, SECRET_KEY, free_port
 from harness import Endpoint
 from locations import AzureStore, S3Store
@@ -62,11 +63,18 @@ def seaweedfs(case):
         case.callback(process.kill)
 
         stores.when_ready(endpoint, "SeaweedFS")
+        eventually(lambda: assigns_volumes(options["master.port"]), "the first volume of SeaweedFS")
         store = S3Store("seaweedfs", endpoint)
         store.process, store.start = process, start
         return store
 
     return start()
+
+
+def assigns_volumes(master_port):
+    """A new master can pause the creation of volumes for longer than its S3 gateway waits."""
+    answer = stores.exchange(f"127.0.0.1:{master_port}", "GET", "/dir/assign", {}, b"")
+    return answer.status == 200 and b'"fid"' in answer.body
 
 
 def remove_sockets(ports):
