@@ -37,19 +37,26 @@ struct Change {
 /// The first two bursts of a group. A single burst says little about the other objects, and would
 /// dominate their mean. Once there is another, bursts count in full.
 #[derive(Debug, Default)]
-struct Bursts(Vec<(u32, Sent)>);
+struct Bursts(Vec<Burst>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Burst {
+    day: u32,
+    habit: usize,
+    excess: Sent,
+}
 
 impl Bursts {
-    fn add(&mut self, day: u32, excess: Sent) {
-        self.0.push((day, excess));
+    fn add(&mut self, burst: Burst) {
+        self.0.push(burst);
         self.0.sort_unstable();
         self.0.truncate(2);
     }
 
-    /// The excess of the only burst before this day.
-    fn only_before(&self, today: u32) -> Sent {
-        match self.0[..self.0.partition_point(|(day, _)| *day < today)] {
-            [(_, excess)] => excess,
+    /// The excess of the only burst before this day, if its object had this habit.
+    fn only_before(&self, today: u32, habit: usize) -> Sent {
+        match self.0[..self.0.partition_point(|burst| burst.day < today)] {
+            [burst] if burst.habit == habit => burst.excess,
             _ => Sent::default(),
         }
     }
@@ -59,7 +66,7 @@ impl Bursts {
 struct Counted {
     changes: ByDay<Change>,
     sent: ByDay<[Sent; HABITS]>,
-    bursts: [Bursts; HABITS],
+    bursts: Bursts,
 }
 
 impl Counted {
@@ -72,10 +79,8 @@ impl Counted {
         }
         other.sent.0.iter().for_each(|(day, sent)| add_sent(self.sent.on(*day), sent));
 
-        for (own, theirs) in self.bursts.iter_mut().zip(&other.bursts) {
-            for (day, excess) in &theirs.0 {
-                own.add(*day, *excess);
-            }
+        for burst in &other.bursts.0 {
+            self.bursts.add(*burst);
         }
     }
 }
@@ -130,7 +135,8 @@ impl Counter {
     /// That day was a burst, with this much more than a usual day has at most.
     pub fn burst(&mut self, group: u32, at_s: u64, days_before: u64, excess: Sent) {
         let day = day_of(at_s).max(self.sent_day_min);
-        self.groups.get_or_default(group).bursts[habit(days_before)].add(day, excess);
+        let burst = Burst { day, habit: habit(days_before), excess };
+        self.groups.get_or_default(group).bursts.add(burst);
     }
 
     fn of(&mut self, group: u32, at_s: u64) -> &mut Change {
@@ -159,7 +165,7 @@ struct Summed {
     days: Vec<Until>,
     /// The totals at the end of each day.
     sent: ByDay<[Sent; HABITS]>,
-    bursts: [Bursts; HABITS],
+    bursts: Bursts,
 }
 
 /// What is known of a group at a midnight.
@@ -258,7 +264,7 @@ impl Days {
         let known = &days[..days.partition_point(|(day, _)| *day < day_of(at_s))];
 
         let total = known.last().map(|(_, sent)| sent[habit]).unwrap_or_default();
-        total.without(summed.bursts[habit].only_before(day_of(at_s)))
+        total.without(summed.bursts.only_before(day_of(at_s), habit))
     }
 
     fn before(&self, group: u32, at_s: u64) -> &[Until] {
