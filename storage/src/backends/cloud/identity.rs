@@ -58,7 +58,11 @@ pub async fn establish(cloud: &Cloud, expect: ExpectedIdentity) -> Result<(), Er
             return Err(cloud.identity.missing(&place(cloud), reason));
         }
         ExpectedIdentity::FreshOrOurs if !is_fresh(cloud).await? => {
-            return Err(cloud.identity.occupied(&place(cloud)));
+            // Another node may have written the identity since it was read.
+            return match verify(cloud).await {
+                Err(Error::IdentityMissing { .. }) => Err(cloud.identity.occupied(&place(cloud))),
+                settled => settled,
+            };
         }
         ExpectedIdentity::FreshOrOurs => {}
     }
