@@ -5,7 +5,7 @@
 //!
 //! In reading order: `budgets` (what moves may lose), `stock` (objects and their tiers), `models`
 //! (networks that plans keep), `planner` (all plans of a night), `nightly` (the one for the cluster's
-//! own buckets), `sends` (carries it out), `headroom` (room below watermarks),
+//! own buckets), `baseline` (its hot tier), `sends` (carries it out), `headroom` (room below watermarks),
 //! `records` (why objects were moved), `renewals` (keeps
 //! restored copies), `schedule` (when to plan), `log_files` (all that `simulate --cluster` needs),
 //! `adopted` (plans for adopted buckets).
@@ -18,6 +18,7 @@ pub mod stock;
 pub mod models;
 pub mod planner;
 mod nightly;
+mod baseline;
 mod sends;
 pub(crate) mod headroom;
 pub mod records;

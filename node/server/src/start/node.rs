@@ -268,6 +268,7 @@ impl Node {
         let meter = Arc::new(meter);
         self.meter = Some(Arc::clone(&meter));
         let planner = Arc::new(Planner {
+            node: engine.node,
             meter,
             functions: Arc::new(FunctionCaller { runner, objects: objects.clone() }),
             objects,

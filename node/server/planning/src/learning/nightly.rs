@@ -21,6 +21,7 @@ use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BucketName, Consistency, TimeMs};
 
+use super::baseline::Baseline;
 use super::planner::{PlanOptions, Planner, SAVINGS, saved, to_i64};
 use super::{models, records, renewals, sends, stock};
 
@@ -33,11 +34,13 @@ const CLOCKS_APART_MS: u64 = 5 * 60 * 1000;
 
 /// The last plan that was carried out completely. The next one considers only objects that have
 /// changed since.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct CarriedOut {
     until_s: u64,
     /// Sum of the generations of all tierings and their buckets. If it changes, all objects are considered again.
     settings: u64,
+    /// None: an earlier release made the plan.
+    baseline: Option<Baseline>,
 }
 
 pub struct NightlyPlan<'a> {
@@ -60,6 +63,13 @@ impl NightlyPlan<'_> {
         let rules = self.rules(&book, &former).await?;
         let before = planner.read(CARRIED_OUT).await?.unwrap_or_default();
         let before: CarriedOut = serde_json::from_slice(&before).unwrap_or_default();
+
+        let baseline = Baseline { hot_tier: book.hot_tier().name.clone(), node: planner.node.0 };
+        let is_nightly = wanted.until_s.is_some();
+        if !is_nightly && let Some(last) = &before.baseline {
+            baseline.check_against(last, objects.proposer.catalog()).await?;
+        }
+
         let settings =
             buckets.values().map(|(bucket, tiering)| bucket.generation + tiering.generation).sum();
         // A plan from the future was made with a wrong clock.
@@ -123,9 +133,8 @@ impl NightlyPlan<'_> {
             tracing::warn!(bucket, why, "objects remain in their current tiers");
         }
         if sends::carry_out(planner, (buckets, &book), &planned).await? && failures.is_empty() {
-            objects
-                .put(&bucket, CARRIED_OUT, json(&CarriedOut { until_s: now_s, settings })?)
-                .await?;
+            let carried_out = CarriedOut { until_s: now_s, settings, baseline: Some(baseline) };
+            objects.put(&bucket, CARRIED_OUT, json(&carried_out)?).await?;
         }
         // Stored last, so that the plan is made again if anything before fails.
         objects.put(&bucket, SAVINGS, json(&planned.savings)?).await

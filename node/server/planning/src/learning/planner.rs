@@ -15,7 +15,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::ConfigureTiering;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::row::{Tiering, TransitionTotals};
-use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, TimeMs};
+use vaultaire_proto::{BucketId, Consistency, GroupId, NodeId, Operation, TimeMs};
 use vaultaire_runtime::access_buffer::AccessLogBuffer;
 
 use super::budgets::Share;
@@ -30,6 +30,7 @@ pub const SAVINGS: &str = "learner/savings.json";
 
 #[derive(Debug)]
 pub struct Planner {
+    pub node: NodeId,
     pub objects: InternalBucket,
     pub notes: Arc<AccessLogBuffer>,
     pub digests: Digests,
