@@ -128,11 +128,12 @@ def request_price(method, key, query):
 class Metered:
     """A node with a disk as `hot`, and a bucket of MinIO as `cloud`."""
 
-    def __init__(self, case):
+    def __init__(self, case, nodes=1):
         store = servers.minio(case)
         self.location = store.new_bucket("backend")
         self.proxy = BillingProxy(case, store, self.location)
-        self.here = case.region("metered", variables=["VAULTAIRE_GC_DRAIN=1s", "AWS_EC2_METADATA_DISABLED=true"])
+        variables = ["VAULTAIRE_GC_DRAIN=1s", "AWS_EC2_METADATA_DISABLED=true"]
+        self.here = case.region("metered", count=nodes, variables=variables)
 
         settings = {
             "kind": "s3",
@@ -367,3 +368,50 @@ def minio_unreadable_metering(case):
 
     node.proxy.refuses_records = False
     check("metered_from" in node.plan(), "the plan after the refusals is not metered")
+
+
+def stop_without_quorum(node):
+    """The last node of a shutdown stores its usage after the next start."""
+    here = node.here
+    bucket = node.bucket(BUCKET)
+    content = payload(2 * MIB)
+    bucket.write("a", content)
+    node.move(bucket, "a", "cloud")
+    same(bucket.read("a"), content, "a")
+
+    for server in reversed(here.nodes):
+        server.stop()
+    unsaved = pathlib.Path(here.data_dir, "unsaved-usage.json")
+    check(unsaved.exists(), "the last node kept no usage")
+    here.start()
+
+    def differences():
+        [store] = here.cli("savings", "--stores")["stores"]
+        pairs = {kind: (store["charges"].get(kind, 0), node.proxy.bill[kind]) for kind in ("retrieval", "egress")}
+        return {kind: pair for kind, pair in pairs.items() if not (pair[1] and is_close(*pair))}
+
+    until_empty(differences, "metered and billed amounts that differ")
+    check(not unsaved.exists(), "stored usage stays in the data directory")
+
+
+def plan_with_another_hot_tier(node):
+    first, second, third = node.here.nodes
+    config = pathlib.Path(second.config)
+    second.stop()
+    config.write_text(re.sub(r"write_to = .*", 'write_to = ["cloud"]', config.read_text()))
+    second.start()
+
+    third.run_cli("tier", "plan")
+    node.here.data_dir = second.data_dir
+    node.here.refuses("tier", "plan", saying=["tier cloud", "hot as the hot tier", "on node 3"])
+    first.run_cli("tier", "plan")
+
+
+def minio_metered_cluster(case):
+    """Three nodes start with a new store at once, lose no usage in a shutdown, and plan with one hot tier."""
+    node = Metered(case, nodes=3)
+    node.begin(node.here.file("ours.toml", BOOK))
+
+    stop_without_quorum(node)
+    node.plan()
+    plan_with_another_hot_tier(node)

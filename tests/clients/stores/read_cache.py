@@ -3,6 +3,7 @@
 import base64
 import concurrent.futures
 import glob
+import http.client
 import json
 import os
 import pathlib
@@ -250,4 +251,26 @@ def corruption_is_not_repeated(node, source):
 
         node.read(key, body, headers)
         node.read(key, body[-5000:], {"range": "bytes=-5000"})
+
+    # One corrupt response may reach the client that it was fetched for, but none that shares it.
+    source.write("data/shared", body)
+    node.proxy.corrupts = True
+    node.proxy.before = lambda *_: time.sleep(LATENCY_S)
+    with concurrent.futures.ThreadPoolExecutor(READERS) as pool:
+        outcomes = list(pool.map(lambda _: download(node, "data/shared"), range(READERS)))
+    node.proxy.before = lambda *_: None
+
+    check(not node.proxy.corrupts, "the shared response was not corrupted")
+    wrong = sum(outcome not in (None, body) for outcome in outcomes)
+    check(wrong <= 1, f"{wrong} clients received a complete response with wrong bytes")
+    node.read("data/shared", body)
     node.take_ranges()
+
+
+def download(node, key):
+    """The body of a complete response, or None if the node broke it off."""
+    try:
+        answer = node.get(key)
+    except (http.client.HTTPException, ConnectionError):
+        return None
+    return answer.body if answer.status == 200 else None
