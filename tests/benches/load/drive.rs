@@ -11,16 +11,16 @@ use tokio::task::{JoinHandle, LocalSet};
 use vaultaire_benches::{Error, rank};
 
 use crate::connection::Connection;
-use crate::request::{Plan, Requests};
+use crate::request::{Credentials, Plan, Requests};
 
 /// After more errors than this, the measurement would be meaningless and ends.
 const ERRORS_MAX: u64 = 100;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct Args {
-    /// `host:port` of the server.
-    #[arg(long)]
-    address: String,
+    /// `host:port` of the server. The connections are spread over several, separated by commas.
+    #[arg(long = "address", required = true, value_delimiter = ',')]
+    addresses: Vec<String>,
     #[arg(long, default_value = "key")]
     access_key: String,
     #[arg(long, default_value = "secret")]
@@ -67,11 +67,16 @@ struct SharedRun {
 }
 
 pub async fn run(args: Args, rate: Option<f64>) -> Result<Measurement, Error> {
-    let requests = Requests::build(&args.plan, &args.access_key, &args.secret_key, &args.address)?;
+    let host = args.addresses[0].clone();
+    let credentials =
+        Credentials { access_key: args.access_key, secret_key: args.secret_key, host };
+    let requests = Requests::build(args.plan, credentials)?;
+
     let mut connections = Vec::new();
-    for _ in 0..args.connections {
-        connections.push(Connection::open(&args.address).await?);
+    for address in args.addresses.iter().cycle().take(args.connections) {
+        connections.push((Connection::open(address).await?, address.clone()));
     }
+
     let began = Instant::now();
     let warmup = if args.once { 0.0 } else { args.warmup };
     let from = began + Duration::from_secs_f64(warmup);
@@ -85,7 +90,7 @@ pub async fn run(args: Args, rate: Option<f64>) -> Result<Measurement, Error> {
         found: RefCell::default(),
     });
     let local = LocalSet::new();
-    let begin = |open| local.spawn_local(shared.clone().connection(open, args.address.clone()));
+    let begin = |(open, address)| local.spawn_local(shared.clone().connection(open, address));
     let running: Vec<_> = connections.into_iter().map(begin).collect();
     if args.spin {
         local.run_until(spin(running)).await;
@@ -118,13 +123,12 @@ impl SharedRun {
             // A timer that fires late is the tool's fault, but a busy connection is the server's.
             let sent = Instant::now();
             let start = planned.filter(|planned| *planned < idle_since).unwrap_or(sent);
-            let head = &self.requests.heads[number % self.requests.heads.len()];
-            let answer = connection.ask(head, &self.requests.body).await;
+            let request = self.requests.nth(number);
+            let body = if request.has_body { &self.requests.body[..] } else { &[] };
+            let answer = connection.ask(request.head.as_bytes(), body).await;
             let failed = match answer {
                 Ok(answer) if answer.status >= 300 => Some(format!("status {}", answer.status)),
-                Ok(answer)
-                    if self.requests.answer_bytes.is_some_and(|due| due != answer.body_bytes) =>
-                {
+                Ok(answer) if request.answer_bytes.is_some_and(|due| due != answer.body_bytes) => {
                     Some(format!("{} bytes in a body", answer.body_bytes))
                 }
                 Ok(answer) => {
@@ -154,7 +158,7 @@ impl SharedRun {
         self.next.set(number + 1);
         let planned = self.gap.map(|gap| self.began + gap.mul_f64(number as f64));
         match self.until {
-            None => (number < self.requests.heads.len()).then_some((number, planned)),
+            None => (number < self.requests.key_count()).then_some((number, planned)),
             Some(until) if planned.unwrap_or_else(Instant::now) < until => Some((number, planned)),
             Some(_) => None,
         }

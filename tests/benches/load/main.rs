@@ -3,6 +3,7 @@
 
 mod connection;
 mod drive;
+mod keys;
 mod probe;
 mod request;
 mod sign;

@@ -1,0 +1,216 @@
+"""The servers to measure. Each keeps its data and its ports in one folder, so that a later run can continue."""
+
+import concurrent.futures
+import json
+import os
+import pathlib
+import subprocess
+import time
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import presign
+
+import cluster
+import tools
+
+NODES = 3
+READY_MAX_S = 120
+STOP_MAX_S = 120
+COMMAND_MAX_S = 3600
+LOCALHOST = "127.0.0.1"
+
+
+class Deployment:
+    """One or more processes that serve a bucket."""
+
+    name: str
+    access_key: str = cluster.ACCESS_KEY
+    secret_key: str = cluster.SECRET_KEY
+    bucket: str = cluster.BUCKET
+
+    def __init__(self, folder: pathlib.Path, cores: str) -> None:
+        self.folder = folder
+        self.pin = ("taskset", "-c", cores)
+        self.addresses: list[str] = []
+        self.processes: list[subprocess.Popen[Any]] = []
+        folder.mkdir(parents=True, exist_ok=True)
+
+    @property
+    def address(self) -> str:
+        return self.addresses[0]
+
+    def start(self) -> None:
+        raise NotImplementedError
+
+    def stop(self) -> None:
+        for process in self.processes:
+            process.terminate()
+        for process in self.processes:
+            process.wait(STOP_MAX_S)
+        self.processes = []
+
+    def kill_last_node(self) -> None:
+        self.addresses.pop()
+        process = self.processes.pop()
+        process.kill()
+        process.wait()
+
+    def spawn(self, command: Sequence[str], variables: Mapping[str, str], stdout: int = subprocess.DEVNULL) -> None:
+        with open(self.folder / "log", "ab") as log:
+            environment = {**os.environ, **variables}
+            process = subprocess.Popen(
+                [*self.pin, *command], stdout=stdout, stderr=log, env=environment, cwd=self.folder
+            )
+        self.processes.append(process)
+
+    def ports(self, count: int) -> list[int]:
+        """The same ports in every run, because clusters record their addresses."""
+        file = self.folder / "ports.json"
+        if not file.exists():
+            file.write_text(json.dumps([cluster.free_port() for _ in range(count)]))
+        return list(json.loads(file.read_text()))
+
+    def wait_until_writable(self) -> None:
+        deadline = time.monotonic() + READY_MAX_S
+        while True:
+            try:
+                presign.put(self, f"/{self.bucket}")
+                presign.put(self, f"/{self.bucket}/first", b"first")
+                return
+            except (OSError, RuntimeError):
+                if time.monotonic() > deadline:
+                    raise
+            time.sleep(0.2)
+
+    def cpu_seconds(self) -> float:
+        ticks = 0
+        for process in self.processes:
+            fields = pathlib.Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()
+            ticks += int(fields[11]) + int(fields[12])
+        return ticks / os.sysconf("SC_CLK_TCK")
+
+    def disk_read_bytes(self) -> int:
+        return self._sum_of("io", "read_bytes:")
+
+    def peak_memory_bytes(self) -> int:
+        return self._sum_of("status", "VmHWM:") * 1024
+
+    def _sum_of(self, file: str, field: str) -> int:
+        texts = [pathlib.Path(f"/proc/{process.pid}/{file}").read_text() for process in self.processes]
+        return sum(int(line.split()[1]) for text in texts for line in text.splitlines() if line.startswith(field))
+
+
+class Vaultaire(Deployment):
+    name = "vaultaire"
+
+    def __init__(self, folder: pathlib.Path, cores: str, binary: str) -> None:
+        super().__init__(folder, cores)
+        self.binary = binary
+        self.data_dir = folder / "data"
+
+    def start(self) -> None:
+        ports = [word for surface in ("s3", "admin", "http") for word in (f"--{surface}-addr", f"{LOCALHOST}:0")]
+        command = [self.binary, "dev", "--json", "--data-dir", str(self.data_dir), *ports]
+        self.spawn(command, {"VAULTAIRE_LOG": "warn"}, stdout=subprocess.PIPE)
+
+        output = self.processes[0].stdout
+        line = output.readline() if output else b""
+        if not line:
+            raise RuntimeError(f"the node did not start: see {self.folder}/log")
+
+        ready = json.loads(line)
+        self.addresses = [ready["s3_url"].removeprefix("http://")]
+        self.access_key = ready["access_key"]
+        self.secret_key = ready["secret_key"]
+        self.bucket = ready["bucket"]
+
+    def command(self, *line: str) -> Any:
+        full = [self.binary, "--json", *line, "--data-dir", str(self.data_dir)]
+        return json.loads(subprocess.check_output(full, timeout=COMMAND_MAX_S))
+
+
+class VaultaireCluster(Vaultaire):
+    """Three voters with a disk each. With two copies, it has the durability of MinIO's one parity drive."""
+
+    def start(self) -> None:
+        addresses = [f"{LOCALHOST}:{port}" for port in self.ports(3 * NODES)]
+        places = [
+            cluster.Place(addresses[first], addresses[first + 1], addresses[first + 2], self.pin)
+            for first in range(0, 3 * NODES, 3)
+        ]
+        self.data_dir = self.folder / "node-1"
+
+        if self.data_dir.exists():
+            nodes = self._restart(places)
+        else:
+            nodes = cluster.form(self.binary, str(self.folder), NODES, places=places)
+
+        self.processes = [node.process for node in nodes]
+        self.addresses = [node.host for node in nodes]
+        self.command("bucket", "copies", self.bucket, "2")
+
+    def _restart(self, places: list[cluster.Place]) -> list[Any]:
+        """No node is ready without a majority, so all start at once."""
+        nodes = [
+            cluster.Node(self.binary, str(self.folder), number, False, place=place)
+            for number, place in enumerate(places, 1)
+        ]
+        with concurrent.futures.ThreadPoolExecutor(NODES) as pool:
+            list(pool.map(lambda node: node.start(), nodes))
+        return nodes
+
+
+class Minio(Deployment):
+    """One drive for each node, with the default parity."""
+
+    name = "minio"
+
+    def __init__(self, folder: pathlib.Path, cores: str, nodes: int) -> None:
+        super().__init__(folder, cores)
+        self.nodes = nodes
+
+    def start(self) -> None:
+        program = os.path.join(tools.minio(str(self.folder)), "bin", "minio")
+        self.addresses = [f"{LOCALHOST}:{port}" for port in self.ports(self.nodes)]
+        scheme = "http://{}" if self.nodes > 1 else ""
+        drives = [f"{scheme.format(address)}{self.folder}/drive-{n}" for n, address in enumerate(self.addresses)]
+
+        variables = {
+            "MINIO_ROOT_USER": self.access_key,
+            "MINIO_ROOT_PASSWORD": self.secret_key,
+            "MINIO_BROWSER": "off",
+            "MINIO_UPDATE": "off",
+            # Allows drives on the root file system.
+            "MINIO_CI_CD": "on",
+            "HOME": str(self.folder),
+        }
+        for address in self.addresses:
+            self.spawn([program, "server", "--quiet", "--address", address, *drives], variables)
+        self.wait_until_writable()
+
+
+class SeaweedFs(Deployment):
+    """Master, volume server, filer and S3 gateway in one process."""
+
+    name = "seaweedfs"
+
+    def start(self) -> None:
+        program = os.path.join(tools.seaweedfs(str(self.folder)), "bin", "weed")
+        names = [f"{part}.{kind}" for part in ("master", "volume", "filer", "s3") for kind in ("port", "port.grpc")]
+        ports = dict(zip(names, self.ports(len(names)), strict=True))
+        self.addresses = [f"{LOCALHOST}:{ports['s3.port']}"]
+
+        options = {
+            **ports,
+            "dir": self.folder,
+            "ip": LOCALHOST,
+            "ip.bind": LOCALHOST,
+            "master.telemetry": "false",
+            "master.peers": "none",
+            "s3.port.iceberg": 0,
+            "volume.max": 100,
+        }
+        command = [program, "-logtostderr", "server", "-s3", *(f"-{name}={value}" for name, value in options.items())]
+        self.spawn(command, {"AWS_ACCESS_KEY_ID": self.access_key, "AWS_SECRET_ACCESS_KEY": self.secret_key})
+        self.wait_until_writable()

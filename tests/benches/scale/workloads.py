@@ -1,0 +1,96 @@
+"""Runs `vaultaire-load` against a deployment, and compares measurements in interleaved rounds."""
+
+import contextlib
+import dataclasses
+import json
+import pathlib
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Mapping
+
+from deployments import Deployment
+
+CONNECTIONS = 64
+FILL_CONNECTIONS = 128
+FILL_STEP = 50_000
+READ_BYTES = 1 << 20
+
+Figures = dict[str, float]
+
+
+@dataclasses.dataclass
+class Load:
+    program: str
+    cores: str
+    objects: int
+    size_bytes: int
+    seconds: float
+    rounds: int
+
+    def fill(self, server: Deployment) -> None:
+        """Continues where an earlier run has stopped."""
+        record = server.folder / f"objects-of-{self.size_bytes}"
+        filled = int(record.read_text()) if record.exists() else 0
+
+        while filled < self.objects:
+            count = min(FILL_STEP, self.objects - filled)
+            options = ["--operation=put", "--once", f"--first={filled}", f"--connections={FILL_CONNECTIONS}"]
+            figures = self._run(server, "closed", count, options)
+
+            filled += count
+            record.write_text(str(filled))
+            print(f"{server.name}: {filled} objects, {figures['per_second']:.0f}/s", file=sys.stderr)
+
+    def measure(
+        self, server: Deployment, operation: str, order: str = "uniform", keys: int = 0, rate: float = 0
+    ) -> Figures:
+        """Sends requests as fast as they are answered, or at `rate`. PUTs overwrite existing objects."""
+        options = [f"--operation={operation}", f"--order={order}", f"--connections={CONNECTIONS}"]
+        options += [f"--seconds={self.seconds}", f"--seed={time.time_ns()}"]
+        if rate:
+            options.append(f"--rate={rate}")
+        return self._run(server, "open" if rate else "closed", keys or self.objects, options)
+
+    def medians(self, measurements: Mapping[str, Callable[[], Figures]]) -> dict[str, Figures]:
+        """The order alternates, because one server's background work may slow the next one."""
+        found: dict[str, list[Figures]] = {name: [] for name in measurements}
+        for number in range(self.rounds):
+            for name in reversed(list(measurements)) if number % 2 else measurements:
+                found[name].append(measurements[name]())
+
+        return {
+            name: {figure: round(statistics.median(one[figure] for one in rounds), 1) for figure in rounds[0]}
+            for name, rounds in found.items()
+        }
+
+    def _run(self, server: Deployment, loop: str, keys: int, options: list[str]) -> Figures:
+        command = ["taskset", "-c", self.cores, self.program, loop, "--scattered", *options]
+        command += [f"--address={','.join(server.addresses)}", f"--bucket={server.bucket}"]
+        command += [f"--access-key={server.access_key}", f"--secret-key={server.secret_key}"]
+        command += [f"--keys={keys}", f"--size={self.size_bytes}"]
+
+        cpu_seconds = server.cpu_seconds()
+        read_bytes = server.disk_read_bytes()
+        found = json.loads(subprocess.check_output(command))
+        if found["errors"]:
+            raise RuntimeError(f"{server.name}: {found['errors']} requests failed: {found['first_error']}")
+
+        return {
+            "per_second": found["per_second"],
+            "p50_ms": found["p50_us"] / 1000,
+            "p99_ms": found["p99_us"] / 1000,
+            "cpu_us": (server.cpu_seconds() - cpu_seconds) * 1e6 / found["answered"],
+            "disk_read_bytes": (server.disk_read_bytes() - read_bytes) / found["answered"],
+        }
+
+
+def read_into_page_cache(folder: pathlib.Path) -> None:
+    for path in folder.rglob("*"):
+        # Compactions delete files meanwhile.
+        with contextlib.suppress(FileNotFoundError):
+            if path.is_file():
+                with open(path, "rb", buffering=0) as file:
+                    while file.read(READ_BYTES):
+                        pass
