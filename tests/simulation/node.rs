@@ -212,7 +212,7 @@ impl Node {
                 if let Some(why) = self.refusal_of(&registry).await {
                     return self.ends_by_itself(life, &over, &format!("{SUPERSEDED}: {why}"));
                 }
-                let proposer = Proposer::new(Arc::clone(&catalog) as _, Arc::clone(&clock) as _);
+                let proposer = Proposer::of_replicas(Arc::clone(&catalog), Arc::clone(&clock) as _);
                 self.check_rows(&proposer, &groups, report.log_ends).await;
                 let who = (self.id, life);
                 let rot = Arc::clone(&self.world.rot);

@@ -21,6 +21,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::rules::ObjectOwnership;
 use vaultaire_router::limits::IDLE_TIMEOUT;
 use vaultaire_runtime::config::http::ConsoleSettings;
+use vaultaire_runtime::config::memory;
 use vaultaire_runtime::config::settings::{
     ADMIN_PORT, FirstStart, FirstUser, GcSettings, HTTP_PORT, NamedBackend, REGION, RepairSettings,
     S3_PORT, SNAPSHOT_BYTES_PER_SECOND, Settings, Takes, TieringSettings, Tls,
@@ -276,6 +277,7 @@ fn settings(path: &Path, args: &Args) -> Settings {
         replication_requires_remote: false,
         functions_socket: None,
         tiering: TieringSettings::default(),
+        memory_bytes: memory::default_bytes(),
         cache: Some(CacheSettings::default()),
         backup: None,
         access_log: Some(ACCESS_LOG_EVERY),

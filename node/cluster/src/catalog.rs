@@ -6,6 +6,7 @@ pub mod raft;
 mod recent;
 pub mod attempts;
 pub mod commands;
+pub mod bulk;
 pub mod attribution;
 pub mod idempotency;
 pub mod views;

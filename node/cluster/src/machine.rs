@@ -19,6 +19,9 @@ use crate::tables::stream::CHUNK_BYTES;
 /// Memory for recent log entries, which followers and `apply` read soon after they are written.
 const JOURNAL_CACHE_BYTES: u64 = 16 << 20;
 
+/// The upper levels of the tables, and the rows that every request reads, fit into this.
+pub const METADATA_CACHE_BYTES_MIN: u64 = 64 << 20;
+
 pub trait Machine: Debug + Send + Sync {
     /// The disk that the journal writes to.
     fn disk(&self) -> Arc<dyn Disk>;
@@ -35,8 +38,17 @@ pub trait Machine: Debug + Send + Sync {
 }
 
 /// The real machine that this process runs on.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct ThisMachine;
+#[derive(Clone, Copy, Debug)]
+pub struct ThisMachine {
+    /// Memory for the blocks of all tables.
+    pub metadata_cache_bytes: u64,
+}
+
+impl Default for ThisMachine {
+    fn default() -> Self {
+        Self { metadata_cache_bytes: METADATA_CACHE_BYTES_MIN }
+    }
+}
 
 impl Machine for ThisMachine {
     fn disk(&self) -> Arc<dyn Disk> {
@@ -50,7 +62,7 @@ impl Machine for ThisMachine {
     fn tables(&self, directory: &Path) -> Result<Arc<dyn Engine>, Error> {
         files::create_private_dir(directory)
             .map_err(|source| Error::file("create", directory, source))?;
-        Ok(Arc::new(OnDisk::open(directory)?))
+        Ok(Arc::new(OnDisk::open(directory, self.metadata_cache_bytes)?))
     }
 
     fn place(&self) -> Executor {

@@ -32,6 +32,7 @@ use vaultaire_proto::GroupId;
 
 use crate::data_dir::files;
 use crate::error::Error;
+use crate::machine::METADATA_CACHE_BYTES_MIN;
 use crate::runtime::executor::Executor;
 use engine::Engine;
 use on_disk::OnDisk;
@@ -63,7 +64,8 @@ impl Store {
     pub fn open(directory: &Path) -> Result<Self, Error> {
         files::create_private_dir(directory)
             .map_err(|source| Error::file("create", directory, source))?;
-        Self::over(Arc::new(OnDisk::open(directory)?), directory, Executor::Threads)
+        let engine = OnDisk::open(directory, METADATA_CACHE_BYTES_MIN)?;
+        Self::over(Arc::new(engine), directory, Executor::Threads)
     }
 
     /// Uses the tables of `engine`. With `Place::Here`, this must be called in a runtime.

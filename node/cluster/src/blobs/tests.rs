@@ -105,7 +105,8 @@ impl World {
         let address = listener.local_addr().unwrap().to_string();
         let authority = Authority::generate().unwrap();
         let stop = CancellationToken::new();
-        let landing = SnapshotInbox::clear(&ThisMachine, folder.path().join("snapshots")).unwrap();
+        let landing =
+            SnapshotInbox::clear(&ThisMachine::default(), folder.path().join("snapshots")).unwrap();
         let there = Some(Runtime::new().unwrap());
         let world = Self { authority, control, stop, there, folder, _store: store };
         world.row(key::node(THERE), node(THERE, &address, NodePhase::Member)).await;

@@ -9,6 +9,7 @@ use vaultaire_proto::{
     Catalog, CatalogError, Clock, Command, GroupId, Operation, Rejection, RequestId, Response,
 };
 
+use crate::catalog::raft::RaftCatalog;
 use crate::catalog::{attribution, idempotency};
 use crate::error::Error;
 use crate::runtime::random::NodeRng;
@@ -23,6 +24,8 @@ const OUTCOME_WAIT: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 pub struct Proposer {
     catalog: Arc<dyn Catalog>,
+    /// The same catalog, if its rows are on this node.
+    replicas: Option<Arc<RaftCatalog>>,
     clock: Arc<dyn Clock>,
     wait: Duration,
 }
@@ -30,7 +33,16 @@ pub struct Proposer {
 impl Proposer {
     /// The clock sets the expiry of commands.
     pub fn new(catalog: Arc<dyn Catalog>, clock: Arc<dyn Clock>) -> Self {
-        Self { catalog, clock, wait: OUTCOME_WAIT }
+        Self { catalog, replicas: None, clock, wait: OUTCOME_WAIT }
+    }
+
+    /// For a node with metadata, whose maintenance reads many rows at once.
+    pub fn of_replicas(catalog: Arc<RaftCatalog>, clock: Arc<dyn Clock>) -> Self {
+        Self { replicas: Some(Arc::clone(&catalog)), ..Self::new(catalog, clock) }
+    }
+
+    pub(super) fn replicas(&self) -> Option<&RaftCatalog> {
+        self.replicas.as_deref()
     }
 
     /// For calls whose callers are promised an answer within this time.

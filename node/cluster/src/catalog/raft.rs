@@ -14,6 +14,7 @@ use vaultaire_proto::site::change::SiteQuery;
 use vaultaire_proto::state;
 use vaultaire_proto::state::query::answer;
 use vaultaire_proto::state::query::merge::{ListMerge, Listing};
+use vaultaire_proto::tables::Reader;
 use vaultaire_proto::{
     Answer, Catalog, CatalogError, Command, Consistency, GroupId, Operation, Query, Rejection,
     Response,
@@ -79,6 +80,18 @@ impl RaftCatalog {
     async fn view(&self, group: &Replica, consistency: Consistency) -> Result<View, CatalogError> {
         catch_up(group, consistency).await?;
         Ok(group.table.view())
+    }
+
+    /// Reads from one view of a group, on a thread for blocking work.
+    pub(super) async fn read<T: Send + 'static>(
+        &self,
+        group: GroupId,
+        consistency: Consistency,
+        read: impl FnOnce(&dyn Reader) -> T + Send + 'static,
+    ) -> Result<T, CatalogError> {
+        let group = self.group(group)?;
+        let view = self.view(group, consistency).await?;
+        run_blocking(group.table.place(), move || read(&view)).await
     }
 
     /// A planted fault: checks the precondition when proposing, though only `apply` may decide it.

@@ -74,7 +74,7 @@ pub async fn start_by(
         origin,
         peers: Arc::new(PeerPool::new(cluster, NODE, None)),
         directory: Arc::default(),
-        machine: Arc::new(ThisMachine),
+        machine: Arc::new(ThisMachine::default()),
         snapshot_bytes_per_second: u64::MAX,
         succession: None,
     };

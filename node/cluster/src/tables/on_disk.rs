@@ -32,9 +32,6 @@ const MEMTABLE_BYTES: u64 = 16 << 20;
 /// The number of a group's first keyspace. Each installed snapshot gets the next one.
 const FIRST_INSTALL: u64 = 1;
 
-/// Blocks cached in memory for all groups. Only the frequently used metadata should fit.
-const CACHE_BYTES: u64 = 64 << 20;
-
 /// The smallest limit that fjall allows. A higher one only slows a start after a crash.
 const JOURNALS_BYTES_MAX: u64 = 64 << 20;
 
@@ -55,10 +52,12 @@ pub struct OnDisk {
 
 impl OnDisk {
     /// Opens the rows, or creates them if there are none. Blocks on the disk.
-    pub fn open(directory: &Path) -> Result<Self, Error> {
+    pub fn open(directory: &Path, cache_bytes: u64) -> Result<Self, Error> {
         let rows = directory.join("rows");
-        let opened = match open(&rows) {
-            Err(fjall::Error::JournalRecovery(_)) if tail::cut(&rows, directory)? => open(&rows),
+        let opened = match open(&rows, cache_bytes) {
+            Err(fjall::Error::JournalRecovery(_)) if tail::cut(&rows, directory)? => {
+                open(&rows, cache_bytes)
+            }
             opened => opened,
         };
         let database = opened.map_err(|error| engine("opening the tables", &error))?;
@@ -208,11 +207,11 @@ fn pair(row: fjall::Guard) -> TableRow {
 }
 
 /// Waits for the lock, which an ending process or a node just stopped in this one may still have.
-fn open(path: &Path) -> Result<Database, fjall::Error> {
+fn open(path: &Path, cache_bytes: u64) -> Result<Database, fjall::Error> {
     let deadline = Instant::now() + LOCK_WAIT;
     loop {
         let opened = Database::builder(path)
-            .cache_size(CACHE_BYTES)
+            .cache_size(cache_bytes)
             .max_journaling_size(JOURNALS_BYTES_MAX)
             .max_cached_files(Some(super::files_max(machine::open_files_max())))
             .worker_threads(WORKER_THREADS)

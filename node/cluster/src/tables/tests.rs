@@ -17,6 +17,7 @@ use super::table::{Table, Work, WorkResult};
 use super::view::View;
 use super::*;
 use crate::data_dir::recovery_hints;
+use crate::machine::METADATA_CACHE_BYTES_MIN;
 
 const GROUP: GroupId = GroupId(2);
 
@@ -48,7 +49,7 @@ struct Opened {
 }
 
 fn open(folder: &Path) -> (Opened, Arc<Table>) {
-    let engine = OnDisk::open(folder).unwrap();
+    let engine = OnDisk::open(folder, METADATA_CACHE_BYTES_MIN).unwrap();
     let database = engine.database.clone();
     let store = Store::over(Arc::new(engine), folder, Executor::Threads).unwrap();
     let table = store.table(GROUP).unwrap();

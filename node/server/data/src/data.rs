@@ -5,6 +5,7 @@ pub mod brake;
 pub mod limits;
 pub mod parking;
 pub mod source_buckets;
+pub mod versions;
 
 use std::sync::Arc;
 

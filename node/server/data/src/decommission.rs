@@ -4,6 +4,7 @@
 
 pub mod retirement;
 pub mod losses;
+pub mod sole_copies;
 pub mod lost_disk;
 pub mod needed_sources;
 mod survivors;

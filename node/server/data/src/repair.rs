@@ -1,6 +1,6 @@
 //! Repairs copies: replaces those on drained or lost backends, and adds, moves or drops copies
 //! until each bucket has the number and spread that it wants. The shard's leader does this. It
-//! walks over the live blobs of each backend that must be emptied and, again and again, over all
+//! walks over the live blobs of each backend that must be emptied and, in a repeated `census`, over all
 //! others. Every change is a compare-and-set (`state/copy.rs`), so nothing is lost if the worker
 //! restarts or if two of them do the same.
 //!
@@ -10,6 +10,7 @@
 //! copy is good, R1 reads from another region. `rebalance` takes the same steps to even out disks.
 
 mod blob_repair;
+mod census;
 mod damaged;
 pub mod lost_copies;
 mod lost_garbage;
@@ -19,6 +20,7 @@ mod originals;
 pub mod scrub;
 pub mod suspects;
 pub mod rebalance;
+mod walk;
 
 #[cfg(test)]
 mod tests;
@@ -27,41 +29,32 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{StreamExt, stream};
-use tokio::time::Instant;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::Location;
-use vaultaire_proto::row::{BackendState, BlobState, ShardBackend};
+use vaultaire_proto::row::{BackendState, ShardBackend};
 use vaultaire_proto::settle::settle_backend;
 use vaultaire_proto::{BackendId, BlobKey, Consistency, EpochId, GroupId, NodeId, Operation};
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::encryption::ring::KeyRing;
-use vaultaire_runtime::blob_counts::BlobCounts;
-use vaultaire_storage::backoff::Backoff;
 
 use crate::data::DataContext;
-use crate::packs::compaction::Compactor;
 use crate::region_clients::RegionClients;
 use crate::region_clients::holders::Rests;
-use crate::repair::blob_repair::{BackendStates, BlobRepair, RepairOutcome};
+use crate::repair::blob_repair::{BackendStates, RepairContext};
 use crate::repair::damaged::DamagedCopyQueue;
 use crate::repair::fetch::Fetcher;
 use crate::repair::lost_garbage::LostGarbage;
+use crate::repair::walk::{Tally, Walk, WalkProgress};
 
 pub const PAUSE: Duration = Duration::from_secs(1);
 
-/// Blobs per step of a walk, so that no walk waits until another is finished.
+/// Blobs per page of a walk, so that no walk waits until another is finished.
 const PAGE: usize = 512;
 
 const COPIES_IN_FLIGHT: usize = 8;
-
-/// Pause of a walk after a pass that changed nothing, doubled each time.
-const REST_MIN: Duration = Duration::from_secs(5);
-const REST_MAX: Duration = Duration::from_secs(300);
-const BACKOFF: Backoff = Backoff::new(REST_MIN, REST_MAX);
 
 /// Repairs the copies of every shard that this node leads.
 #[derive(Debug)]
@@ -77,37 +70,6 @@ pub struct Repairer {
     paid_drops: Rests<Location>,
     /// The backends that new objects had to do without when this looked last.
     out: BTreeSet<BackendId>,
-}
-
-/// The blobs that a walk covers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Walk {
-    /// Blobs with a copy on a backend that must be emptied.
-    Leave(BackendId),
-    Census,
-}
-
-/// The position of a walk, and the results of the current pass.
-#[derive(Debug)]
-struct WalkProgress {
-    after: Option<Location>,
-    tally: Tally,
-    /// The results of the pass before.
-    last: Tally,
-    /// When the next pass may begin, and how long this pause is. `None` after a pass with changes.
-    rest: Option<(Instant, Duration)>,
-    compactor: Compactor,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Tally {
-    moved: u64,
-    /// Blobs without any readable copy.
-    unreadable: u64,
-    /// Blobs for which no backend can take a copy.
-    without_target: u64,
-    failed: u64,
-    blobs: BlobCounts,
 }
 
 impl Repairer {
@@ -136,7 +98,7 @@ impl Repairer {
         self
     }
 
-    /// Repairs one page of every walk, and what was reported as damaged.
+    /// Gives every walk a turn, and repairs the copies that were reported as corrupt.
     pub async fn step(&mut self, context: &DataContext) {
         self.damaged.step(context, &self.throttle, self.fetcher.as_ref()).await;
         let out = context.targets.out();
@@ -145,7 +107,7 @@ impl Repairer {
         if self.out != out {
             for (_, census) in self.walks.iter_mut().filter(|((_, walk), _)| *walk == Walk::Census)
             {
-                census.rest = None;
+                census.hurry();
             }
         }
         self.out = out;
@@ -189,83 +151,27 @@ impl Repairer {
         let backends: BTreeMap<_, _> = rows.iter().map(|(id, row)| (*id, row.state)).collect();
         if self.backends.get(&shard) != Some(&backends) {
             if let Some(census) = self.walks.get_mut(&(shard, Walk::Census)) {
-                census.rest = None;
+                census.hurry();
             }
             self.backends.insert(shard, backends);
         }
+
+        let repair = RepairContext {
+            context,
+            throttle: &self.throttle,
+            fetcher: self.fetcher.as_ref(),
+            paid_drops: &self.paid_drops,
+            shard,
+            states: &states,
+        };
         for walk in walks {
-            self.repair_page(context, shard, walk, &states).await?;
-        }
-        Ok(())
-    }
+            let progress =
+                self.walks.entry((shard, walk)).or_insert_with(|| WalkProgress::new(walk));
+            let has_moved = progress.advance(repair, &self.damaged.move_sources).await?;
 
-    async fn repair_page(
-        &mut self,
-        context: &DataContext,
-        shard: GroupId,
-        walk: Walk,
-        states: &BackendStates,
-    ) -> Result<(), Error> {
-        let progress = self.walks.entry((shard, walk)).or_insert_with(|| WalkProgress::new(walk));
-        if progress.rest.is_some_and(|(until, _)| until > Instant::now()) {
-            return Ok(());
-        }
-        let catalog = context.proposer.catalog();
-        let page = queries::blobs(catalog, Consistency::Stale, shard, progress.after, PAGE).await?;
-        let in_walk: Vec<_> =
-            page.into_iter().take_while(|(location, _)| walk.covers(*location)).collect();
-        let last = in_walk.last().map(|(location, _)| *location);
-        let (throttle, fetcher) = (&self.throttle, self.fetcher.as_ref());
-        let paid_drops = Some(&self.paid_drops);
-        if walk == Walk::Census {
-            progress.compactor.visit(context, throttle, &in_walk).await;
-        }
-        let repairs = in_walk.into_iter().filter_map(|(copy, row)| {
-            let leaves = states.leaving.contains(&copy.backend);
-            match row.state {
-                BlobState::Live(owner) if leaves == (walk != Walk::Census) => Some(BlobRepair {
-                    context,
-                    throttle,
-                    fetcher,
-                    paid_drops,
-                    shard,
-                    copy,
-                    owner,
-                    states,
-                }),
-                BlobState::Live(_)
-                | BlobState::Pack(_)
-                | BlobState::Garbage { .. }
-                | BlobState::Spent => None,
-            }
-        });
-        let sources = &self.damaged.move_sources;
-        let runs = repairs.map(|repair| async move {
-            let (mut outcome, redundancy) = repair.run().await;
-            if outcome == RepairOutcome::Unreadable {
-                outcome = Box::pin(sources.repair(&repair)).await.unwrap_or(outcome);
-            }
-            (outcome, redundancy)
-        });
-        let runs: Vec<_> = runs.collect();
-        let outcomes: Vec<_> =
-            stream::iter(runs).buffer_unordered(COPIES_IN_FLIGHT).collect().await;
-
-        for (outcome, redundancy) in outcomes {
-            progress.tally.count(outcome);
-            if let Some(redundancy) = redundancy {
-                progress.tally.blobs.count(redundancy);
-            }
-        }
-        match last {
-            Some(last) => progress.after = Some(last),
-            None => {
-                let has_moved = progress.tally.moved > 0;
-                progress.end(shard, walk);
-                // If a copy went to another pool, the next census moves the others after it.
-                if has_moved && let Some(census) = self.walks.get_mut(&(shard, Walk::Census)) {
-                    census.rest = None;
-                }
+            // If a copy went to another pool, the next census moves the others after it.
+            if has_moved && let Some(census) = self.walks.get_mut(&(shard, Walk::Census)) {
+                census.hurry();
             }
         }
         Ok(())
@@ -280,77 +186,6 @@ fn backend_states(rows: &[(BackendId, ShardBackend)]) -> BackendStates {
     BackendStates {
         leaving: of(|state| state != BackendState::Active),
         gone: of(BackendState::is_gone),
-    }
-}
-
-impl Walk {
-    fn covers(self, location: Location) -> bool {
-        match self {
-            Self::Leave(backend) => location.backend == backend,
-            Self::Census => true,
-        }
-    }
-
-    fn start(self) -> Option<Location> {
-        match self {
-            Self::Leave(backend) => Some(first_location(backend)),
-            Self::Census => None,
-        }
-    }
-}
-
-impl WalkProgress {
-    fn new(walk: Walk) -> Self {
-        Self {
-            after: walk.start(),
-            tally: Tally::default(),
-            last: Tally::default(),
-            rest: None,
-            compactor: Compactor::default(),
-        }
-    }
-
-    /// Ends a pass. The next one begins at once if this one had effects, or else after a pause.
-    fn end(&mut self, shard: GroupId, walk: Walk) {
-        self.last = std::mem::take(&mut self.tally);
-        self.last.blobs.shards = u32::from(walk == Walk::Census);
-        let Tally { moved, unreadable, without_target, failed, .. } = self.last;
-        self.after = walk.start();
-        if moved > 0 {
-            tracing::info!(%shard, ?walk, moved, "copies were created, moved or released");
-            self.rest = None;
-            return;
-        }
-        let pause = self.rest.map_or(REST_MIN, |(_, pause)| BACKOFF.after(pause));
-        self.rest = Some((Instant::now() + pause, pause));
-        if unreadable > 0 {
-            tracing::error!(%shard, ?walk, blobs = unreadable,
-                "the last copy of these blobs was on a lost backend; `vaultaire backend losses` lists them");
-        }
-        if without_target > 0 {
-            tracing::warn!(%shard, ?walk, blobs = without_target,
-                "these blobs need another copy, and no backend can store it: their tier, or one \
-                 that accepts new objects, needs a node without a copy, in a separate failure \
-                 domain if the bucket requires that; or a node with a copy is unreachable: start \
-                 it, or remove its disk as lost");
-        }
-        if failed > 0 {
-            tracing::warn!(%shard, ?walk, failed, "some copies could not be moved; will retry");
-        }
-    }
-}
-
-impl Tally {
-    fn count(&mut self, outcome: RepairOutcome) {
-        let count = match outcome {
-            RepairOutcome::NothingToDo => return,
-            // A change by somebody else is progress as well.
-            RepairOutcome::Moved | RepairOutcome::Superseded => &mut self.moved,
-            RepairOutcome::Unreadable => &mut self.unreadable,
-            RepairOutcome::WithoutTarget => &mut self.without_target,
-            RepairOutcome::Failed => &mut self.failed,
-        };
-        *count = count.saturating_add(1);
     }
 }
 

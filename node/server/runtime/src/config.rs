@@ -11,6 +11,7 @@ pub mod file;
 pub mod functions;
 pub mod gc;
 pub mod http;
+pub mod memory;
 pub mod repair;
 pub mod replication;
 pub mod settings;

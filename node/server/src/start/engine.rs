@@ -135,7 +135,9 @@ impl Engine {
             origin,
             peers: Arc::clone(&pool) as _,
             directory: Arc::clone(&directory),
-            machine: Arc::new(ThisMachine),
+            machine: Arc::new(ThisMachine {
+                metadata_cache_bytes: settings.metadata_cache_bytes(),
+            }),
             snapshot_bytes_per_second: settings.snapshot_bytes_per_second,
             succession: succession.map(|succession| succession.generation),
         };
@@ -165,7 +167,7 @@ impl Engine {
             data_dir.note_authority()?;
         }
         stopwatch.lap("journal, tables and groups");
-        let proposer = Proposer::new(catalog, Arc::clone(&clock) as _);
+        let proposer = Proposer::of_replicas(catalog, Arc::clone(&clock) as _);
         // Nothing else sets these two cells, so neither call can fail.
         let _ = for_gateways.set(proposer.clone());
         let support = CommandLevelCheck::new(&proposer, &pool, &about, groups.kinds());
@@ -289,7 +291,8 @@ impl PeerState {
             admitting: Arc::clone(&self.admitting),
         };
         let PeerPort { listener, stop, servers } = port;
-        let landing = SnapshotInbox::clear(&ThisMachine, data_dir.path().join(SNAPSHOTS))?;
+        let landing =
+            SnapshotInbox::clear(&ThisMachine::default(), data_dir.path().join(SNAPSHOTS))?;
         let parts = port::PeerServices {
             calls: PeerHandler {
                 directory: Arc::clone(&self.directory),

@@ -79,6 +79,7 @@ impl LiveSettings {
                 "replication.require_remote",
                 new.replication_requires_remote == old.replication_requires_remote,
             ),
+            ("memory", new.memory_bytes == old.memory_bytes),
             ("cache", new.cache == old.cache),
             ("access_log", new.access_log == old.access_log),
             ("functions.socket", new.functions_socket == old.functions_socket),

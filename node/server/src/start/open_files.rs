@@ -54,8 +54,9 @@ fn raise_limit() -> usize {
 }
 
 fn connections_max(files: usize, disks: usize) -> Result<usize, Error> {
-    let folders = disks.saturating_mul(directories::open_max(files));
-    let reserve = OWN_FILES.saturating_add(tables::files_max(files)).saturating_add(folders);
+    let folders = disks.saturating_mul(directories::folders_open_max(files));
+    let shared = OWN_FILES + tables::files_max(files) + directories::packs_open_max(files);
+    let reserve = shared.saturating_add(folders);
     let connections = files.saturating_sub(reserve) / FILES_PER_CONNECTION;
     if files >= FILES_MIN && connections >= CONNECTIONS_MIN {
         return Ok(connections.min(CONNECTIONS_MAX));
@@ -79,7 +80,9 @@ mod tests {
         assert_eq!(connections_max(usize::MAX, 3).unwrap(), CONNECTIONS_MAX);
         for files in [1024, 4096, 16_384] {
             let connections = connections_max(files, 3).unwrap();
-            let taken = OWN_FILES + tables::files_max(files) + 3 * directories::open_max(files);
+            let of_disks =
+                3 * directories::folders_open_max(files) + directories::packs_open_max(files);
+            let taken = OWN_FILES + tables::files_max(files) + of_disks;
             assert!(connections >= CONNECTIONS_MIN && taken + 2 * connections <= files, "{files}");
         }
     }

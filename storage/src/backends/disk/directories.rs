@@ -14,24 +14,31 @@ use rustix::io::Errno;
 use super::group_sync::GroupSync;
 use super::layout::join;
 
-/// How many folders and packs are kept open, half of each. When there are more folders, all are closed,
-/// and the next use of each costs one fsync per level.
-const OPEN_MAX: usize = 512;
+/// How many folders a disk keeps open. When there are more, all are closed, and the next use of each
+/// costs one fsync per level.
+const FOLDERS_OPEN_MAX: usize = 256;
 
-/// A disk keeps open at most one of them for this many files that the process may open. A journal
-/// that cannot open a file stops its process.
-const OPEN_PART: usize = 16;
+/// How many packs all disks keep open: those of 8 million small objects. Each takes the kernel about 1 KiB.
+const PACKS_OPEN_MAX: usize = 65_536;
 
-/// How many folders and packs one disk keeps open in a process that may open `files` files.
-pub fn open_max(files: usize) -> usize {
-    OPEN_MAX.min(files / OPEN_PART)
+/// One folder or pack stays open for this many files that the process may open. A journal that cannot
+/// open a file stops its process.
+const FOLDERS_PART: usize = 32;
+const PACKS_PART: usize = 8;
+
+/// How many folders one disk keeps open in a process that may open `files` files.
+pub fn folders_open_max(files: usize) -> usize {
+    FOLDERS_OPEN_MAX.min(files / FOLDERS_PART)
 }
 
-/// How many folders it keeps open in this process, and how many packs.
-pub(super) fn open_of_each_max() -> usize {
+/// How many packs all disks of such a process keep open.
+pub fn packs_open_max(files: usize) -> usize {
+    PACKS_OPEN_MAX.min(files / PACKS_PART)
+}
+
+pub(super) fn open_files_limit() -> usize {
     let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-    let files = files.and_then(|files| usize::try_from(files).ok()).unwrap_or(usize::MAX);
-    open_max(files) / 2
+    files.and_then(|files| usize::try_from(files).ok()).unwrap_or(usize::MAX)
 }
 
 /// How often creating a folder is retried because another task removed an empty parent.
@@ -66,7 +73,8 @@ pub struct Directories {
 impl Directories {
     pub fn new(top: OwnedFd) -> Self {
         let top = Arc::new(Folder { descriptor: top, group: GroupSync::default() });
-        Self { top, open: Mutex::default(), making: Mutex::default(), open_max: open_of_each_max() }
+        let open_max = folders_open_max(open_files_limit());
+        Self { top, open: Mutex::default(), making: Mutex::default(), open_max }
     }
 
     /// The folder that contains all others.
@@ -242,9 +250,9 @@ mod tests {
     #[test]
     fn the_cache_of_open_folders_is_bounded() {
         let (_folder, directories) = tree();
-        for number in 0..OPEN_MAX + 10 {
+        for number in 0..FOLDERS_OPEN_MAX + 10 {
             directories.ensure(&format!("n{number}")).unwrap();
         }
-        assert!(directories.open.lock().len() <= OPEN_MAX);
+        assert!(directories.open.lock().len() <= FOLDERS_OPEN_MAX);
     }
 }

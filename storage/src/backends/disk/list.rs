@@ -2,6 +2,7 @@
 //! pass over a folder keeps only the smallest ones that a page can need.
 
 use std::collections::BTreeMap;
+use std::fmt::Write;
 use std::io;
 
 use rustix::fs::AtFlags;
@@ -99,9 +100,14 @@ impl Walk<'_> {
     /// The smallest entries of a folder after `passed`.
     fn smallest(&self, path: &str, passed: Option<&str>, keep: usize) -> io::Result<Entries> {
         let (mut entries, mut packs) = (Entries::new(), Vec::new());
-        let mut offer = |sorted: String, size_bytes| {
-            if passed.is_none_or(|passed| *sorted > *passed) && self.wants(&sorted) {
-                entries.insert(sorted, size_bytes);
+        let mut offer = |sorted: &str, size_bytes| {
+            let is_beyond = |(last, _): (&String, _)| sorted > last.as_str();
+            if entries.len() == keep && entries.last_key_value().is_some_and(is_beyond) {
+                return;
+            }
+
+            if passed.is_none_or(|passed| sorted > passed) && self.wants(sorted) {
+                entries.insert(sorted.to_owned(), size_bytes);
             }
             if entries.len() > keep {
                 entries.pop_last();
@@ -109,13 +115,18 @@ impl Walk<'_> {
         };
         each_entry(self.root.directories.top(), path, |name, is_folder| {
             match sort_text(path, name, is_folder) {
-                Some(sorted) if is_folder || self.view == View::Blobs => offer(sorted, None),
+                Some(sorted) if is_folder || self.view == View::Blobs => offer(&sorted, None),
                 None if !is_folder => {
                     packs.extend(pack::number_in(name).map(|number| (number, join(path, name))))
                 }
                 Some(_) | None => {}
             }
         })?;
+
+        // Earlier packs mostly have smaller keys, so later members are refused without an allocation.
+        packs.sort_unstable();
+        let mut key = format!("{path}/");
+        let folder_bytes = key.len();
 
         for (number, pack) in packs {
             let listed = match self.view {
@@ -126,7 +137,10 @@ impl Walk<'_> {
                 }
             };
             for (number, size_bytes) in listed {
-                offer(format!("{path}/{number}"), Some(size_bytes));
+                key.truncate(folder_bytes);
+                // Writing to a string cannot fail.
+                let _ = write!(key, "{number}");
+                offer(&key, Some(size_bytes));
             }
         }
         Ok(entries)

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use quick_cache::sync::Cache;
 use rustix::fs::{AtFlags, FlockOperation, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 use tokio::sync::Semaphore;
@@ -18,9 +17,10 @@ use tokio::time::timeout;
 use tracing::{info, warn};
 use vaultaire_proto::{BackendId, BackendKey};
 
-use super::directories::{Directories, each_entry, open_of_each_max, open_or_make};
+use super::directories::{Directories, each_entry, open_or_make};
 use super::identity;
 use super::layout::BlobLocation;
+use super::pack::open_packs::OpenPacks;
 use super::pack::writer::PackWriters;
 use super::write_probe::{Failure, Outcome, WriteProbe};
 use crate::backends::identity::{ANY_GENERATION, Claim, Identity, NAME};
@@ -61,8 +61,7 @@ pub struct DiskRoot {
     reads: Arc<Semaphore>,
     pub write_probe: WriteProbe,
     pub packs: PackWriters,
-    /// The packs that were read lately, by their paths. Opening one takes as long as reading from it twice.
-    pub open_packs: Cache<String, Arc<File>>,
+    pub open_packs: OpenPacks,
     /// Held for its lock.
     _lock: File,
 }
@@ -134,7 +133,7 @@ impl DiskRoot {
             reads: Arc::new(Semaphore::new(READS_MAX)),
             write_probe: WriteProbe::default(),
             packs: PackWriters::default(),
-            open_packs: Cache::new(open_of_each_max()),
+            open_packs: OpenPacks::default(),
             _lock: lock,
         }
     }

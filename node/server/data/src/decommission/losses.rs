@@ -6,13 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use futures::{StreamExt, TryStreamExt, stream};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::row::move_source::MoveSource;
 use vaultaire_proto::row::{BackendRow, BlobOwner, BlobRow, BlobState};
 use vaultaire_proto::{BackendId, Consistency, GroupId};
@@ -24,30 +22,20 @@ use vaultaire_runtime::{admin, handlers};
 
 use crate::decommission::DecommissionContext;
 use crate::decommission::needed_sources::NeededSources;
+use crate::decommission::sole_copies::{SoleCopyScan, loss_of};
 use crate::decommission::survivors::{Extent, SurvivorCheck};
-use crate::region_clients::holders::{Holders, Holding, SharedBlob};
-use crate::repair::first_location;
-use crate::repair::move_sources::sources_of;
+use crate::region_clients::holders::Holders;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
 /// How many losses wait for a slow caller before the scan waits too.
-const LOSSES_MAX: usize = 64;
-
-/// How many blobs are looked up at the same time. They share one confirmation of the leader.
-const LOOKUPS_IN_FLIGHT: usize = 64;
+const LOSSES_MAX: usize = 1024;
 
 /// How many of the affected objects an error names.
 const EXAMPLES_MAX: usize = 3;
 
 /// How long a backend may take to identify itself before it counts as unreachable.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
-
-const SOURCE_MAY_EXIST: &str = "the source of a recent move may still exist, and repair uses it for a backend that is declared lost";
-
-const OTHER_COPIES_ARE_BAD: &str = "the other copies are corrupt, missing or unreadable, so this backend may hold the last intact one";
-
-const OTHER_COPY_IS_UNREACHABLE: &str = "another copy is on a backend that cannot be reached, so this backend may hold the last intact one";
 
 const NEW_COPY_IS_BAD: &str =
     "the new copy is corrupt, missing or unreachable, so this backend may hold the last intact one";
@@ -114,9 +102,12 @@ async fn stream_shard(
 ) -> Result<(), Error> {
     let mut scan = SoleCopyScan::new(proposer, shard, backend).await?;
     scan.survivors = Some(survivors);
-    while let Some(page) = scan.page().await? {
-        for loss in losses(&scan, holders, &[backend], page).await? {
-            // A failed send means that the caller has left.
+
+    // The scan ends when its caller leaves, even if there is nothing to send.
+    while !sender.is_closed()
+        && let Some(page) = scan.page().await?
+    {
+        for loss in scan.losses(holders, &[backend], page).await? {
             if sender.send(Ok(loss)).await.is_err() {
                 return Ok(());
             }
@@ -187,10 +178,9 @@ pub async fn only_copies(
             while let Some(page) = scan.page().await? {
                 let copies = page.iter().flat_map(|(_, blob)| &blob.copies);
                 elsewhere.extend(copies.map(|copy| copy.backend));
-                losses(&scan, &holders, going, page)
-                    .await?
-                    .into_iter()
-                    .for_each(|loss| only.count(loss));
+                for loss in scan.losses(&holders, going, page).await? {
+                    only.count(loss);
+                }
             }
         }
     }
@@ -232,155 +222,12 @@ impl OnlyCopies {
     }
 }
 
-/// Reads what one shard has on a backend, page by page.
-pub struct SoleCopyScan<'node> {
-    proposer: &'node Proposer,
-    shard: GroupId,
-    /// The backends where another copy counts.
-    other_backends: BTreeSet<BackendId>,
-    /// `None`: a copy on those backends counts unchecked.
-    survivors: Option<&'node SurvivorCheck>,
-    after: Location,
-}
-
-impl<'node> SoleCopyScan<'node> {
-    /// At first, another copy counts on every backend that is not lost or removed.
-    pub async fn new(
-        proposer: &'node Proposer,
-        shard: GroupId,
-        backend: BackendId,
-    ) -> Result<Self, Error> {
-        let states = queries::shard_backends(proposer.catalog(), FRESH, shard).await?;
-        let other_backends =
-            states.iter().filter(|(id, row)| *id != backend && !row.state.is_gone());
-        let other_backends = other_backends.map(|(id, _)| *id).collect();
-        Ok(Self {
-            proposer,
-            shard,
-            other_backends,
-            survivors: None,
-            after: first_location(backend),
-        })
-    }
-
-    /// The blobs of the next page that have no other copy that counts. `None` at the end.
-    pub async fn page(&mut self) -> Result<Option<Vec<(BlobRow, Blob)>>, Error> {
-        let (catalog, shard, backend) = (self.proposer.catalog(), self.shard, self.after.backend);
-        let page = queries::blobs(catalog, FRESH, shard, Some(self.after), queries::PAGE).await?;
-        let here: Vec<_> =
-            page.into_iter().take_while(|(copy, _)| copy.backend == backend).collect();
-        let Some((last, _)) = here.last() else { return Ok(None) };
-        self.after = *last;
-
-        let scan = &*self;
-        let lookups = here.into_iter().map(|(copy, row)| async move {
-            let Some(blob) = queries::blob_of(catalog, FRESH, shard, copy).await? else {
-                return Ok::<_, Error>(None);
-            };
-            Ok(scan.is_alone(&blob).await.then_some((row, blob)))
-        });
-        let found = stream::iter(lookups.collect::<Vec<_>>()).buffered(LOOKUPS_IN_FLIGHT);
-        Ok(Some(found.try_collect::<Vec<_>>().await?.into_iter().flatten().collect()))
-    }
-
-    async fn is_alone(&self, blob: &Blob) -> bool {
-        let others = self.other_copies(blob);
-        match self.survivors {
-            Some(survivors) => survivors.are_all_unusable(blob, &others).await,
-            None => others.is_empty(),
-        }
-    }
-
-    /// Why the other copies of a blob of [`Self::page`] do not count. Empty: it has none.
-    fn doubt_about(&self, blob: &Blob) -> &'static str {
-        let others = self.other_copies(blob);
-        let is_reachable =
-            |copy: &Location| self.survivors.is_none_or(|check| check.is_reachable(*copy));
-
-        if others.is_empty() {
-            ""
-        } else if others.iter().all(is_reachable) {
-            OTHER_COPIES_ARE_BAD
-        } else {
-            OTHER_COPY_IS_UNREACHABLE
-        }
-    }
-
-    fn other_copies(&self, blob: &Blob) -> Vec<Location> {
-        let counts = |copy: &Location| self.other_backends.contains(&copy.backend);
-        blob.copies.iter().copied().filter(counts).collect()
-    }
-}
-
-/// Says of each blob whose it is, and whether another region has it.
-async fn losses(
-    scan: &SoleCopyScan<'_>,
-    holders: &Holders,
-    going: &[BackendId],
-    page: Vec<(BlobRow, Blob)>,
-) -> Result<Vec<admin::Loss>, Error> {
-    let proposer = scan.proposer;
-    let lookups = page.into_iter().map(|(row, blob)| async move {
-        let shared = match (&row.state, blob.copies.first()) {
-            (BlobState::Live(owner), Some(copy)) => {
-                SharedBlob::of(proposer.catalog(), *copy, owner).await?
-            }
-            (
-                BlobState::Live(_)
-                | BlobState::Pack(_)
-                | BlobState::Garbage { .. }
-                | BlobState::Spent,
-                _,
-            ) => None,
-        };
-        let Some(mut loss) = loss(proposer, row).await? else { return Ok::<_, Error>(None) };
-        scan.doubt_about(&blob).clone_into(&mut loss.doubt);
-        if has_source_elsewhere(proposer, &blob, going).await? {
-            SOURCE_MAY_EXIST.clone_into(&mut loss.doubt);
-        }
-
-        let Some(shared) = shared else { return Ok(Some(loss)) };
-        Ok(Some(match holders.find(&shared).await {
-            Holding::Has(remote) => admin::Loss { remote, ..loss },
-            Holding::Lacks => loss,
-            Holding::Unknown(doubt) => admin::Loss { doubt, ..loss },
-        }))
-    });
-    let found = stream::iter(lookups.collect::<Vec<_>>()).buffered(LOOKUPS_IN_FLIGHT);
-    Ok(found.try_collect::<Vec<_>>().await?.into_iter().flatten().collect())
-}
-
-async fn has_source_elsewhere(
-    proposer: &Proposer,
-    blob: &Blob,
-    going: &[BackendId],
-) -> Result<bool, Error> {
-    let Some(copy) = blob.copies.first() else { return Ok(false) };
-    let sources = sources_of(proposer.catalog(), *copy).await?;
-
-    let holds_copy = |backend| blob.copies.iter().any(|copy| copy.backend == backend);
-    let mut backends = sources.iter().map(|source| source.location.backend);
-    Ok(backends.any(|backend| !holds_copy(backend) && !going.contains(&backend)))
-}
-
 /// The object or part that a live blob belongs to.
 pub async fn loss(proposer: &Proposer, row: BlobRow) -> Result<Option<admin::Loss>, Error> {
     let BlobState::Live(owner) = row.state else { return Ok(None) };
-    let (bucket, key, version_id, upload_id) = match owner {
-        BlobOwner::Version { bucket, key, version } => {
-            (bucket, key, version.to_string(), String::new())
-        }
-        BlobOwner::Part { bucket, key, upload, .. } => {
-            (bucket, key, String::new(), upload.to_string())
-        }
-    };
-    let name = queries::bucket_by_id(proposer.catalog(), Consistency::Stale, bucket).await?;
-    Ok(Some(admin::Loss {
-        bucket: name.map_or_else(|| bucket.to_string(), |row| row.name.to_string()),
-        object_key: key.to_string(),
-        version_id,
-        upload_id,
-        size_bytes: row.size_bytes,
-        ..admin::Loss::default()
-    }))
+    let bucket = owner.bucket();
+    let found = queries::bucket_by_id(proposer.catalog(), Consistency::Stale, bucket).await?;
+
+    let name = found.map_or_else(|| bucket.to_string(), |found| found.name.to_string());
+    Ok(Some(loss_of(&owner, name, row.size_bytes)))
 }

@@ -5,7 +5,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::row::move_source::MoveSource;
-use vaultaire_proto::row::{BackendRow, BackendState};
+use vaultaire_proto::row::{BackendRow, BackendState, BlobState};
 use vaultaire_proto::{BackendId, Consistency};
 
 use crate::decommission::DecommissionContext;
@@ -15,7 +15,7 @@ use crate::repair::first_location;
 const FRESH: Consistency = Consistency::Linearizable;
 
 /// Each of these blobs may be a pack with a thousand sources.
-const PAGE: usize = 64;
+const BLOBS_PER_QUERY: usize = 64;
 
 const LISTED_MAX: usize = 10_000;
 
@@ -53,21 +53,28 @@ impl NeededSources {
             let mut after = first_location(backend);
 
             loop {
-                let page = queries::blobs(catalog, FRESH, shard, Some(after), PAGE).await?;
-                let page = page.into_iter().map(|(location, _)| location);
-                let mut stored: Vec<_> = page.take_while(|one| one.backend == backend).collect();
-                let Some(last) = stored.last() else { break };
+                let mut page =
+                    queries::blobs(catalog, FRESH, shard, Some(after), queries::PAGE).await?;
+                page.retain(|(location, _)| location.backend == backend);
+                let Some((last, _)) = page.last() else { break };
                 after = *last;
 
-                // A live member would name the sources of its pack again.
-                stored.retain(|location| location.in_pack().is_none());
-                let (_, mut successors) =
-                    queries::successors(catalog, FRESH, shard, stored).await?;
-                successors.retain(|one| one.blob.copies.iter().all(|copy| copy.backend != backend));
-                successors.retain(|one| {
-                    one.blob.copies.iter().any(|copy| !going.contains(&copy.backend))
+                // A live blob is no source, and a member would name the sources of its pack again.
+                page.retain(|(location, row)| {
+                    !matches!(row.state, BlobState::Live(_)) && location.in_pack().is_none()
                 });
-                found.add(copies.needed_sources(&successors).await);
+
+                for rows in page.chunks(BLOBS_PER_QUERY) {
+                    let stored = rows.iter().map(|(location, _)| *location).collect();
+                    let (_, mut successors) =
+                        queries::successors(catalog, FRESH, shard, stored).await?;
+                    successors
+                        .retain(|one| one.blob.copies.iter().all(|copy| copy.backend != backend));
+                    successors.retain(|one| {
+                        one.blob.copies.iter().any(|copy| !going.contains(&copy.backend))
+                    });
+                    found.add(copies.needed_sources(&successors).await);
+                }
             }
         }
         Ok(found)

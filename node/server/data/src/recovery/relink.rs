@@ -12,7 +12,7 @@ use vaultaire_proto::row::BackendState;
 use vaultaire_proto::{BackendId, Consistency, GroupId};
 use vaultaire_runtime::workers::WorkerContext;
 
-use crate::decommission::losses::SoleCopyScan;
+use crate::decommission::sole_copies::SoleCopyScan;
 use crate::recovery::RecoveryContext;
 use crate::verify::Options;
 

@@ -33,6 +33,25 @@ pub struct BackendStates {
     pub gone: BTreeSet<BackendId>,
 }
 
+/// What the repairs of one shard have in common.
+#[derive(Clone, Copy)]
+pub struct RepairContext<'step> {
+    pub context: &'step DataContext,
+    pub throttle: &'step Throttle,
+    pub fetcher: Option<&'step Fetcher>,
+    pub paid_drops: &'step Rests<Location>,
+    pub shard: GroupId,
+    pub states: &'step BackendStates,
+}
+
+impl<'step> RepairContext<'step> {
+    pub fn of(self, copy: Location, owner: BlobOwner) -> BlobRepair<'step> {
+        let Self { context, throttle, fetcher, shard, states, .. } = self;
+        let paid_drops = Some(self.paid_drops);
+        BlobRepair { context, throttle, fetcher, paid_drops, shard, copy, owner, states }
+    }
+}
+
 /// The repair of a blob, found by one of its live copies.
 pub struct BlobRepair<'step> {
     pub context: &'step DataContext,
@@ -71,9 +90,30 @@ pub enum RepairOutcome {
     Failed,
 }
 
+#[derive(Clone, Copy, Debug)]
+pub struct Finding {
+    pub outcome: RepairOutcome,
+    /// The blob's redundancy before the repair, for one of its copies only.
+    pub redundancy: Option<Redundancy>,
+}
+
 impl BlobRepair<'_> {
-    /// Also returns the blob's redundancy before the repair, for one of its copies only.
-    pub async fn run(&self) -> (RepairOutcome, Option<Redundancy>) {
+    /// The finding for a blob with a readable copy. `None`: a copy must be added, moved or dropped.
+    pub async fn assess(&self, blob: &Blob) -> Result<Option<Finding>, Error> {
+        let catalog = self.context.proposer.catalog();
+        let bucket =
+            queries::bucket_by_id(catalog, Consistency::Stale, self.owner.bucket()).await?;
+        let copies = bucket.and_then(|row| row.copies).unwrap_or_default();
+
+        Ok(match self.next_action(blob, copies) {
+            Action::Nothing(outcome) => {
+                Some(Finding { outcome, redundancy: self.redundancy(blob) })
+            }
+            Action::Put { .. } | Action::Drop(_) => None,
+        })
+    }
+
+    pub async fn run(&self) -> Finding {
         let failed = |error: Error| {
             tracing::warn!(copy = ?self.copy, %error, "a copy could not be moved");
             RepairOutcome::Failed
@@ -84,10 +124,10 @@ impl BlobRepair<'_> {
         match queries::blob_of(catalog, Consistency::Stale, self.shard, self.copy).await {
             Ok(Some(blob)) => {
                 let redundancy = self.redundancy(&blob);
-                (self.attempt(blob).await.unwrap_or_else(failed), redundancy)
+                Finding { outcome: self.attempt(blob).await.unwrap_or_else(failed), redundancy }
             }
-            Ok(None) => (RepairOutcome::Superseded, None),
-            Err(error) => (failed(error.into()), None),
+            Ok(None) => Finding { outcome: RepairOutcome::Superseded, redundancy: None },
+            Err(error) => Finding { outcome: failed(error.into()), redundancy: None },
         }
     }
 
@@ -103,7 +143,7 @@ impl BlobRepair<'_> {
         Some(self.context.targets.redundancy(&self.context.registry, &held))
     }
 
-    /// The census does this for thousands of blobs a second, and hardly any needs what is boxed.
+    /// The large futures are boxed, because a page has hundreds of these.
     async fn attempt(&self, blob: Blob) -> Result<RepairOutcome, Error> {
         let (catalog, stale) = (self.context.proposer.catalog(), Consistency::Stale);
         let readable = |copy: &Location| !self.states.gone.contains(&copy.backend);

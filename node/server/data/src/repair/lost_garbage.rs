@@ -16,7 +16,8 @@ use vaultaire_storage::backend::BackendKind;
 
 use crate::data::DataContext;
 use crate::garbage::successors::copies::CopyChecker;
-use crate::repair::{BACKOFF, PAGE};
+use crate::repair::PAGE;
+use crate::repair::walk::BACKOFF;
 
 const FRESH: Consistency = Consistency::Linearizable;
 

@@ -17,7 +17,8 @@ use vaultaire_storage::backend::{Backend, BlobAttributes, collect, one_chunk_str
 use vaultaire_storage::backends::memory::Memory;
 use vaultaire_storage::backends::memory::faults::Faults;
 
-use super::{REST_MAX, REST_MIN, Repairer, Walk};
+use super::walk::{REST_MAX, REST_MIN, Walk};
+use super::{PAGE, Repairer};
 use crate::garbage::tests::{add_memory, collect as collect_garbage};
 use crate::world::{SHARD, TestCluster};
 
@@ -342,4 +343,55 @@ async fn a_good_copy_goes_only_if_a_good_one_stays() {
         pool.steps(8).await;
         assert_eq!(pool.live().await.len(), 1, "the one that is left has the right bytes");
     }
+}
+
+/// Objects with the two copies that their bucket wants, on more than two pages.
+async fn large_pool() -> (Pool, u64) {
+    let pool = Pool::new().await;
+    let objects = 2 * PAGE + 10;
+    for number in 0..objects {
+        pool.put(&format!("{number:05}")).await;
+    }
+    (pool, objects as u64)
+}
+
+impl Pool {
+    /// The blobs on two disks, at the end of the last census.
+    fn counted(&self) -> u64 {
+        self.world.context.metrics.blob_counts().by_disks[2]
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_census_with_a_reason_reads_many_pages_in_a_step() {
+    let (mut pool, objects) = large_pool().await;
+    pool.steps(2).await;
+    assert_eq!(pool.counted(), objects, "the first census of a leader");
+
+    pool.put("late").await;
+    pool.steps(3).await;
+    assert_eq!(pool.counted(), objects, "a routine census takes a step for each page");
+    pool.steps(3).await;
+    assert_eq!(pool.counted(), objects + 1);
+
+    pool.put("later").await;
+    pool.world.context.targets.set_away([BackendId(99)].into());
+    pool.steps(2).await;
+    assert_eq!(pool.counted(), objects + 2, "after a change of the backends");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_during_a_census_reaches_the_objects_that_it_has_passed() {
+    let (mut pool, _) = large_pool().await;
+    pool.steps(3).await;
+
+    let short = pool.world.put("!first", BYTES).await;
+    pool.world.context.targets.set_away([BackendId(99)].into());
+    for _without_a_rest in 0..4 {
+        pool.step().await;
+    }
+
+    let catalog = pool.world.context.proposer.catalog();
+    let blob = queries::blob_of(catalog, FRESH, SHARD, short).await.unwrap().unwrap();
+    assert_eq!(blob.copies.len(), 2);
 }

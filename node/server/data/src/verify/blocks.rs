@@ -9,8 +9,8 @@ use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pipeline::blocks::{self, BlockHasher};
 
 use crate::backends::blob_copy::open_copy;
+use crate::data::versions::blobs_of;
 use crate::verify::Verifier;
-use crate::verify::rows::blobs_of;
 
 impl Verifier {
     pub(super) async fn check_block_checksums(&mut self, version: &Version) -> Result<(), Error> {

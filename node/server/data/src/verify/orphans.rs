@@ -16,14 +16,17 @@ use vaultaire_proto::{
 };
 use vaultaire_router::salvage::examination::{Examination, Obstacle};
 use vaultaire_runtime::admin::{FindingKind, VerifyPhase};
-use vaultaire_storage::backend::{Backend, BackendKind, BlobAttributes, RestoreOrder};
+use vaultaire_storage::backend::{
+    Backend, BackendKind, BlobAttributes, LIST_PAGE_MAX, RestoreOrder,
+};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pack::index::PackIndex;
 
 use crate::verify::reunion::Reunion;
 use crate::verify::{Finding, Options, Verifier, imported};
 
-const PAGE: usize = 1000;
+/// Keys per query for their rows.
+const KEYS_PER_QUERY: usize = 1000;
 
 /// For how long an archived blob is restored, so that an operator can examine and salvage it.
 pub const RESTORE_DAYS: u32 = 7;
@@ -48,7 +51,7 @@ impl Verifier {
         let mut after: Option<BackendKey> = None;
         loop {
             self.progress(VerifyPhase::Backends).await?;
-            let page = match backend.list(&prefix, after.as_ref(), PAGE).await {
+            let page = match backend.list(&prefix, after.as_ref(), LIST_PAGE_MAX).await {
                 Ok(page) => page,
                 Err(error) => return self.report_unlisted(backend, &error).await,
             };
@@ -72,7 +75,9 @@ impl Verifier {
                 }
             }
             for (epoch, blobs) in by_epoch {
-                self.check_epoch(backend, epoch, blobs).await?;
+                for some in blobs.chunks(KEYS_PER_QUERY) {
+                    self.check_epoch(backend, epoch, some.to_vec()).await?;
+                }
             }
         }
 

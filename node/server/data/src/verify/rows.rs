@@ -2,10 +2,11 @@
 //! refers to live blobs. Rows are read again before a problem is reported, as they may have
 //! changed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::{StreamExt, stream};
+use vaultaire_cluster::catalog::bulk::BulkReader;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ScanPosition, queries};
 use vaultaire_proto::command::VersionSelector;
@@ -17,6 +18,7 @@ use vaultaire_runtime::grpc::labels::short_backend;
 use vaultaire_storage::pack::TableEntry;
 
 use crate::backends::blob_check::{CopyStatus, RecordedBlob, check_copy, check_pack};
+use crate::data::versions::blobs_of;
 use crate::region_clients;
 use crate::region_clients::holders::SharedBlob;
 use crate::repair::suspects::note_condition;
@@ -225,6 +227,8 @@ impl Verifier {
             let Some((last, _)) = page.last() else { return Ok(()) };
             after = Some(last.clone());
             self.progress(VerifyPhase::Versions).await?;
+
+            let confirmed = self.confirmed_copies(shard, &page).await?;
             for (position, entry) in page {
                 let VersionEntry::Object(version) = entry else { continue };
                 let is_of_clients = self.log_bucket != Some(position.bucket);
@@ -245,9 +249,37 @@ impl Verifier {
                 if is_first_row && is_of_clients {
                     self.check_block_checksums(&version).await?;
                 }
-                self.check_version(&position, version).await?;
+                self.check_version(&position, version, &confirmed).await?;
             }
         }
+    }
+
+    /// The copies of a page whose rows agree with their versions.
+    async fn confirmed_copies(
+        &self,
+        shard: GroupId,
+        page: &[(ScanPosition, VersionEntry)],
+    ) -> Result<BTreeSet<Location>, Error> {
+        let mut named = Vec::new();
+        for (_, entry) in page {
+            let VersionEntry::Object(version) = entry else { continue };
+            for blob in blobs_of(version) {
+                named.extend(blob.copies.iter().map(|copy| (*copy, blob)));
+            }
+        }
+
+        let reader =
+            BulkReader { proposer: &self.proposer, shard, consistency: Consistency::Stale };
+        let rows = reader.blob_rows(named.iter().map(|(copy, _)| *copy).collect()).await?;
+
+        // Two rows of one version may name a copy, and only one of them be wrong.
+        let mut confirmed: BTreeSet<Location> = named.iter().map(|(copy, _)| *copy).collect();
+        for ((copy, blob), row) in named.iter().zip(&rows) {
+            if contradiction(blob, row.as_ref()).is_some() {
+                confirmed.remove(copy);
+            }
+        }
+        Ok(confirmed)
     }
 
     /// Whether no other row counts for this version. The current version of a bucket that is, or
@@ -271,9 +303,10 @@ impl Verifier {
         &mut self,
         position: &ScanPosition,
         version: Version,
+        confirmed: &BTreeSet<Location>,
     ) -> Result<(), Error> {
         for blob in blobs_of(&version) {
-            for location in &blob.copies {
+            for location in blob.copies.iter().filter(|copy| !confirmed.contains(copy)) {
                 let catalog = self.proposer.catalog();
                 let row = queries::blob_row(catalog, Consistency::Stale, *location).await?;
                 let Some(contradiction) = contradiction(blob, row.as_ref()) else { continue };
@@ -314,14 +347,6 @@ impl Verifier {
             selector,
         );
         Ok(found.await?.and_then(VersionEntry::object).filter(|now| now.id == version.id))
-    }
-}
-
-pub(super) fn blobs_of(version: &Version) -> Vec<&Blob> {
-    match &version.body {
-        Body::Whole(blob) => vec![blob],
-        Body::Parts(parts) => parts.iter().map(|part| &part.blob).collect(),
-        Body::Manifest { .. } | Body::Original { .. } => Vec::new(),
     }
 }
 

@@ -23,6 +23,7 @@ use crate::config::cache::CacheSection;
 use crate::config::functions::FunctionsSection;
 use crate::config::gc::{self, Gc};
 use crate::config::http::HttpSection;
+use crate::config::memory;
 use crate::config::repair::RepairSection;
 use crate::config::replication::ReplicationSection;
 use crate::config::settings::{
@@ -60,6 +61,11 @@ pub struct Config {
     /// `[backends]` sections. Default: the only backend.
     #[serde(default)]
     pub write_to: Vec<String>,
+    /// [Memory](../operations/sizing.md#cpu-and-memory) for the node, such as `"4GiB"`, which sizes
+    /// its metadata cache. A lower cgroup limit takes precedence. Default: a quarter of the
+    /// machine's memory.
+    #[serde(default, deserialize_with = "gc::size")]
+    pub memory: Option<ByteSize>,
     /// The S3 API.
     #[serde(default)]
     pub s3: S3,
@@ -417,6 +423,7 @@ impl Config {
             replication_bytes_per_second: self.replication.settle()?,
             functions_socket: self.functions.socket,
             tiering: self.tiering.settle()?,
+            memory_bytes: memory::settle(self.memory)?,
             cache: self.cache.settle(&backends)?,
             access_log: self.access_log.settle()?,
             log_haste: None,

@@ -19,6 +19,7 @@ use vaultaire_storage::config::BackendConfig;
 use vaultaire_storage::config::location::ensure_apart;
 
 use crate::config::http::ConsoleSettings;
+use crate::config::memory;
 use crate::log_clock::TimeLapse;
 
 /// The default number of index shards of a new cluster. It can never be changed.
@@ -82,6 +83,8 @@ pub struct Settings {
     /// None: the node starts a runner of its own.
     pub functions_socket: Option<PathBuf>,
     pub tiering: TieringSettings,
+    /// The memory that the caches are sized for.
+    pub memory_bytes: u64,
     /// `None` if the read cache is disabled.
     pub cache: Option<CacheSettings>,
     /// `None` if the cluster stores no backups by itself.
@@ -282,6 +285,11 @@ fn has_well_known_secret(credentials: &Credentials) -> bool {
 }
 
 impl Settings {
+    pub fn metadata_cache_bytes(&self) -> u64 {
+        let read_cache_bytes = self.cache.as_ref().map_or(0, |cache| cache.memory_bytes);
+        memory::metadata_cache_bytes(self.memory_bytes, read_cache_bytes)
+    }
+
     /// The file that opens all secrets and keys.
     pub fn secrets_path(&self) -> PathBuf {
         self.secrets_file.clone().unwrap_or_else(|| Sealer::path_in(&self.data_dir))
