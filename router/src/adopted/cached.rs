@@ -11,6 +11,7 @@ mod verification;
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use http::header::{CONTENT_LENGTH, CONTENT_RANGE, IF_MATCH, IF_RANGE, RANGE};
@@ -26,7 +27,7 @@ use vaultaire_storage::origin::{self, AnswerBody, OriginRequest, VIA};
 
 use self::description::{CUSTOMER_KEY_PREFIX, Description};
 use self::known::{Knowledge, KnownObjects, ObjectName};
-use self::verification::ExpectedDigest;
+use self::verification::{ExpectedDigest, Verification};
 use super::clients::Origin;
 use super::request;
 use crate::accesses::AccessKind;
@@ -199,11 +200,18 @@ impl CachedGet<'_> {
         _ = origin::whole(first_byte).await;
 
         let read = ReadCache::read_held(Arc::clone(&candidate.hold), self.fetch(&now));
-        let Ok(bytes) = read.await else { return Ok(None) };
+        let Ok(mut bytes) = read.await else { return Ok(None) };
 
+        let content = candidate.content;
+        let is_unverified =
+            candidate.hold.is_shared() && candidate.range == (0..content.size_bytes);
         head.status = self.success_status();
         head.extensions.insert(Hit);
         head.headers = self.headers_of_hit(&head.headers, candidate);
+
+        if is_unverified && let Some(expected) = ExpectedDigest::of(&head.headers) {
+            bytes = self.verification(expected, content).watch(bytes, || false);
+        }
         Ok(Some(Response::from_parts(head, as_answer_body(bytes))))
     }
 
@@ -254,22 +262,28 @@ impl CachedGet<'_> {
     ) -> ByteStream {
         let fetch = self.fetch(&described);
         let Description { content, range, .. } = described;
-        let whole = 0..content.size_bytes;
-        let expected = expected.filter(|_| range == whole);
+        let body = as_byte_stream(body);
+        let Some(expected) = expected.filter(|_| range == (0..content.size_bytes)) else {
+            return self.cache.record(content, range, body, fetch);
+        };
 
-        // The response itself is watched, since any of the reads that share it may be the last one.
-        let mut body = as_byte_stream(body);
-        if let Some(expected) = expected {
-            let cache = Arc::clone(self.cache);
-            let known = Arc::clone(self.known);
-            let name = self.name;
+        // A read that fetches the rest again would have failed without the cache.
+        let has_refetched = Arc::new(AtomicBool::new(false));
+        let noted = Arc::clone(&has_refetched);
+        let noting_fetch: Fetch = Box::new(move |rest| {
+            noted.store(true, Ordering::Relaxed);
+            fetch(rest)
+        });
 
-            body = expected.watch(body, content.size_bytes, move || {
-                known.note_mismatch(name, content);
-                cache.forget(content, &whole);
-            });
-        }
-        self.cache.record(content, range, body, fetch)
+        let bytes = self.cache.record(content, range, body, noting_fetch);
+        let is_own_response = move || !has_refetched.load(Ordering::Relaxed);
+        self.verification(expected, content).watch(bytes, is_own_response)
+    }
+
+    fn verification(&self, expected: ExpectedDigest, content: Content) -> Verification {
+        let cache = Arc::clone(self.cache);
+        let known = Arc::clone(self.known);
+        Verification { expected, cache, known, name: self.name, content }
     }
 
     /// An origin sends checksums only with a whole object, so the revalidation has none.

@@ -42,6 +42,11 @@ struct Register {
 }
 
 impl Hold {
+    /// Whether its bytes come from the response to another read.
+    pub fn is_shared(&self) -> bool {
+        self.fill.is_some()
+    }
+
     /// Gives the response back if there is no room for all of its bytes.
     pub(super) fn of_response(
         cache: &Arc<ReadCache>,

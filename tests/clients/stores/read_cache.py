@@ -32,11 +32,17 @@ class Proxy(stores.Witness):
     """Flips one bit of the response to the next GET of a blob or adopted object if `corrupts` is set."""
 
     corrupts = False
+    # Whether that response also ends early.
+    truncates = False
 
     def serve(self, request, forward):
         answer = forward()
         if self.corrupts and request.command == "GET" and re.search("/w/|/data/", request.path):
             self.corrupts = False
+            if self.truncates:
+                half = answer.body[: len(answer.body) // 2]
+                request.wfile.write(stores.head_of(answer) + bytes([half[0] ^ 1]) + half[1:])
+                return
             answer = answer._replace(body=answer.body[:-1] + bytes([answer.body[-1] ^ 1]))
         request.wfile.write(stores.head_of(answer) + answer.body)
 
@@ -251,19 +257,29 @@ def corruption_is_not_repeated(node, source):
 
         node.read(key, body, headers)
         node.read(key, body[-5000:], {"range": "bytes=-5000"})
+    node.take_ranges()
 
     # One corrupt response may reach the client that it was fetched for, but none that shares it.
-    source.write("data/shared", body)
+    share_corrupt_response(node, source, "data/shared", wrong_max=1)
+    node.proxy.truncates = True
+    share_corrupt_response(node, source, "data/truncated", wrong_max=0)
+    node.proxy.truncates = False
+
+
+def share_corrupt_response(node, source, key, wrong_max):
+    body = payload(2 * MIB, key)
+    source.write(key, body)
+
     node.proxy.corrupts = True
     node.proxy.before = lambda *_: time.sleep(LATENCY_S)
     with concurrent.futures.ThreadPoolExecutor(READERS) as pool:
-        outcomes = list(pool.map(lambda _: download(node, "data/shared"), range(READERS)))
+        outcomes = list(pool.map(lambda _: download(node, key), range(READERS)))
     node.proxy.before = lambda *_: None
 
-    check(not node.proxy.corrupts, "the shared response was not corrupted")
+    check(not node.proxy.corrupts, f"{key}: the response was not corrupted")
     wrong = sum(outcome not in (None, body) for outcome in outcomes)
-    check(wrong <= 1, f"{wrong} clients received a complete response with wrong bytes")
-    node.read("data/shared", body)
+    check(wrong <= wrong_max, f"{key}: {wrong} clients received a complete response with wrong bytes")
+    node.read(key, body)
     node.take_ranges()
 
 

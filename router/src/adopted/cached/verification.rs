@@ -1,12 +1,18 @@
 //! Compares a whole object that enters the cache with the origin's own digest of it. Without that, one
-//! corrupt response would be served to every retry.
+//! corrupt response would be served to every retry, and to every read that shares it.
 
-use futures::TryStreamExt;
+use std::sync::Arc;
+
+use futures::StreamExt;
 use http::HeaderMap;
 use vaultaire_proto::object::ChecksumAlgorithm;
 use vaultaire_storage::backend::ByteStream;
+use vaultaire_storage::cache::ReadCache;
+use vaultaire_storage::cache::piece::Content;
+use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 
+use super::known::{KnownObjects, ObjectName};
 use crate::checksum::{self, AnnouncedChecksum};
 use crate::custody::etag_in;
 
@@ -18,8 +24,7 @@ pub struct ExpectedDigest {
 }
 
 impl ExpectedDigest {
-    /// `None`: the response has no digest of the whole object. Not every ETag of this form is an MD5,
-    /// so a mismatch must not fail the read.
+    /// `None`: the response has no digest of the whole object.
     pub fn of(headers: &HeaderMap) -> Option<Self> {
         let is_composite = headers.get(CHECKSUM_TYPE).is_some_and(|kind| kind == "COMPOSITE");
         if !is_composite
@@ -31,52 +36,86 @@ impl ExpectedDigest {
         let etag = etag_in(headers).filter(|etag| etag.parts == 0)?;
         Some(Self { algorithm: ChecksumAlgorithm::Md5, value: etag.md5.to_vec() })
     }
+}
 
-    /// Calls `on_mismatch` before the last bytes are passed on, so a retry already avoids the cache.
-    /// Calls it again when the body is dropped, and those bytes have entered the cache.
+/// One read of a whole object that is not verified yet.
+pub struct Verification {
+    pub expected: ExpectedDigest,
+    pub cache: Arc<ReadCache>,
+    pub known: Arc<KnownObjects>,
+    pub name: ObjectName,
+    pub content: Content,
+}
+
+/// Removes the object from the cache when it is dropped, unless all of its bytes were right.
+struct Unverified {
+    verification: Verification,
+    /// `None` after the last byte.
+    digests: Option<Box<Digests>>,
+    left_bytes: u64,
+    has_matched: bool,
+}
+
+impl Verification {
+    /// After a mismatch, later reads avoid the cache. This read fails in place of its last chunk,
+    /// unless `is_own_response` says that its client would get the same bytes without a cache. Not
+    /// every ETag that looks like an MD5 is one, so such a read must succeed.
     pub fn watch(
         self,
-        body: ByteStream,
-        size_bytes: u64,
-        on_mismatch: impl Fn() + Send + 'static,
+        bytes: ByteStream,
+        is_own_response: impl Fn() -> bool + Send + 'static,
     ) -> ByteStream {
-        let md5 = self.algorithm == ChecksumAlgorithm::Md5;
-        let algorithms = Algorithms { md5, ..checksum::algorithms(Some(self.algorithm)) };
-        let mut digests = Some(Box::new(Digests::new(algorithms)));
-        let mut left_bytes = size_bytes;
-        let mut alarm = Alarm { on_mismatch, is_raised: false };
+        let algorithm = self.expected.algorithm;
+        let md5 = algorithm == ChecksumAlgorithm::Md5;
+        let algorithms = Algorithms { md5, ..checksum::algorithms(Some(algorithm)) };
 
-        Box::pin(body.inspect_ok(move |chunk| {
-            if let Some(digests) = &mut digests {
-                digests.update(chunk);
-            }
-            left_bytes = left_bytes.saturating_sub(chunk.len() as u64);
+        let mut unverified = Unverified {
+            digests: Some(Box::new(Digests::new(algorithms))),
+            left_bytes: self.content.size_bytes,
+            has_matched: false,
+            verification: self,
+        };
 
-            let Some(complete) = digests.take_if(|_| left_bytes == 0) else { return };
-            let found = checksum::value_of(self.algorithm, &complete.finish());
-            if found.as_ref() != Some(&self.value) {
-                alarm.raise();
+        Box::pin(bytes.map(move |chunk| {
+            let chunk = chunk?;
+            if unverified.ends_wrong_with(&chunk) && !is_own_response() {
+                let source = "the object does not match its checksum at the source".into();
+                return Err(StorageError::Body { source });
             }
+            Ok(chunk)
         }))
     }
-}
 
-struct Alarm<F: Fn()> {
-    on_mismatch: F,
-    is_raised: bool,
-}
-
-impl<F: Fn()> Alarm<F> {
-    fn raise(&mut self) {
-        self.is_raised = true;
-        (self.on_mismatch)();
+    fn evict(&self) {
+        self.cache.forget(self.content, &(0..self.content.size_bytes));
     }
 }
 
-impl<F: Fn()> Drop for Alarm<F> {
+impl Unverified {
+    fn ends_wrong_with(&mut self, chunk: &[u8]) -> bool {
+        if let Some(digests) = &mut self.digests {
+            digests.update(chunk);
+        }
+        self.left_bytes = self.left_bytes.saturating_sub(chunk.len() as u64);
+
+        let is_complete = self.left_bytes == 0;
+        let Some(digests) = self.digests.take_if(|_| is_complete) else { return false };
+        let Verification { expected, known, name, content, .. } = &self.verification;
+        let found = checksum::value_of(expected.algorithm, &digests.finish());
+
+        self.has_matched = found.as_ref() == Some(&expected.value);
+        if !self.has_matched {
+            known.note_mismatch(*name, *content);
+            self.verification.evict();
+        }
+        !self.has_matched
+    }
+}
+
+impl Drop for Unverified {
     fn drop(&mut self) {
-        if self.is_raised {
-            (self.on_mismatch)();
+        if !self.has_matched {
+            self.verification.evict();
         }
     }
 }
