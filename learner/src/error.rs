@@ -19,8 +19,8 @@ pub enum Error {
     )]
     MostGarbage { path: String, garbage: u64, lines: u64, found: String, why: &'static str },
     #[error(
-        "{path}: {lines} lines have a number such as 12.000, whose separator may mark thousands or \
-         a fraction; export the log again without thousands separators"
+        "{path}: {lines} lines have a number such as 12.000 or an unquoted 12,000, whose separator \
+         is ambiguous; export the log again without thousands separators"
     )]
     AmbiguousNumbers { path: String, lines: u64 },
     #[error("{path} is empty: there is nothing to simulate")]

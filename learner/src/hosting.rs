@@ -115,7 +115,10 @@ impl Hosting {
         }
 
         notes.extend(size_change(&workload));
-        if workload.spans.request_days < PARTIAL_DAYS_SHARE * workload.days as f64 {
+        notes.extend(long_pause(&workload));
+
+        let logged_days = workload.spans.request_days.min(workload.spans.storage_days);
+        if logged_days < PARTIAL_DAYS_SHARE * workload.days as f64 {
             let partial = "The log begins or ends within a day. This table uses its own duration; \
                            the other amounts count whole days, and are therefore lower.";
             notes.push(partial.to_owned());
@@ -145,6 +148,22 @@ impl Hosting {
             None => Ok(option),
         }
     }
+}
+
+/// A log from one monthly job to the next has two runs in one month, and nothing tells whether they recur.
+fn long_pause(workload: &Workload<'_>) -> Option<String> {
+    let spans = workload.spans;
+    let is_long = spans.pause_days >= 2.0 && spans.pause_days * 4.0 > spans.request_days;
+
+    is_long.then(|| {
+        let excess_percent = spans.pause_days / spans.request_days * 100.0;
+        format!(
+            "The log has no reads for {:.0} of its {}. If the reads recur at that interval, requests \
+             and egress may be overstated by up to {excess_percent:.0} %: use a longer log before you choose.",
+            spans.pause_days,
+            days(workload.days)
+        )
+    })
 }
 
 /// A warning if the averages of the log are far from the present.

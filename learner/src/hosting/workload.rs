@@ -50,6 +50,8 @@ pub struct Spans {
     /// Storage is charged until the midnight after the last request.
     pub storage_days: f64,
     pub request_days: f64,
+    /// The longest time between two reads.
+    pub pause_days: f64,
 }
 
 impl Spans {
@@ -62,7 +64,13 @@ impl Spans {
 
         let request_s = logged_s.clamp(DAY_S, window.days() * DAY_S);
         let storage_s = window.until_s.saturating_sub(window.from_s).max(1);
+
+        let hours = has_reads_by_hour.iter().enumerate().filter(|(_, has_reads)| **has_reads);
+        let hours: Vec<usize> = hours.map(|(hour, _)| hour).collect();
+        let pause_hours = hours.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0);
+
         Self {
+            pause_days: pause_hours as f64 * HOUR_S as f64 / DAY_S as f64,
             storage_days: storage_s as f64 / DAY_S as f64,
             request_days: request_s as f64 / DAY_S as f64,
         }

@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::logs::bounded::{BoundedReader, RECORD_BYTES_MAX};
 use crate::logs::builder::{LogBuilder, excerpt};
 use crate::logs::input::{Input, PROGRESS_LINES};
-use crate::logs::numbers::NumberFormat;
+use crate::logs::numbers::{AMBIGUOUS, NumberFormat};
 
 /// The comma comes first, as a header of a single column has no separator to be found by.
 const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
@@ -213,6 +213,10 @@ pub fn read_rows(
             RowKind::Text => {
                 let taken = match header.fits(&row) {
                     true => take(&row, log),
+                    // Such lines have the largest sizes, so a bill without them would be far too low.
+                    false if rejoined(&row, header).is_some_and(|row| take(&row, log).is_ok()) => {
+                        Err(AMBIGUOUS)
+                    }
                     false if header.count() == 6 => Err("it does not have six columns"),
                     false => Err("its column count differs from the header"),
                 };
@@ -231,6 +235,30 @@ pub fn read_rows(
             report();
         }
     }
+}
+
+/// The row with the columns of the header, if thousands separators without quotes explain its surplus.
+/// The result may be wrong: in `1,200,300` either comma may end a column.
+fn rejoined(row: &StringRecord, header: &Header) -> Option<StringRecord> {
+    if header.separator != b',' {
+        return None;
+    }
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+
+    let mut surplus = row.len().checked_sub(header.count())?;
+    let mut cells: Vec<String> = Vec::new();
+    let mut is_after_group = false;
+    for text in row {
+        match cells.last_mut() {
+            Some(number) if surplus > 0 && is_after_group && is_digits(text) && text.len() == 3 => {
+                number.push_str(text);
+                surplus -= 1;
+            }
+            Some(_) | None => cells.push(text.to_owned()),
+        }
+        is_after_group = is_digits(text) && text.len() <= 3;
+    }
+    (surplus == 0).then(|| StringRecord::from(cells))
 }
 
 /// The beginning of a row, for messages.

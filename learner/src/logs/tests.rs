@@ -177,6 +177,21 @@ fn a_log_whose_numbers_stay_ambiguous_is_refused() {
 }
 
 #[test]
+fn separators_without_quotes_are_refused_and_a_comma_in_a_key_is_not() {
+    let folder = Folder::new();
+    let read_with = |name: &str, line: &str| {
+        let clean = "100,b,a,PUT,155,\n101,b,a,GET,155,155\n102,b,a,GET,155,155";
+        read(&folder.file(name, format!("{}\n{clean}\n{line}\n", csv::HEADER).as_bytes()))
+    };
+
+    let grouped = read_with("grouped.csv", "103,b,c,PUT,5,368,709,120,");
+    assert!(matches!(grouped, Err(Error::AmbiguousNumbers { lines: 1, .. })));
+
+    let of_key = read_with("key.csv", "103,b,c,d,GET,155,155");
+    assert_eq!(of_key.unwrap().stats.garbage, 1);
+}
+
+#[test]
 fn integers_in_another_column_do_not_make_a_fraction_thousands() {
     let folder = Folder::new();
     let read_lines = |name: &str, lines: &str| {
