@@ -43,7 +43,11 @@ pub fn apply(savings: &mut Savings, book: &Book, buckets: &[TieredBucket], days:
             let difference = shares.get(&bucket.id).copied().unwrap_or(0) - estimate.total;
 
             // Where charges are missing, the estimate is a lower bound.
-            let paid = if store.is_complete { difference } else { difference.max(0) };
+            let paid = if store.is_complete {
+                difference.saturating_add(storage_elsewhere(book, store, bucket, estimate))
+            } else {
+                difference.max(0)
+            };
 
             // What the hot tier has cost beyond its estimate is no effect of tiering.
             let all_hot = if store.tier == bucket.hot_tier {
@@ -104,8 +108,29 @@ fn unlogged_storage(
     estimate: Estimate,
 ) -> i64 {
     let live_storage = store.accounts.get(&bucket.id).map_or(0, |account| account.live_storage);
-    let unlogged = i128::from((live_storage - estimate.storage).max(0));
+    in_hot_tier(book, store, bucket, (live_storage - estimate.storage).max(0))
+}
 
+/// If the log places objects in a store that holds nothing of their bucket, it has missed a drain. The
+/// objects are still stored, so they are charged as hot.
+fn storage_elsewhere(
+    book: &Book,
+    store: &StoreDay,
+    bucket: &TieredBucket,
+    estimate: Estimate,
+) -> i64 {
+    let account = store.accounts.get(&bucket.id);
+    let holds_bytes = account.is_some_and(|account| account.billed_byte_seconds > 0);
+    if holds_bytes || store.tier == bucket.hot_tier {
+        return 0;
+    }
+
+    in_hot_tier(book, store, bucket, estimate.storage)
+}
+
+/// Converts a storage charge of the store to the price of the hot tier.
+fn in_hot_tier(book: &Book, store: &StoreDay, bucket: &TieredBucket, storage: i64) -> i64 {
     let price = book.tiers[store.class].storage.0.max(1);
-    i64::try_from(unlogged.saturating_mul(bucket.hot_storage.0) / price).unwrap_or(i64::MAX)
+    let converted = i128::from(storage).saturating_mul(bucket.hot_storage.0) / price;
+    i64::try_from(converted).unwrap_or(i64::MAX)
 }

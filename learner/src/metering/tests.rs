@@ -188,6 +188,13 @@ fn noncurrent_versions_count_on_both_sides_and_dead_space_on_one() {
 }
 
 #[test]
+fn objects_that_have_left_a_store_without_a_note_are_charged_as_hot() {
+    let records = records(ByBucket::new(), ByBucket::new());
+    let estimate = Estimate { storage: 4_000_000, total: 4_000_000 };
+    assert_eq!(changes(&records, "hot", estimate), [(0, 20_000_000 - 4_000_000), (0, 0)]);
+}
+
+#[test]
 fn a_key_tells_what_remains_of_the_minimum_duration() {
     let mut times = WriteTimes::default();
     for (hours, generation, applied) in [(0, 1, 100), (4, 1, 200), (240, 2, 50)] {

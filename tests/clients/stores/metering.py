@@ -337,6 +337,30 @@ def removal_keeps_costs(node, bucket):
     equal([tier["tier"] for tier in ledger["tiers"] if tier["objects"]], ["hot"] * 2, "the tiers with objects")
 
 
+def minio_metered_drain(case):
+    """A drain is a move for the ledger, also after the store is activated again. A return costs only its bucket."""
+    node = Metered(case)
+    node.begin("aws-us-east-1")
+    here = node.here
+    returned = node.bucket(BUCKET)
+    idle = node.bucket("idle")
+
+    for bucket in (returned, idle):
+        bucket.write("a", payload(4 * MIB))
+        node.move(bucket, "a", "cloud")
+    node.plan()
+
+    node.move(returned, "a", "hot")
+    paid = {name: ledger["paid"] for name, ledger in node.plan()["buckets"].items()}
+    retrieval = node.proxy.bill["retrieval"]
+    check(paid[idle.name] < retrieval / 2, f"the idle bucket pays for a retrieval of {retrieval}: {paid}")
+
+    here.cli("backend", "drain", "cloud", "--wait")
+    here.cli("backend", "activate", "cloud")
+    check(not here.cli("explain", f"s3://{idle.name}/a")["moves_to"], "a drained object is said to be moving")
+    equal({tier["tier"] for tier in node.plan()["tiers"] if tier["objects"]}, {"hot"}, "the tiers with objects")
+
+
 def minio_metered_buckets(case):
     """A bucket pays for reads of its noncurrent versions, and a prefix for the unused space in its packs."""
     node = Metered(case)

@@ -20,6 +20,7 @@ mod originals;
 pub mod scrub;
 pub mod suspects;
 pub mod rebalance;
+mod tier_notes;
 mod walk;
 
 #[cfg(test)]

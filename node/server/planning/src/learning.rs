@@ -41,6 +41,7 @@ use vaultaire_learner::bill::pricing::TierStep;
 use vaultaire_learner::live::quote::{Quote, quotes};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::SetTiering;
+use vaultaire_proto::command::shard_of;
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::{Bucket, Tiering};
@@ -323,8 +324,18 @@ async fn explain(
     held.dedup();
     let sent = version.tiered.as_ref();
     let receiving = stock::receiving_tiers(&rows);
-    let moves_to =
+    let mut moves_to =
         sent.filter(|sent| held != [sent.tier.clone()] && receiving.contains(sent.tier.as_str()));
+
+    // A drain may have taken the object out of that tier after its move had ended.
+    if let Some(transition) = moves_to.map(|sent| sent.transition) {
+        let shard = shard_of(bucket.id, &key, catalog.cluster().shards);
+        let next =
+            queries::transitions(catalog, FRESH, shard, transition.saturating_sub(1), 1).await?;
+        let is_pending = next.rows.first().is_some_and(|(number, _)| *number == transition);
+        moves_to = moves_to.filter(|_| is_pending);
+    }
+
     let since = sent.map_or(version.modified, |sent| sent.since);
     let in_log = |time| ctx.planner.notes.clock.of(time).0 / 1000;
     // Of an object on its way it is not known when it came to where it is. It was there no

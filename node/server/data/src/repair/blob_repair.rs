@@ -23,6 +23,7 @@ use crate::backends::condition::{CopyCondition, inspect, is_in_cloud};
 use crate::data::DataContext;
 use crate::region_clients::holders::{Holding, Rests};
 use crate::repair::fetch::Fetcher;
+use crate::repair::tier_notes::note_replacement;
 
 /// Backends that must not keep copies, as the shard knows them.
 #[derive(Debug)]
@@ -340,6 +341,7 @@ impl BlobRepair<'_> {
             false => put,
         };
         let size_bytes = put.blob.size_bytes;
+        let replaced = put.replaces.then_some(put.beside.backend);
         let new = Location { backend: to, key: lease.key };
         let put = PutCopy { blob: Blob { copies: vec![new], ..put.blob }, ..put };
         let committed = context.proposer.commit(self.shard, Operation::PutCopy(put)).await;
@@ -348,6 +350,12 @@ impl BlobRepair<'_> {
             Response::Done => {
                 steps::reach(steps::CrashPoint::CopyAdded);
                 context.metrics.copy_moved(size_bytes);
+
+                if let Some(former) = replaced
+                    && let Err(error) = note_replacement(context, &self.owner, former, new).await
+                {
+                    tracing::warn!(%error, "the ledger may miss the move of a copy to another tier");
+                }
                 Ok(RepairOutcome::Moved)
             }
             // `Unknown`: a retry after a lost answer. The next pass sees what the command did.

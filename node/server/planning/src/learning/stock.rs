@@ -11,7 +11,7 @@ use vaultaire_learner::objects::source::Handle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
 use vaultaire_proto::row::{BackendRow, BackendState};
-use vaultaire_proto::{BackendId, BucketId, Consistency, TimeMs, VersionId};
+use vaultaire_proto::{BackendId, BucketId, Catalog, Consistency, GroupId, TimeMs, VersionId};
 use vaultaire_runtime::log_clock::LogClock;
 
 pub const INVENTORY_HEADER: &str = "Bucket,Key,Size,LastModifiedDate\n";
@@ -54,8 +54,16 @@ pub async fn take(
     for shard in proposer.shards() {
         // The first page waits until this node has applied all that was committed before.
         let (mut after, mut consistency) = (None, Consistency::Linearizable);
+        let mut oldest_before = oldest_move(catalog, consistency, shard).await?;
         loop {
             let page = queries::versions(catalog, consistency, shard, after, queries::PAGE).await?;
+
+            // A move may begin or end while the page is read.
+            let oldest_after = oldest_move(catalog, Consistency::Stale, shard).await?;
+            let moves =
+                PendingMoves { receiving: &receiving, oldest: oldest_before.min(oldest_after) };
+            oldest_before = oldest_after;
+
             // The current versions of all keys come first; the rows after them are not needed.
             after = page.last().map(|(last, _)| last.clone()).filter(|last| last.version.is_none());
             consistency = Consistency::Stale;
@@ -64,7 +72,7 @@ pub async fn take(
                 let VersionEntry::Object(version) = entry else { return None };
                 let (bucket, key) =
                     (*buckets.get(&position.bucket)?, position.key.as_str().to_owned());
-                Some(StockedObject { bucket, key, ..stocked(version, &tiers, &receiving, clock) })
+                Some(StockedObject { bucket, key, ..stocked(version, &tiers, moves, clock) })
             });
             let objects: Vec<_> = objects.collect();
             sorter = blocking::change(sorter, |sorter| {
@@ -79,8 +87,25 @@ pub async fn take(
     blocking::run(|| sorter.finish()).await
 }
 
-/// The tiers that a move can still arrive in. A drain takes the copies out of any other tier, while
-/// their versions still name it.
+/// Tells which moves of a shard can still arrive. A drain takes copies out of a tier, while their
+/// versions still name it.
+#[derive(Clone, Copy)]
+struct PendingMoves<'a> {
+    receiving: &'a HashSet<&'a str>,
+    /// All transitions with lower numbers have ended.
+    oldest: u64,
+}
+
+async fn oldest_move(
+    catalog: &dyn Catalog,
+    consistency: Consistency,
+    shard: GroupId,
+) -> Result<u64, Error> {
+    let first = queries::transitions(catalog, consistency, shard, 0, 1).await?;
+    Ok(first.rows.first().map_or(u64::MAX, |(number, _)| *number))
+}
+
+/// The tiers that a move can arrive in.
 pub fn receiving_tiers(rows: &[BackendRow]) -> HashSet<&str> {
     rows.iter().filter(|row| row.state == BackendState::Active).map(BackendRow::tier).collect()
 }
@@ -88,7 +113,7 @@ pub fn receiving_tiers(rows: &[BackendRow]) -> HashSet<&str> {
 fn stocked(
     version: Version,
     tiers: &HashMap<BackendId, String>,
-    receiving: &HashSet<&str>,
+    moves: PendingMoves<'_>,
     clock: LogClock,
 ) -> StockedObject {
     let in_log = |time: TimeMs| clock.of(TimeMs(time.0 / 1000 * 1000)).0 / 1000;
@@ -100,10 +125,12 @@ fn stocked(
         .and_then(|archived| archived.restore)
         .filter(|restore| !restore.is_underway);
 
-    // The time of a drain is not recorded, so the ledger charges the present tier from the last move on.
+    // If the note of a drain is missing, the ledger charges the present tier from the last move on.
     let held = common_tier(&version.body, tiers);
     let sent = version.tiered.map(|sent| {
-        let drained_to = held.clone().filter(|_| !receiving.contains(sent.tier.as_str()));
+        let may_arrive =
+            sent.transition >= moves.oldest && moves.receiving.contains(sent.tier.as_str());
+        let drained_to = held.clone().filter(|_| !may_arrive);
         (in_log(sent.since), drained_to.unwrap_or(sent.tier))
     });
 

@@ -47,16 +47,11 @@ impl Attribution<'_> {
         }
 
         for ((tier, blob), traffic) in journal.traffic {
-            let row = match blob {
-                Some(blob) => self.row(&tier, blob, deadline).await,
+            let bucket = match blob {
+                Some(blob) => self.bucket(&tier, blob, deadline).await,
                 None => None,
             };
-            self.add(
-                &mut sums,
-                &tier,
-                row.as_ref().map_or(SHARED, bucket_of),
-                &of_traffic(traffic),
-            );
+            self.add(&mut sums, &tier, bucket.unwrap_or(SHARED), &of_traffic(traffic));
         }
         sums
     }
@@ -94,6 +89,22 @@ impl Attribution<'_> {
 
         let billed = u128::from(billed_bytes(class, size_bytes));
         Usage { early_byte_seconds: billed * u128::from(remaining_s), ..Usage::default() }
+    }
+
+    /// The reads that cause or make a move are counted after it, when their blob is already garbage.
+    /// It is then the source of a move, which names its bucket.
+    async fn bucket(&self, tier: &str, key: BlobKey, deadline: Instant) -> Option<u64> {
+        let row = self.row(tier, key, deadline).await?;
+        if !matches!(row.state, BlobState::Garbage { .. }) {
+            return Some(bucket_of(&row));
+        }
+
+        let stored = Location { backend: *self.stores.backends.get(tier)?, key }.stored();
+        let catalog = self.objects.proposer.catalog();
+        let lookup = queries::successors(catalog, Consistency::Stale, key.shard, vec![stored]);
+
+        let (_, successors) = timeout_at(deadline, lookup).await.ok()?.ok()?;
+        successors.first().map(|one| one.source.bucket.0)
     }
 
     /// None: there is no row, or it could not be read before the deadline.
