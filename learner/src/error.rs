@@ -20,7 +20,8 @@ pub enum Error {
     MostGarbage { path: String, garbage: u64, lines: u64, found: String, why: &'static str },
     #[error(
         "{path}: {lines} lines have a number such as 12.000 or an unquoted 12,000, whose separator \
-         is ambiguous; export the log again without thousands separators"
+         is ambiguous; export the log again without thousands separators, and with quotes around \
+         fields that contain commas"
     )]
     AmbiguousNumbers { path: String, lines: u64 },
     #[error("{path} is empty: there is nothing to simulate")]

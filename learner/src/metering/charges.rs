@@ -58,7 +58,7 @@ pub struct StoreDay {
 pub struct Account {
     pub charges: Vec<Charge>,
     pub billed_byte_seconds: u128,
-    /// The part of the storage charge that is for live bytes.
+    /// The part of the storage charge that is for live bytes without a copy elsewhere.
     pub live_storage: i64,
 }
 
@@ -160,7 +160,8 @@ impl StorePrices {
             let storage = storage.times(self.ticks_per_second(day));
             account.charges.extend(self.to_charges(&[(Kind::Storage, class, storage)])?);
 
-            let live = self.rent(self.book.tiers[class].storage, sums.live_bytes, day);
+            let sole_bytes = sums.live_bytes.saturating_sub(sums.extra_bytes);
+            let live = self.rent(self.book.tiers[class].storage, sole_bytes, day);
             account.live_storage = rounded(&self.book, live)?;
         }
         Ok(accounts)

@@ -55,6 +55,8 @@ pub struct Stored {
     pub billed_bytes: u128,
     /// Of versions and parts that still exist.
     pub live_bytes: u128,
+    /// The part of those that also has a copy on another backend, and so has not left its tier.
+    pub extra_bytes: u128,
 }
 
 /// The scans of one day. Each result holds until the next one, also across days without a record.
@@ -131,6 +133,7 @@ impl Stored {
         self.stored_bytes += other.stored_bytes * times;
         self.billed_bytes += other.billed_bytes * times;
         self.live_bytes += other.live_bytes * times;
+        self.extra_bytes += other.extra_bytes * times;
     }
 }
 

@@ -40,7 +40,13 @@ fn cold<T>(buckets: impl IntoIterator<Item = (u64, T)>) -> ByBucket<T> {
 
 fn gibs(billed: u64, live: u64) -> Stored {
     let bytes = u128::from(billed * GIB);
-    Stored { blobs: 1, stored_bytes: bytes, billed_bytes: bytes, live_bytes: (live * GIB).into() }
+    Stored {
+        blobs: 1,
+        stored_bytes: bytes,
+        billed_bytes: bytes,
+        live_bytes: (live * GIB).into(),
+        extra_bytes: 0,
+    }
 }
 
 fn gets(gets: u64) -> Usage {
@@ -185,6 +191,13 @@ fn noncurrent_versions_count_on_both_sides_and_dead_space_on_one() {
     let records = records(ByBucket::new(), cold([(1, gibs(90, 60))]));
     let estimate = Estimate { storage: 4_000_000, total: 4_000_000 };
     assert_eq!(changes(&records, "hot", estimate), [(20_000_000, 8_000_000), (0, 0)]);
+}
+
+#[test]
+fn a_further_copy_of_a_hot_object_costs_and_saves_nothing() {
+    let extra = Stored { extra_bytes: (30 * GIB).into(), ..gibs(30, 30) };
+    let records = records(ByBucket::new(), cold([(1, extra)]));
+    assert_eq!(changes(&records, "hot", Estimate::default()), [(0, 4_000_000), (0, 0)]);
 }
 
 #[test]

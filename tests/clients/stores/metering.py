@@ -418,6 +418,31 @@ def stop_without_quorum(node):
     check(not unsaved.exists(), "stored usage stays in the data directory")
 
 
+def one_copy_in_the_cloud(node):
+    """A drain without a spare disk puts one of three copies into the next tier, which is no move of the object."""
+    here = node.here
+    here.stop()
+    for server in here.nodes:
+        config = pathlib.Path(server.config)
+        config.write_text(re.sub(r"write_to = .*", 'write_to = ["hot", "cloud"]', config.read_text()))
+    here.start()
+
+    bucket = node.bucket("split")
+    here.cli("bucket", "copies", bucket.name, 3)
+    bucket.write("a", payload(8 * MIB))
+    eventually(lambda: node.plan()["buckets"][bucket.name]["all_hot"], "the object in the ledger")
+    before = node.plan()["buckets"][bucket.name]
+
+    here.cli("backend", "drain", "hot@3", "--wait")
+    equal(here.cli("explain", f"s3://{bucket.name}/a")["tiers"], ["cloud", "hot"], "the tiers of the copies")
+    after = node.plan()["buckets"][bucket.name]
+    check(after["all_hot"] <= after["paid"], f"a copy in the cloud saves money: {before}, then {after}")
+
+    [hot] = [tier for tier in node.plan()["tiers"] if tier["tier"] == "hot" and tier["objects"]]
+    equal(hot["objects"], 1, "the objects that are priced as hot")
+    here.cli("backend", "activate", "hot@3")
+
+
 def plan_with_another_hot_tier(node):
     first, second, third = node.here.nodes
     config = pathlib.Path(second.config)
@@ -437,5 +462,5 @@ def minio_metered_cluster(case):
     node.begin(node.here.file("ours.toml", BOOK))
 
     stop_without_quorum(node)
-    node.plan()
+    one_copy_in_the_cloud(node)
     plan_with_another_hot_tier(node)

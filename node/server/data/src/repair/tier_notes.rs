@@ -33,7 +33,15 @@ pub async fn note_replacement(
     let current =
         queries::version(catalog, Consistency::Linearizable, *bucket, key.clone(), None).await?;
     let Some(version) = current.and_then(VersionEntry::object) else { return Ok(()) };
-    if !blobs_of(&version).first().is_some_and(|blob| blob.copies.contains(&new)) {
+    let blobs = blobs_of(&version);
+    let Some(first) = blobs.first().filter(|blob| blob.copies.contains(&new)) else {
+        return Ok(());
+    };
+
+    // An object with copies in several tiers must not be priced in the cheaper one.
+    let mut copies = first.copies.iter();
+    let has_arrived = copies.all(|copy| tier_of(copy.backend) == Some(tier));
+    if !has_arrived && context.targets.hot_tier().as_deref() != Some(tier) {
         return Ok(());
     }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use vaultaire_cluster::catalog::bulk::BulkReader;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_data::accesses::objects::InternalBucket;
@@ -149,6 +150,22 @@ async fn count(
                     buckets.entry(bucket_of(row)).or_default().add_times(&stored, 1);
                 }
             }
+
+            // A repair or a drain may put one of several copies into a store. Packs hold whole moves.
+            page.retain(|(location, row)| {
+                location.in_pack().is_none() && matches!(row.state, BlobState::Live(_))
+            });
+            let reader =
+                BulkReader { proposer: &objects.proposer, shard, consistency: Consistency::Stale };
+            let blobs =
+                reader.blobs_of(page.iter().map(|(location, _)| *location).collect()).await?;
+
+            for ((_, row), blob) in page.iter().zip(blobs) {
+                if blob.is_some_and(|blob| blob.copies.len() > 1) {
+                    buckets.entry(bucket_of(row)).or_default().extra_bytes +=
+                        u128::from(row.size_bytes);
+                }
+            }
         }
     }
     Ok(buckets)
@@ -172,6 +189,7 @@ fn of_row(location: Location, row: &BlobRow, class: Option<&Tier>) -> Option<Sto
         stored_bytes: row.size_bytes.into(),
         billed_bytes: billed.into(),
         live_bytes: live_bytes.into(),
+        extra_bytes: 0,
     })
 }
 
