@@ -71,7 +71,7 @@ fn task_for(
 
     let key = position.key.clone();
     let owner = BlobOwner::Version { bucket: position.bucket, key, version: version.id };
-    Some(Task { copy, owner, size_bytes: blob.size_bytes })
+    Some(Task { copy, owner })
 }
 
 /// The current version of a key that is or was versioned has two rows, of which one counts.

@@ -32,10 +32,6 @@ pub const BACKOFF: Backoff = Backoff::new(REST_MIN, REST_MAX);
 const URGENT_TURN: Duration = Duration::from_millis(250);
 const URGENT_PAGES_MAX: usize = 256;
 
-/// Small copies mostly wait for syncs and for the log, which commits many at once.
-const SMALL_COPIES_IN_FLIGHT: usize = 32;
-const SMALL_BYTES_MAX: u64 = 256 << 10;
-
 /// The blobs that a walk covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Walk {
@@ -49,7 +45,6 @@ pub enum Walk {
 pub struct Task {
     pub copy: Location,
     pub owner: BlobOwner,
-    pub size_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -122,9 +117,15 @@ impl WalkProgress {
 
         let until = Instant::now() + URGENT_TURN;
         for _ in 0..URGENT_PAGES_MAX {
+            let moved_before = self.tally.moved;
             let is_full = self.repair_page(repair, sources).await?;
             if self.blob_rows == Cursor::Ended && self.versions == Cursor::Ended {
                 return Ok(self.end(repair.shard));
+            }
+
+            // Copies compete with clients for disks and for the log, so only the search is faster.
+            if self.tally.moved > moved_before {
+                break;
             }
 
             let is_urgent = self.urgent_passes > 0 || self.tally.moved > 0;
@@ -193,15 +194,12 @@ impl WalkProgress {
             let is_of_upload = matches!(owner, BlobOwner::Part { .. });
 
             let is_covered = self.walk != Walk::Census || is_staying && is_of_upload;
-            is_covered.then_some(Task { copy, owner, size_bytes: row.size_bytes })
+            is_covered.then_some(Task { copy, owner })
         });
         Ok((tasks.collect(), is_full))
     }
 
     async fn run(&mut self, repair: RepairContext<'_>, sources: &MoveSources, tasks: Vec<Task>) {
-        let are_small = tasks.iter().all(|task| task.size_bytes <= SMALL_BYTES_MAX);
-        let in_flight = if are_small { SMALL_COPIES_IN_FLIGHT } else { COPIES_IN_FLIGHT };
-
         let runs = tasks.into_iter().map(|task| async move {
             let repair = repair.of(task.copy, task.owner);
             let mut finding = repair.run().await;
@@ -213,7 +211,7 @@ impl WalkProgress {
         });
         let runs: Vec<_> = runs.map(Box::pin).collect();
 
-        let mut findings = stream::iter(runs).buffer_unordered(in_flight);
+        let mut findings = stream::iter(runs).buffer_unordered(COPIES_IN_FLIGHT);
         while let Some(finding) = findings.next().await {
             self.tally.count(finding);
         }
