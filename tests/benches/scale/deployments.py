@@ -1,6 +1,7 @@
 """The servers to measure. Each keeps its data and its ports in one folder, so that a later run can continue."""
 
 import concurrent.futures
+import ctypes
 import json
 import os
 import pathlib
@@ -19,12 +20,27 @@ READY_MAX_S = 120
 STOP_MAX_S = 120
 COMMAND_MAX_S = 3600
 LOCALHOST = "127.0.0.1"
+# In a container, MinIO refuses loopback addresses for a cluster. This one exists only in our namespace.
+OWN_HOST = "192.0.2.1"
+CLONE_NEWNET = 0x40000000
+
+
+def enter_own_network(folder: pathlib.Path) -> None:
+    """Moves this process into a new network namespace. MinIO must be installed before that."""
+    tools.minio(str(folder))
+
+    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET):
+        raise OSError(ctypes.get_errno(), "the cluster benchmark needs root for a network namespace")
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    subprocess.run(["ip", "address", "add", f"{OWN_HOST}/32", "dev", "lo"], check=True)
 
 
 class Deployment:
     """One or more processes that serve a bucket."""
 
     name: str
+    # Whether its failed requests are counted, instead of ending the benchmark.
+    may_fail = True
     access_key: str = cluster.ACCESS_KEY
     secret_key: str = cluster.SECRET_KEY
     bucket: str = cluster.BUCKET
@@ -103,6 +119,7 @@ class Deployment:
 
 class Vaultaire(Deployment):
     name = "vaultaire"
+    may_fail = False
 
     def __init__(self, folder: pathlib.Path, cores: str, binary: str) -> None:
         super().__init__(folder, cores)
@@ -171,8 +188,9 @@ class Minio(Deployment):
         self.nodes = nodes
 
     def start(self) -> None:
-        program = os.path.join(tools.minio(str(self.folder)), "bin", "minio")
-        self.addresses = [f"{LOCALHOST}:{port}" for port in self.ports(self.nodes)]
+        program = os.path.join(tools.minio(str(self.folder.parent)), "bin", "minio")
+        host = OWN_HOST if self.nodes > 1 else LOCALHOST
+        self.addresses = [f"{host}:{port}" for port in self.ports(self.nodes)]
         scheme = "http://{}" if self.nodes > 1 else ""
         drives = [f"{scheme.format(address)}{self.folder}/drive-{n}" for n, address in enumerate(self.addresses)]
 

@@ -15,6 +15,7 @@ from deployments import Deployment
 CONNECTIONS = 64
 FILL_CONNECTIONS = 128
 FILL_STEP = 50_000
+FILL_FAILURES_MAX = 5
 READ_BYTES = 1 << 20
 
 Figures = dict[str, float]
@@ -33,12 +34,21 @@ class Load:
         """Continues where an earlier run has stopped."""
         record = server.folder / f"objects-of-{self.size_bytes}"
         filled = int(record.read_text()) if record.exists() else 0
+        failures = 0
 
         while filled < self.objects:
             count = min(FILL_STEP, self.objects - filled)
             options = ["--operation=put", "--once", f"--first={filled}", f"--connections={FILL_CONNECTIONS}"]
             figures = self._run(server, "closed", count, options)
 
+            # SeaweedFS fails requests while it creates volumes.
+            if figures["errors"]:
+                failures += 1
+                if failures > FILL_FAILURES_MAX:
+                    raise RuntimeError(f"{server.name} keeps failing: see {server.folder}/log")
+                continue
+
+            failures = 0
             filled += count
             record.write_text(str(filled))
             print(f"{server.name}: {filled} objects, {figures['per_second']:.0f}/s", file=sys.stderr)
@@ -74,11 +84,12 @@ class Load:
         cpu_seconds = server.cpu_seconds()
         read_bytes = server.disk_read_bytes()
         found = json.loads(subprocess.check_output(command))
-        if found["errors"]:
+        if found["errors"] and not server.may_fail:
             raise RuntimeError(f"{server.name}: {found['errors']} requests failed: {found['first_error']}")
 
         return {
             "per_second": found["per_second"],
+            "errors": found["errors"],
             "p50_ms": found["p50_us"] / 1000,
             "p99_ms": found["p99_us"] / 1000,
             "cpu_us": (server.cpu_seconds() - cpu_seconds) * 1e6 / found["answered"],
