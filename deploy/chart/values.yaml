@@ -84,7 +84,6 @@ monitoring:
   # connects to pod addresses, so give at least `serverName`.
   tlsConfig: {}
 
-# A memory request in Mi or Gi also sizes the metadata cache, unless `config.memory` is set.
 resources:
   requests:
     cpu: 250m

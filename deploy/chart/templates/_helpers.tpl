@@ -68,10 +68,6 @@ the program refuses. Strings, numbers and lists of them are written alike in JSO
 {{- if .Values.tlsSecret -}}
 {{- $_ := set $config.s3 "tls" (dict "cert_file" "tls/tls.crt" "key_file" "tls/tls.key") -}}
 {{- end -}}
-{{- $requested := dig "requests" "memory" "" (.Values.resources | default dict) | toString -}}
-{{- if regexMatch "^([0-9]{3,}Mi|[1-9][0-9]*Gi)$" $requested -}}
-{{- $_ := set $config "memory" (printf "%sB" $requested) -}}
-{{- end -}}
 {{- $config = mergeOverwrite $config (deepCopy .Values.config) -}}
 {{- $accessKey := dig "first" "access_key" "" $config -}}
 {{- if has (lower $accessKey) (list "accesskey" "admin" "akiaiosfodnn7example" "minio" "minioadmin" "root" "rustfsadmin" "test" "vaultaire") -}}
