@@ -5,6 +5,7 @@
 //! ```text
 //! day         the input of a plan
 //! terms       copies, the speed of restores and egress -> the prices of one bucket
+//! copies      the number of copies on past days
 //! placed      recorded moves -> the tier of an object, and its costs so far
 //! proposals   an object and its forecast -> a move; all moves -> those that the budgets cover
 //! in_place    the same for a bucket whose store makes the moves
@@ -18,6 +19,7 @@
 
 pub mod day;
 pub mod terms;
+pub mod copies;
 pub mod compared;
 pub mod placed;
 pub mod proposals;
@@ -50,7 +52,7 @@ use crate::live::placed::{Place, during, now};
 use crate::live::proposals::{Proposal, Proposals, Stake};
 use crate::live::savings::{MOVES_MAX, Savings};
 use crate::live::terms::Terms;
-use crate::live::totals::{Stock, Totals};
+use crate::live::totals::{MovedVersion, Stock, Totals};
 use crate::logs::{ObjectName, Renewal};
 use crate::model::forecaster::{Learnt, Training};
 use crate::model::{self, train, weights};
@@ -229,13 +231,20 @@ impl<'a> Task<'a> {
                 |renewal: &&Renewal| (life.from_s..life.until_s).contains(&renewal.at_s);
             let renewals: Vec<Renewal> =
                 object.renewals.iter().filter(is_within).copied().collect();
-            let charge =
-                |done, ledger| placed::charge((mover, prices), life, done, (window, ledger));
+            let charge_unmoved =
+                |ledger| placed::charge((mover, prices), life, (&[], &[]), (window, ledger));
             totals.owed += if moves.is_empty() {
-                charge((&[], &[]), totals.unmoved.for_bucket(bucket))
+                charge_unmoved(totals.unmoved.for_bucket(bucket))
             } else {
-                charge((&[], &[]), totals.all_hot.for_bucket(bucket));
-                charge((moves, &renewals), totals.paid.for_bucket(bucket))
+                charge_unmoved(totals.all_hot.for_bucket(bucket));
+
+                let book = self.day.book;
+                let mut meter = MovedVersion {
+                    paid: totals.paid.for_bucket(bucket),
+                    avoided: totals.avoided.for_bucket(bucket),
+                    hot_tick: book.rent(book.hot_tier().storage, life.size_bytes),
+                };
+                placed::charge((mover, prices), life, (moves, &renewals), (window, &mut meter))
             };
             if let Some(compared) = &self.rules {
                 compared.charge(prices, rules, (life, *name), &mut totals.compared);

@@ -43,6 +43,16 @@ pub struct Ledger<'a> {
     pub restores: BTreeMap<usize, u64>,
     /// The rest of the minimum stays at the end, which is in no line.
     pub owed: ExactAmount,
+    /// By bucket and tier.
+    pub other_copies: BTreeMap<(u32, usize), Vec<OtherCopies>>,
+}
+
+/// Days on which the number of copies differed from the one in the prices.
+#[derive(Clone, Debug)]
+pub struct OtherCopies {
+    pub days: Range<u64>,
+    pub actual: u32,
+    pub priced: u32,
 }
 
 /// One kind of charge in one tier of one bucket on one day.
@@ -67,6 +77,7 @@ impl<'a> Ledger<'a> {
             transitions: 0,
             restores: BTreeMap::new(),
             owed: ExactAmount::ZERO,
+            other_copies: BTreeMap::new(),
         }
     }
 
@@ -97,6 +108,8 @@ impl<'a> Ledger<'a> {
         for ((bucket, tier, kind), account) in &self.accounts {
             let (mut month, mut sum, mut billed) = (None, ExactAmount::ZERO, NanoUsd(0));
             let mut in_a_tick = ExactAmount::ZERO;
+            let other_copies =
+                self.other_copies.get(&(*bucket, *tier)).filter(|_| grows_with_copies(*kind));
             for index in 0..self.days {
                 let DayChange { paid, change } = account.day(index);
                 let day = self.first_day + index as u64;
@@ -108,8 +121,14 @@ impl<'a> Ledger<'a> {
                 let ticks = self.ticks.between(day * DAY_S, (day + 1) * DAY_S);
                 sum += paid + in_a_tick.times(ticks);
                 let until_now = self.book.rounded(sum).ok_or(Error::TooLarge)?;
-                let amount = NanoUsd(until_now.0 - billed.0);
+                let mut amount = NanoUsd(until_now.0 - billed.0);
                 billed = until_now;
+
+                let mut periods = other_copies.into_iter().flatten();
+                if let Some(other) = periods.find(|other| other.days.contains(&day)) {
+                    let for_all = amount.0.saturating_mul(other.actual.into());
+                    amount = NanoUsd(for_all / i128::from(other.priced.max(1)));
+                }
                 if amount.0 != 0 {
                     each(BillLine { bucket: *bucket, tier: *tier, kind: *kind, day, amount });
                 }
@@ -132,6 +151,20 @@ impl<'a> Ledger<'a> {
     fn ticks_within_day(&self, day: u64, time: &Range<u64>) -> i128 {
         let (from_s, to_s) = (time.start.max(day * DAY_S), time.end.min((day + 1) * DAY_S));
         if from_s < to_s { self.ticks.between(from_s, to_s) } else { 0 }
+    }
+}
+
+fn grows_with_copies(kind: ChargeKind) -> bool {
+    match kind {
+        ChargeKind::Storage
+        | ChargeKind::Transitions
+        | ChargeKind::EarlyDelete
+        | ChargeKind::Monitoring => true,
+        // Requests include the PUT of each copy, which costs the same with and without tiering.
+        ChargeKind::Requests
+        | ChargeKind::Retrieval
+        | ChargeKind::RestoreCopy
+        | ChargeKind::Egress => false,
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use vaultaire_proto::BucketId;
 use vaultaire_proto::prices::Book;
 
+use crate::live::copies::CopyHistory;
 use crate::live::in_place::WayUp;
 use crate::live::terms::Terms;
 use crate::model::network::Ensemble;
@@ -23,6 +24,8 @@ pub struct BucketRules {
     pub budget: i64,
     pub risked: i64,
     pub terms: Terms,
+    /// Empty: past days had the copies of the terms.
+    pub past_copies: CopyHistory,
     /// What moved before has moved by itself, whatever the terms say of packs.
     pub packed_since_s: u64,
     /// None: all its objects are in one shard.

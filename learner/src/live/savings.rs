@@ -69,9 +69,9 @@ pub type Estimates = BTreeMap<(String, String, u64), Estimate>;
 /// What the access log says that a bucket has cost in a cloud backend on one day.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Estimate {
-    pub storage: i64,
-    /// Including `storage`.
     pub total: i64,
+    /// What one copy of the bytes that the log places there would have cost in the hot tier.
+    pub avoided: i64,
 }
 
 /// How far a demonstration has come, whose time and traffic are made up.

@@ -2,12 +2,14 @@
 //! there, how fast they are restored, and whether its bytes pay for leaving it. A price book has the
 //! prices of one copy.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::exact::ExactAmount;
 use vaultaire_proto::prices::{Book, Tier};
+
+use crate::live::copies::{self, Copies};
 
 /// What is said wherever sizes and amounts of a cluster are shown.
 pub const COPIES_COUNTED: &str =
@@ -22,8 +24,7 @@ pub const TO_CLIENTS: &str = "clients";
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Terms {
-    /// By the name of the tier. Tiers that are not named keep one copy.
-    pub copies: BTreeMap<String, u32>,
+    pub copies: Copies,
     /// As S3 calls it. An archive that lacks this speed restores at that of the book.
     pub speed: Option<String>,
     /// The tiers that are no disks of nodes. Each read and each move sends their bytes to a node.
@@ -35,7 +36,7 @@ pub struct Terms {
 
 impl Terms {
     pub fn copies_in(&self, tier: &str) -> u32 {
-        self.copies.get(tier).copied().unwrap_or(1)
+        copies::in_tier(&self.copies, tier)
     }
 
     /// The book by which an object of the bucket is priced with all its copies.

@@ -18,6 +18,7 @@ use crate::bill::decisions::{Decision, DecisionKind, RecordingOptions, TierMove}
 use crate::bill::pricing::TierStep;
 use crate::bill::simulate::{self, Options};
 use crate::error::Error;
+use crate::live::copies::{Copies, CopyHistory};
 use crate::live::day::{BucketRules, Day};
 use crate::live::proposals::{Proposal, Proposals};
 use crate::live::quote::quotes;
@@ -450,6 +451,10 @@ fn what_is_no_end_of_a_log_is_refused() {
 
 /// A gigabyte in each of three buckets moves to a tier on day 1, and is read there on day 40.
 fn paid_by_terms(tier: &str, terms: [Terms; 3]) -> Savings {
+    paid_by_rules(tier, terms.map(|terms| BucketRules { terms, ..watched(&books::builtin()) }))
+}
+
+fn paid_by_rules(tier: &str, rules: [BucketRules; 3]) -> Savings {
     let mut text = format!("{}\n", csv::HEADER);
     for bucket in ["a", "b", "c"] {
         for (day, operation) in [(0, "PUT"), (40, "GET")] {
@@ -459,7 +464,6 @@ fn paid_by_terms(tier: &str, terms: [Terms; 3]) -> Savings {
     let (log, book) = (read_text(&text), books::builtin());
     let moved = vec![TierStep { at_s: START_S + DAY_S, tier: book.tier(tier).unwrap() }];
     let placed = (0..3).map(|object| (object, moved.clone())).collect();
-    let rules = terms.map(|terms| BucketRules { terms, ..watched(&book) });
     let buckets = log.names.buckets.iter().cloned().zip(rules).collect();
     planned(&day((&log, &book), &buckets, &placed, START_S + 60 * DAY_S)).savings
 }
@@ -485,6 +489,35 @@ fn every_copy_is_stored_and_written_and_one_is_read() {
     // The read costs $0.03 for the gigabyte, and $0.01 for a thousand requests.
     let [one, two, _] = ["a", "b", "c"].map(|name| savings.buckets[name].paid - 30_010_000);
     assert!(two.abs_diff(2 * one) <= 10, "{one} {two}");
+}
+
+#[test]
+fn a_change_of_copies_leaves_past_savings_unchanged() {
+    let changed = |before: u32, after: u32| {
+        let in_hot_tier = |count| Copies::from([("STANDARD".to_owned(), count)]);
+        let mut past_copies = CopyHistory::default();
+        past_copies.record(START_S / DAY_S, &in_hot_tier(before));
+        past_copies.record(START_S / DAY_S + 60, &in_hot_tier(after));
+
+        let terms = Terms { copies: in_hot_tier(after), ..Terms::default() };
+        BucketRules { terms, past_copies, ..watched(&books::builtin()) }
+    };
+    let savings = paid_by_rules("GLACIER_IR", [changed(2, 2), changed(2, 3), changed(2, 1)]);
+
+    let saved = |name: &str| savings.buckets[name].all_hot - savings.buckets[name].paid;
+    for name in ["b", "c"] {
+        assert!(saved(name).abs_diff(saved("a")) <= 100, "{:?}", savings.buckets);
+    }
+}
+
+#[test]
+fn estimates_tell_the_hot_price_of_the_bytes_in_a_store() {
+    let rules = in_stores(&books::builtin());
+    let savings = paid_by_rules("GLACIER_IR", [rules.clone(), rules.clone(), rules]);
+
+    // A gigabyte costs $0.023 in the 31 days of January.
+    let key = ("a".to_owned(), "GLACIER_IR".to_owned(), START_S / DAY_S + 5);
+    assert!(savings.estimates[&key].avoided.abs_diff(23_000_000 / 31) <= 1, "{savings:?}");
 }
 
 #[test]

@@ -1,14 +1,15 @@
 //! Sums up what objects have cost and where they are, and makes a ledger of it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{MONTH_TICKS, Ticks};
 use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::ledger::{BillLine, Ledger};
-use crate::bill::pricing::ChargeKind;
+use crate::bill::ledger::{BillLine, Ledger, OtherCopies};
+use crate::bill::pricing::{ChargeKind, Meter};
 use crate::bill::report::Bill;
 use crate::error::Error;
 use crate::live::compared;
@@ -24,6 +25,8 @@ pub struct Totals<'a> {
     pub paid: Ledger<'a>,
     /// The charges of versions that never moved, which belong to both ledgers above.
     pub unmoved: Ledger<'a>,
+    /// For each tier, what one copy of its moved versions would have cost in the hot tier.
+    pub avoided: Ledger<'a>,
     /// The fees for deleting everything now.
     pub owed: ExactAmount,
     /// One for each simple policy, and one for the optimum.
@@ -35,13 +38,15 @@ pub struct Totals<'a> {
 
 impl<'a> Totals<'a> {
     pub fn new(day: &Day<'a>, ticks: &'a Ticks, window: Window) -> Self {
-        let ledger = Ledger::new(day.book, ticks, window);
+        let avoided = Ledger::new(day.book, ticks, window);
+        let ledger = avoided.clone();
         let compared = if day.compare { compared::names().count() + 1 } else { 0 };
         Self {
             compared: vec![ledger.clone(); compared],
             all_hot: ledger.clone(),
             paid: ledger.clone(),
             unmoved: ledger,
+            avoided,
             owed: ExactAmount::ZERO,
             stocks: BTreeMap::new(),
             unpriced_objects: 0,
@@ -52,6 +57,7 @@ impl<'a> Totals<'a> {
         self.all_hot.merge(other.all_hot);
         self.paid.merge(other.paid);
         self.unmoved.merge(other.unmoved);
+        self.avoided.merge(other.avoided);
         self.owed += other.owed;
         for (own, theirs) in self.compared.iter_mut().zip(other.compared) {
             own.merge(theirs);
@@ -67,6 +73,12 @@ impl<'a> Totals<'a> {
         let names = &Names { buckets: day.objects.buckets().to_vec(), objects: Vec::new() };
         self.all_hot.merge(self.unmoved.clone());
         self.paid.merge(self.unmoved);
+
+        let other_copies = other_copies(day);
+        for ledger in [&mut self.all_hot, &mut self.paid].into_iter().chain(&mut self.compared) {
+            ledger.other_copies.clone_from(&other_copies);
+        }
+
         let (all_hot, paid) = (Bill::of(&self.all_hot, names)?, Bill::of(&self.paid, names)?);
         let of_bucket = |bill: &Bill, name: &str| bill.by_bucket.get(name).copied().unwrap_or(0);
         let buckets = day.buckets.iter().map(|(name, rules)| {
@@ -102,11 +114,36 @@ impl<'a> Totals<'a> {
             rules: compared::names().map(str::to_owned).zip(compared).collect(),
             tiers: tiers.collect::<Result<_, Error>>()?,
             unpriced_objects: self.unpriced_objects,
-            estimates: estimates(&self.paid, day)?,
+            estimates: estimates(&self.paid, &self.avoided, day)?,
             ..Savings::default()
         };
         savings.rules.retain(|name, _| compared::is_possible(name, day.book));
         Ok(savings)
+    }
+}
+
+/// Books the charges of a version that has moved.
+pub struct MovedVersion<'ledger, 'a> {
+    pub paid: &'ledger mut Ledger<'a>,
+    pub avoided: &'ledger mut Ledger<'a>,
+    /// The cost of one copy in the hot tier for one tick.
+    pub hot_tick: ExactAmount,
+}
+
+impl Meter for MovedVersion<'_, '_> {
+    fn charge_once(&mut self, kind: ChargeKind, tier: usize, at_s: u64, amount: ExactAmount) {
+        self.paid.charge_once(kind, tier, at_s, amount);
+    }
+
+    fn charge_rent(&mut self, kind: ChargeKind, tier: usize, time: Range<u64>, tick: ExactAmount) {
+        if kind == ChargeKind::Storage && tier != self.paid.book.hot {
+            self.avoided.charge_rent(kind, tier, time.clone(), self.hot_tick);
+        }
+        self.paid.charge_rent(kind, tier, time, tick);
+    }
+
+    fn count_restore(&mut self, tier: usize, at_s: u64) {
+        self.paid.count_restore(tier, at_s);
     }
 }
 
@@ -136,17 +173,42 @@ impl Stock {
     }
 }
 
+/// The days on which a bucket had another number of copies in a tier than it has now.
+fn other_copies(day: &Day<'_>) -> BTreeMap<(u32, usize), Vec<OtherCopies>> {
+    let mut found: BTreeMap<(u32, usize), Vec<OtherCopies>> = BTreeMap::new();
+
+    for (bucket, name) in (0..).zip(day.objects.buckets()) {
+        let Some(rules) = day.buckets.get(name) else { continue };
+
+        for (place, tier) in day.book.tiers.iter().enumerate() {
+            let priced = rules.terms.copies_in(&tier.name);
+            for (days, actual) in rules.past_copies.periods(&tier.name) {
+                if actual != priced {
+                    let other = OtherCopies { days, actual, priced };
+                    found.entry((bucket, place)).or_default().push(other);
+                }
+            }
+        }
+    }
+    found
+}
+
 /// The charges in cloud backends that are metered too.
-fn estimates(paid: &Ledger<'_>, day: &Day<'_>) -> Result<Estimates, Error> {
-    let mut estimates = Estimates::new();
-    paid.lines(|line: BillLine| {
+fn estimates(paid: &Ledger<'_>, avoided: &Ledger<'_>, day: &Day<'_>) -> Result<Estimates, Error> {
+    let key_in_store = |line: &BillLine| {
         let bucket = &day.objects.buckets()[line.bucket as usize];
-        let tier = &day.book.tiers[line.tier];
-        let is_store = day.buckets.get(bucket).is_some_and(|rules| {
-            rules.in_place.is_none() && rules.terms.stores.contains(&tier.name)
-        });
+        let tier = &day.book.tiers[line.tier].name;
+        let rules = day.buckets.get(bucket)?;
+
+        let is_store = rules.in_place.is_none() && rules.terms.stores.contains(tier);
+        is_store.then(|| (bucket.clone(), tier.clone(), line.day))
+    };
+    let amount = |line: &BillLine| i64::try_from(line.amount.0).unwrap_or(i64::MAX);
+    let mut estimates = Estimates::new();
+
+    paid.lines(|line| {
         let is_metered = match line.kind {
-            ChargeKind::Storage => tier.native.is_none(),
+            ChargeKind::Storage => day.book.tiers[line.tier].native.is_none(),
             // This egress is to clients, not from the store.
             ChargeKind::Monitoring | ChargeKind::Egress => false,
             ChargeKind::Requests
@@ -155,15 +217,15 @@ fn estimates(paid: &Ledger<'_>, day: &Day<'_>) -> Result<Estimates, Error> {
             | ChargeKind::EarlyDelete
             | ChargeKind::RestoreCopy => true,
         };
-        if !is_store || !is_metered {
-            return;
+        if is_metered && let Some(key) = key_in_store(&line) {
+            let estimate = estimates.entry(key).or_default();
+            estimate.total = estimate.total.saturating_add(amount(&line));
         }
+    })?;
 
-        let amount = i64::try_from(line.amount.0).unwrap_or(i64::MAX);
-        let estimate = estimates.entry((bucket.clone(), tier.name.clone(), line.day)).or_default();
-        estimate.total = estimate.total.saturating_add(amount);
-        if line.kind == ChargeKind::Storage {
-            estimate.storage = amount;
+    avoided.lines(|line| {
+        if let Some(key) = key_in_store(&line) {
+            estimates.entry(key).or_default().avoided = amount(&line);
         }
     })?;
     Ok(estimates)

@@ -8,11 +8,12 @@
 use std::collections::BTreeMap;
 
 use vaultaire_proto::money::NanoUsd;
-use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::live::savings::{Estimate, Savings};
-use crate::metering::charges::{Account, StoreDay};
+use crate::error::Error;
+use crate::live::copies::CopyHistory;
+use crate::live::savings::{Estimate, Savings, rounded};
+use crate::metering::charges::{Account, StoreDay, StorePrices};
 use crate::metering::quantities::SHARED;
 
 /// A bucket of the ledger.
@@ -20,15 +21,22 @@ use crate::metering::quantities::SHARED;
 pub struct TieredBucket {
     pub id: u64,
     pub name: String,
-    /// The tier for new objects, and its storage price for all of the bucket's copies.
+    /// The tier for new objects, and its storage price for one copy.
     pub hot_tier: String,
     pub hot_storage: NanoUsd,
+    pub copies: CopyHistory,
 }
 
-/// `book` is the one that `days` were priced with.
-pub fn apply(savings: &mut Savings, book: &Book, buckets: &[TieredBucket], days: &[StoreDay]) {
-    let estimates = std::mem::take(&mut savings.estimates);
-    savings.metered_from = days.first().map(|first| first.day * DAY_S);
+/// `days` were priced with `prices`. After an error, `savings` is unchanged.
+pub fn apply(
+    savings: &mut Savings,
+    prices: &StorePrices,
+    buckets: &[TieredBucket],
+    days: &[StoreDay],
+) -> Result<(), Error> {
+    let mut adjusted = savings.clone();
+    let estimates = std::mem::take(&mut adjusted.estimates);
+    adjusted.metered_from = days.first().map(|first| first.day * DAY_S);
 
     for store in days {
         let estimate_of = |bucket: &TieredBucket| {
@@ -43,23 +51,30 @@ pub fn apply(savings: &mut Savings, book: &Book, buckets: &[TieredBucket], days:
             let difference = shares.get(&bucket.id).copied().unwrap_or(0) - estimate.total;
 
             // Where charges are missing, the estimate is a lower bound.
-            let paid = if store.is_complete {
-                difference.saturating_add(storage_elsewhere(book, store, bucket, estimate))
-            } else {
-                difference.max(0)
-            };
+            let paid = if store.is_complete { difference } else { difference.max(0) };
 
-            // What the hot tier has cost beyond its estimate is no effect of tiering.
-            let all_hot = if store.tier == bucket.hot_tier {
-                paid
+            let (all_hot, paid) = if store.tier == bucket.hot_tier {
+                // What the hot tier has cost beyond its estimate is no effect of tiering.
+                (paid, paid)
             } else {
-                unlogged_storage(book, store, bucket, estimate)
+                let unlogged = unlogged_storage(prices, store, bucket, estimate)?;
+
+                // Bytes such as noncurrent versions count on both sides, if their storage is metered.
+                let is_metered = prices.book.tiers[store.class].native.is_none();
+                let surplus = if is_metered { unlogged.max(0) } else { 0 };
+
+                // Missing bytes, as after a drain without a note, are charged as hot.
+                let missing = if store.is_scanned { unlogged.min(0).saturating_neg() } else { 0 };
+                (surplus, paid.saturating_add(missing))
             };
             if paid != 0 || all_hot != 0 {
-                savings.adjust(&bucket.name, store.day, all_hot, paid);
+                adjusted.adjust(&bucket.name, store.day, all_hot, paid);
             }
         }
     }
+
+    *savings = adjusted;
+    Ok(())
 }
 
 /// The charges of each bucket, with its part of the shared ones.
@@ -99,38 +114,17 @@ fn divide(amount: i64, weights: &[(u64, u128)], shares: &mut BTreeMap<u64, i64>)
     }
 }
 
-/// What the live bytes that the access log does not know, such as noncurrent versions, would have cost
-/// in the hot tier. They are now in the amount paid, so they belong in the comparison too.
+/// By how much the hot price of the bytes that a store held exceeds that of the bytes that the access
+/// log places there. Savings thus follow the metered bytes, whatever the log has missed.
 fn unlogged_storage(
-    book: &Book,
+    prices: &StorePrices,
     store: &StoreDay,
     bucket: &TieredBucket,
     estimate: Estimate,
-) -> i64 {
-    let live_storage = store.accounts.get(&bucket.id).map_or(0, |account| account.live_storage);
-    in_hot_tier(book, store, bucket, (live_storage - estimate.storage).max(0))
-}
+) -> Result<i64, Error> {
+    let held = store.accounts.get(&bucket.id).map_or(0, |account| account.sole_byte_seconds);
+    let held = rounded(&prices.book, prices.rent(bucket.hot_storage, held, store.day))?;
 
-/// If the log places objects in a store that holds nothing of their bucket, it has missed a drain. The
-/// objects are still stored, so they are charged as hot.
-fn storage_elsewhere(
-    book: &Book,
-    store: &StoreDay,
-    bucket: &TieredBucket,
-    estimate: Estimate,
-) -> i64 {
-    let account = store.accounts.get(&bucket.id);
-    let holds_bytes = account.is_some_and(|account| account.billed_byte_seconds > 0);
-    if holds_bytes || store.tier == bucket.hot_tier {
-        return 0;
-    }
-
-    in_hot_tier(book, store, bucket, estimate.storage)
-}
-
-/// Converts a storage charge of the store to the price of the hot tier.
-fn in_hot_tier(book: &Book, store: &StoreDay, bucket: &TieredBucket, storage: i64) -> i64 {
-    let price = book.tiers[store.class].storage.0.max(1);
-    let converted = i128::from(storage).saturating_mul(bucket.hot_storage.0) / price;
-    i64::try_from(converted).unwrap_or(i64::MAX)
+    let copies = bucket.copies.on(store.day, &bucket.hot_tier);
+    Ok((held - estimate.avoided).saturating_mul(copies.into()))
 }

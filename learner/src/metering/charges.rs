@@ -50,6 +50,8 @@ pub struct StoreDay {
     pub class: usize,
     /// False: some charges of the day are known to be missing.
     pub is_complete: bool,
+    /// Whether the stored bytes are known for the whole day.
+    pub is_scanned: bool,
     /// By the ID of a bucket, or `SHARED`.
     pub accounts: BTreeMap<u64, Account>,
 }
@@ -58,8 +60,8 @@ pub struct StoreDay {
 pub struct Account {
     pub charges: Vec<Charge>,
     pub billed_byte_seconds: u128,
-    /// The part of the storage charge that is for live bytes without a copy elsewhere.
-    pub live_storage: i64,
+    /// Of live bytes without a copy elsewhere.
+    pub sole_byte_seconds: u128,
 }
 
 impl Account {
@@ -94,6 +96,7 @@ impl StorePrices {
                     tier: tier.clone(),
                     class,
                     is_complete: is_recorded && is_priced,
+                    is_scanned: is_recorded,
                     accounts: self.accounts(class, day, usage, stored.get(tier))?,
                 });
             }
@@ -155,14 +158,11 @@ impl StorePrices {
         for (bucket, sums) in stored.into_iter().flatten() {
             let account = accounts.entry(*bucket).or_default();
             account.billed_byte_seconds = sums.billed_bytes;
+            account.sole_byte_seconds = sums.live_bytes.saturating_sub(sums.extra_bytes);
             let Some(storage) = self.storage(class, sums) else { continue };
 
             let storage = storage.times(self.ticks_per_second(day));
             account.charges.extend(self.to_charges(&[(Kind::Storage, class, storage)])?);
-
-            let sole_bytes = sums.live_bytes.saturating_sub(sums.extra_bytes);
-            let live = self.rent(self.book.tiers[class].storage, sole_bytes, day);
-            account.live_storage = rounded(&self.book, live)?;
         }
         Ok(accounts)
     }
@@ -189,7 +189,7 @@ impl StorePrices {
         self.book.once(price).times(i128::from(count))
     }
 
-    fn rent(&self, price: NanoUsd, byte_seconds: u128, day: u64) -> ExactAmount {
+    pub fn rent(&self, price: NanoUsd, byte_seconds: u128, day: u64) -> ExactAmount {
         self.tick(price, byte_seconds).times(self.ticks_per_second(day))
     }
 

@@ -17,6 +17,7 @@ use super::quantities::{ByBucket, Records, Restores, SHARED, Stored, StoredDay, 
 use super::report::StoreCosts;
 use super::spend::{self, RecentSpend, THRESHOLD_MIN};
 use super::write_times::{Checkpoint, WriteTimes};
+use crate::live::copies::{Copies, CopyHistory};
 use crate::live::savings::{Estimate, OfBucket, Savings};
 
 /// 2026-04-02, in a month of 30 days.
@@ -69,11 +70,17 @@ fn report(class: &str, records: &Records) -> StoreCosts {
 
 /// By how much metering changes `all_hot` and `paid` of the buckets 1 and 2.
 fn changes(records: &Records, hot_tier: &str, estimate_of_first: Estimate) -> [(i64, i64); 2] {
+    // Only the copies of the day count, and not those of later days.
+    let mut copies = CopyHistory::default();
+    copies.record(DAY, &Copies::new());
+    copies.record(DAY + 1, &Copies::from([(hot_tier.to_owned(), 3)]));
+
     let buckets = [1, 2].map(|id: u64| TieredBucket {
         id,
         name: id.to_string(),
         hot_tier: hot_tier.to_owned(),
         hot_storage: NanoUsd(20_000_000),
+        copies: copies.clone(),
     });
     let mut savings = Savings {
         buckets: buckets.iter().map(|one| (one.name.clone(), OfBucket::default())).collect(),
@@ -83,7 +90,7 @@ fn changes(records: &Records, hot_tier: &str, estimate_of_first: Estimate) -> [(
 
     let prices = prices("GLACIER_IR");
     let days = prices.days(records, START_S..END_S).unwrap();
-    buckets::apply(&mut savings, &prices.book, &buckets, &days);
+    buckets::apply(&mut savings, &prices, &buckets, &days).unwrap();
 
     let by_day: i64 = savings.days.iter().map(|day| day.all_hot - day.paid).sum();
     assert_eq!(by_day, savings.saved());
@@ -165,7 +172,7 @@ fn the_report_names_what_it_leaves_out() {
 #[test]
 fn a_bucket_pays_for_its_own_reads_and_not_for_cache_hits() {
     let mut records = records(cold([(1, gets(1)), (2, gets(300))]), ByBucket::new());
-    let estimate = Estimate { storage: 0, total: 50_000 };
+    let estimate = Estimate { total: 50_000, avoided: 0 };
     assert_eq!(changes(&records, "hot", estimate), [(0, -40_000), (0, 3_000_000)]);
 
     // In the hot tier, neither is an effect of tiering.
@@ -181,7 +188,7 @@ fn shared_charges_go_first_where_the_log_explains_them() {
     let records = records(cold([(SHARED, gets(100))]), stored);
 
     // The log explains $0.0002 of $0.001. The rest is divided 1 to 3.
-    let estimate = Estimate { storage: 4_000_000, total: 4_200_000 };
+    let estimate = Estimate { total: 4_200_000, avoided: 0 };
     assert_eq!(changes(&records, "hot", estimate), [(0, 200_000), (0, 12_000_000 + 600_000)]);
 }
 
@@ -189,7 +196,7 @@ fn shared_charges_go_first_where_the_log_explains_them() {
 fn noncurrent_versions_count_on_both_sides_and_dead_space_on_one() {
     // 30 GiB are current, 30 are noncurrent, and 30 are deleted members of packs.
     let records = records(ByBucket::new(), cold([(1, gibs(90, 60))]));
-    let estimate = Estimate { storage: 4_000_000, total: 4_000_000 };
+    let estimate = Estimate { total: 4_000_000, avoided: 20_000_000 };
     assert_eq!(changes(&records, "hot", estimate), [(20_000_000, 8_000_000), (0, 0)]);
 }
 
@@ -203,8 +210,22 @@ fn a_further_copy_of_a_hot_object_costs_and_saves_nothing() {
 #[test]
 fn objects_that_have_left_a_store_without_a_note_are_charged_as_hot() {
     let records = records(ByBucket::new(), ByBucket::new());
-    let estimate = Estimate { storage: 4_000_000, total: 4_000_000 };
+    let estimate = Estimate { total: 4_000_000, avoided: 20_000_000 };
     assert_eq!(changes(&records, "hot", estimate), [(0, 20_000_000 - 4_000_000), (0, 0)]);
+}
+
+#[test]
+fn a_store_saves_nothing_for_logged_bytes_that_it_does_not_hold() {
+    // The log places 90 GiB there. The store holds 30 of them, and 60 GiB of garbage.
+    let mut records = records(ByBucket::new(), cold([(1, gibs(90, 30))]));
+    let estimate = Estimate { total: 12_000_000, avoided: 60_000_000 };
+    assert_eq!(changes(&records, "hot", estimate), [(0, 40_000_000), (0, 0)]);
+
+    records.usage.insert(DAY, cold([(SHARED, Usage { unpriced_events: 1, ..Usage::default() })]));
+    assert_eq!(changes(&records, "hot", estimate), [(0, 40_000_000), (0, 0)]);
+
+    records.first_day = Some(DAY);
+    assert_eq!(changes(&records, "hot", estimate), [(0, 0), (0, 0)], "a day without all scans");
 }
 
 #[test]

@@ -5,8 +5,8 @@
 //!
 //! In reading order: `budgets` (what moves may lose), `stock` (objects and their tiers), `models`
 //! (networks that plans keep), `planner` (all plans of a night), `nightly` (the one for the cluster's
-//! own buckets), `baseline` (its hot tier), `sends` (carries it out), `headroom` (room below watermarks),
-//! `records` (why objects were moved), `renewals` (keeps
+//! own buckets), `baseline` (its hot tier), `copy_records` (the copies of past days), `sends` (carries it
+//! out), `headroom` (room below watermarks), `records` (why objects were moved), `renewals` (keeps
 //! restored copies), `schedule` (when to plan), `log_files` (all that `simulate --cluster` needs),
 //! `adopted` (plans for adopted buckets).
 //!
@@ -19,6 +19,7 @@ pub mod models;
 pub mod planner;
 mod nightly;
 mod baseline;
+mod copy_records;
 mod sends;
 pub(crate) mod headroom;
 pub mod records;

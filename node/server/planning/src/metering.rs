@@ -142,8 +142,8 @@ impl StoreMeter {
         let records = records::read(&self.objects, time_s.clone()).await?;
         let days = stores.prices.days(&records, time_s).map_err(Error::simulation)?;
 
-        buckets::apply(savings, &stores.prices.book, &ledger_buckets(tiered, book, rules), &days);
-        Ok(())
+        buckets::apply(savings, &stores.prices, &ledger_buckets(tiered, book, rules), &days)
+            .map_err(Error::simulation)
     }
 
     async fn flush(&self, stores: &Stores) -> Result<(), Error> {
@@ -159,12 +159,12 @@ fn ledger_buckets(
     rules: &BTreeMap<String, BucketRules>,
 ) -> Vec<TieredBucket> {
     let buckets = tiered.values().filter_map(|(bucket, _)| {
-        let own_book = rules.get(bucket.name.as_str())?.terms.applied_to(book);
         Some(TieredBucket {
             id: bucket.id.0,
             name: bucket.name.to_string(),
-            hot_tier: own_book.hot_tier().name.clone(),
-            hot_storage: own_book.hot_tier().storage,
+            hot_tier: book.hot_tier().name.clone(),
+            hot_storage: book.hot_tier().storage,
+            copies: rules.get(bucket.name.as_str())?.past_copies.clone(),
         })
     });
     buckets.collect()

@@ -22,6 +22,7 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BucketName, Consistency, TimeMs};
 
 use super::baseline::Baseline;
+use super::copy_records::CopyRecords;
 use super::planner::{PlanOptions, Planner, SAVINGS, saved, to_i64};
 use super::{models, records, renewals, sends, stock};
 
@@ -60,7 +61,8 @@ impl NightlyPlan<'_> {
             planner.own_savings().await?.unwrap_or_default(),
             gather::cluster_book(objects).await?,
         );
-        let rules = self.rules(&book, &former).await?;
+        let mut copies = CopyRecords::read(objects).await?;
+        let rules = self.rules(&book, &former, &mut copies).await?;
         let before = planner.read(CARRIED_OUT).await?.unwrap_or_default();
         let before: CarriedOut = serde_json::from_slice(&before).unwrap_or_default();
 
@@ -110,6 +112,7 @@ impl NightlyPlan<'_> {
         savings.demonstration = planner.notes.clock.demonstration(now);
         savings.note_moves(former.moved);
         let bucket = objects.make_bucket().await?;
+        copies.store(objects, &bucket).await?;
         if let Some(model) = &planned.model {
             objects.put(&bucket, MODEL, models::stored(now_s, model)).await?;
         }
@@ -144,14 +147,18 @@ impl NightlyPlan<'_> {
         &self,
         book: &Book,
         former: &Savings,
+        copies: &mut CopyRecords,
     ) -> Result<BTreeMap<String, BucketRules>, Error> {
         let shards = self.planner.objects.proposer.catalog().cluster().shards;
+        let last_day = (self.now_s / DAY_S).saturating_sub(1);
         let mut rules = BTreeMap::new();
         for (bucket, tiering) in self.buckets.values() {
             let shares = self.planner.shares(bucket.id).await?;
             let risked = shares.values().map(|share| share.risked).fold(0, u64::saturating_add);
             let packed_since =
                 bucket.rules.packing.since.map(|since| self.planner.notes.clock.of(since));
+            let terms = gather::terms(&self.planner.objects, bucket).await?;
+            let past_copies = copies.record(bucket.id, last_day, &terms.copies);
             let of_one = BucketRules {
                 allowed: tiering.tiers.iter().filter_map(|tier| book.tier(tier)).collect(),
                 live: tiering.live,
@@ -159,7 +166,8 @@ impl NightlyPlan<'_> {
                     tiering.budget_nano_usd.saturating_add(saved(former, bucket.name.as_str())),
                 ),
                 risked: to_i64(risked),
-                terms: gather::terms(&self.planner.objects, bucket).await?,
+                terms,
+                past_copies,
                 packed_since_s: packed_since.unwrap_or_default().0 / 1000,
                 sharding: Some(Sharding { bucket: bucket.id, shards }),
                 own_rule: self.planner.functions.rule_of(bucket.id).await?,

@@ -16,6 +16,7 @@ use vaultaire_learner::digest::stock::Stock;
 use vaultaire_learner::digest::{Digest, Traffic};
 use vaultaire_learner::lifecycle::provider::Provider;
 use vaultaire_learner::lifecycle::tags::StoreRules;
+use vaultaire_learner::live::copies::CopyHistory;
 use vaultaire_learner::live::day::{BucketRules, Day};
 use vaultaire_learner::live::in_place::WayUp;
 use vaultaire_learner::live::savings::{Savings, rounded};
@@ -322,6 +323,7 @@ impl AdoptedNight<'_> {
             budget: to_i64(tiering.budget_nano_usd.saturating_add(saved)),
             risked: ledger.census.risked,
             terms: Terms::default(),
+            past_copies: CopyHistory::default(),
             packed_since_s: 0,
             sharding: None,
             own_rule: None,
