@@ -94,7 +94,7 @@ impl<'a> TagHistory<'a> {
                 Note::Ended => {
                     history.moved.last_mut().into_iter().for_each(|last| last.ended_s = Some(at_s))
                 }
-                Note::Restored(_) | Note::Arrived => {}
+                Note::Inferred(_) | Note::Restored(_) | Note::Arrived => {}
             }
         }
         history.risked =

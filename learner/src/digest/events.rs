@@ -49,6 +49,8 @@ pub struct Requests {
 pub enum Note {
     /// It came into this tier or class.
     Moved(String),
+    /// A plan found it in this tier without a note of the move, which happened at this time or later.
+    Inferred(String),
     /// It was restored or its copy renewed, until this time.
     Restored(u64),
     /// Its first copy came from another region.

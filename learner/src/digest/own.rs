@@ -1,6 +1,9 @@
 //! What a digest and the stock mean for a cluster's own objects. All writes are in the log, and all new objects
 //! are in the hot tier.
 
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+
 use vaultaire_proto::prices::Book;
 
 use crate::bill::pricing::TierStep;
@@ -10,9 +13,21 @@ use crate::digest::stock::StockedObject;
 use crate::live::promotion::HOT_STAY_S;
 use crate::logs::read_options::LogDialect;
 use crate::logs::read_stats::ReadStats;
-use crate::logs::{Renewal, sizes, stored};
+use crate::logs::{ObjectName, Renewal, sizes, stored};
 use crate::objects::history;
 use crate::objects::source::Standing;
+
+/// Later plans find the others.
+const INFERRED_MOVES_MAX: usize = 20_000;
+
+/// A move that only the object tells of. Unless it is noted, it is forgotten when the object is deleted.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct InferredMove {
+    pub at_s: u64,
+    pub bucket: u32,
+    pub key: String,
+    pub tier: String,
+}
 
 #[derive(Debug)]
 pub struct OwnObjects<'a> {
@@ -22,6 +37,8 @@ pub struct OwnObjects<'a> {
     pub times_s: (u64, u64),
     /// For each bucket, when it was created. The log knows only names, and an earlier bucket may have had this one.
     pub created_s: Vec<u64>,
+    /// Filled while the objects are read.
+    pub inferred: Mutex<BTreeSet<InferredMove>>,
 }
 
 /// What was done with an object, as the workers noted it. Times are those of the log.
@@ -29,6 +46,8 @@ pub struct OwnObjects<'a> {
 pub struct MoveNotes {
     /// The second, and the new tier.
     pub steps: Vec<(u64, String)>,
+    /// The same for moves that plans have inferred, until [`Self::sort`] adds them to the steps.
+    pub inferred: Vec<(u64, String)>,
     pub renewals: Vec<Renewal>,
     /// When the first copy came from another region.
     pub arrived_s: Option<u64>,
@@ -38,6 +57,7 @@ impl MoveNotes {
     pub fn add(&mut self, at_s: u64, note: &Note) {
         match note {
             Note::Moved(tier) => self.steps.push((at_s, tier.clone())),
+            Note::Inferred(tier) => self.inferred.push((at_s, tier.clone())),
             Note::Restored(until_s) => self.renewals.push(Renewal { at_s, until_s: *until_s }),
             Note::Arrived => {
                 self.arrived_s = Some(self.arrived_s.map_or(at_s, |first_s| first_s.min(at_s)))
@@ -49,28 +69,56 @@ impl MoveNotes {
     pub fn sort(&mut self) {
         self.steps.sort();
         self.renewals.sort_unstable();
+
+        // The note of a move may have been stored after a plan had inferred that move.
+        for (at_s, tier) in std::mem::take(&mut self.inferred) {
+            let place = self.steps.partition_point(|(step_s, _)| *step_s < at_s);
+            if self.steps.get(place).is_none_or(|(_, next)| *next != tier) {
+                self.steps.insert(place, (at_s, tier));
+            }
+        }
     }
 
     /// Puts them in order, and adds the last move and restore where only the object tells them: notes are stored
-    /// some minutes late, and a crash loses them.
-    pub fn complete(&mut self, stocked: Option<&StockedObject>, hot: &str) {
+    /// some minutes late, and a crash loses them. Returns that move if it ends a noted stay in another tier.
+    pub fn complete(
+        &mut self,
+        stocked: Option<&StockedObject>,
+        hot: &str,
+    ) -> Option<(u64, String)> {
         let restored = stocked.and_then(|object| object.restored);
         self.renewals.extend(restored.filter(|last| !self.renewals.contains(last)));
         self.sort();
-        let Some(StockedObject { sent: Some((since_s, sent)), tier, written_s, .. }) = stocked
-        else {
-            return;
-        };
+        let StockedObject { sent, tier, written_s, .. } = stocked?;
+        let (since_s, sent) = sent.as_ref()?;
+
         // Moves of earlier versions do not count, and an object on its way has not moved yet.
         let last = self.steps.last().filter(|(at_s, _)| at_s >= written_s);
-        if tier == sent && last.map_or(hot, |(_, tier)| tier) != sent {
-            let at_s = self.steps.last().map_or(0, |(at_s, _)| *at_s).max(*since_s);
-            self.steps.push((at_s, sent.clone()));
+        if tier != sent || last.map_or(hot, |(_, tier)| tier) == sent {
+            return None;
         }
+
+        // Its note must sort after the last one.
+        let to_note = last.map(|(last_s, _)| ((last_s + 1).max(*since_s), sent.clone()));
+        let at_s = self.steps.last().map_or(0, |(at_s, _)| *at_s).max(*since_s);
+        self.steps.push((at_s, sent.clone()));
+        to_note
     }
 }
 
 impl OwnObjects<'_> {
+    fn add_inferred(&self, name: ObjectName<'_>, at_s: u64, tier: String) {
+        let mut inferred = self.inferred.lock().unwrap_or_else(PoisonError::into_inner);
+        if inferred.len() < INFERRED_MOVES_MAX {
+            inferred.insert(InferredMove {
+                at_s,
+                bucket: name.bucket,
+                key: name.key.to_owned(),
+                tier,
+            });
+        }
+    }
+
     fn standing(&self, stocked: Option<&StockedObject>, now_s: u64) -> Standing {
         let Some(object) = stocked else { return Standing::Gone };
         let Some((since_s, sent)) = &object.sent else { return Standing::Free };
@@ -108,7 +156,9 @@ impl Interpreter for OwnObjects<'_> {
         for event in object.events.iter().filter(|event| event.at_s >= created_s) {
             event.note().into_iter().for_each(|note| notes.add(event.at_s, note));
         }
-        notes.complete(object.stocked, &self.book.hot_tier().name);
+        if let Some((at_s, tier)) = notes.complete(object.stocked, &self.book.hot_tier().name) {
+            self.add_inferred(object.name, at_s, tier);
+        }
         let priced = |(at_s, tier): &(u64, String)| {
             Some(TierStep { at_s: *at_s, tier: self.book.tier(tier)? })
         };
@@ -131,10 +181,45 @@ mod tests {
     use super::*;
 
     #[test]
+    fn an_inferred_move_outlasts_its_object_and_yields_to_the_real_note() {
+        let notes_of = |later: &[(u64, Note)]| {
+            let mut notes = MoveNotes::default();
+            notes.add(100, &Note::Moved("warm".to_owned()));
+            later.iter().for_each(|(at_s, note)| notes.add(*at_s, note));
+            notes
+        };
+        let steps_after_deletion = |later: &[(u64, Note)]| {
+            let mut notes = notes_of(later);
+            assert_eq!(notes.complete(None, "hot"), None);
+            Vec::from_iter(notes.steps.iter().map(|(at_s, tier)| format!("{at_s} {tier}")))
+        };
+
+        let drained = StockedObject {
+            tier: "hot".to_owned(),
+            sent: Some((90, "hot".to_owned())),
+            ..StockedObject::default()
+        };
+        let (at_s, tier) = notes_of(&[]).complete(Some(&drained), "hot").expect("a move");
+        let inferred = (at_s, Note::Inferred(tier));
+
+        let twice = [inferred.clone(), inferred.clone()];
+        assert_eq!(notes_of(&twice).complete(Some(&drained), "hot"), None);
+        assert_eq!(steps_after_deletion(&twice), ["100 warm", "101 hot"]);
+
+        let noted_late = [inferred, (500, Note::Moved("hot".to_owned()))];
+        assert_eq!(steps_after_deletion(&noted_late), ["100 warm", "500 hot"]);
+    }
+
+    #[test]
     fn no_plan_moves_an_object_in_the_week_after_its_return() {
         let book = books::builtin();
-        let objects =
-            OwnObjects { book: &book, tiers: &[], times_s: (0, 0), created_s: Vec::new() };
+        let objects = OwnObjects {
+            book: &book,
+            tiers: &[],
+            times_s: (0, 0),
+            created_s: Vec::new(),
+            inferred: Mutex::default(),
+        };
         let standing = |tier: &str, sent: &str, now_s: u64| {
             let object = StockedObject {
                 tier: tier.to_owned(),

@@ -90,7 +90,13 @@ fn own_objects<'a>(
     let entries = buckets.iter().map(|bucket| vec![digest.entries(bucket)]).collect();
     DigestedObjects {
         join: Join { buckets: buckets.to_vec(), entries, stock },
-        interpreter: OwnObjects { book, tiers: &[], times_s, created_s: vec![0; buckets.len()] },
+        interpreter: OwnObjects {
+            book,
+            tiers: &[],
+            times_s,
+            created_s: vec![0; buckets.len()],
+            inferred: Default::default(),
+        },
     }
 }
 

@@ -496,8 +496,8 @@ fn a_change_of_copies_leaves_past_savings_unchanged() {
     let changed = |before: u32, after: u32| {
         let in_hot_tier = |count| Copies::from([("STANDARD".to_owned(), count)]);
         let mut past_copies = CopyHistory::default();
-        past_copies.record(START_S / DAY_S, &in_hot_tier(before));
-        past_copies.record(START_S / DAY_S + 60, &in_hot_tier(after));
+        past_copies.record(START_S / DAY_S + 59, &in_hot_tier(before), "STANDARD");
+        past_copies.record(START_S / DAY_S + 60, &in_hot_tier(after), "STANDARD");
 
         let terms = Terms { copies: in_hot_tier(after), ..Terms::default() };
         BucketRules { terms, past_copies, ..watched(&books::builtin()) }

@@ -72,8 +72,8 @@ fn report(class: &str, records: &Records) -> StoreCosts {
 fn changes(records: &Records, hot_tier: &str, estimate_of_first: Estimate) -> [(i64, i64); 2] {
     // Only the copies of the day count, and not those of later days.
     let mut copies = CopyHistory::default();
-    copies.record(DAY, &Copies::new());
-    copies.record(DAY + 1, &Copies::from([(hot_tier.to_owned(), 3)]));
+    copies.record(DAY, &Copies::new(), hot_tier);
+    copies.record(DAY + 1, &Copies::from([(hot_tier.to_owned(), 3)]), hot_tier);
 
     let buckets = [1, 2].map(|id: u64| TieredBucket {
         id,

@@ -40,6 +40,11 @@ impl AccessLogBuffer {
         self.add_move(&serde_json::json!([self.clock.of(at).0 / 1000, bucket, key, tier]));
     }
 
+    /// Records a move whose own note a plan has found missing. `at_s` is in the time of the log.
+    pub fn inferred(&self, at_s: u64, bucket: &str, key: &str, tier: &str) {
+        self.add_move(&serde_json::json!([at_s, bucket, key, tier, true]));
+    }
+
     /// Records that an archived object was restored or its copy renewed, which the ledger prices too.
     pub fn restored(&self, time: Range<TimeMs>, bucket: &str, key: &str) {
         let Renewal { at_s, until_s } = self.clock.renewal(time);

@@ -10,7 +10,8 @@ use vaultaire_learner::digest::stock::StockedObject;
 use vaultaire_learner::logs::{Log, Renewal};
 
 /// Reads a line of JSON with the second, bucket and key. Then comes the tier of a move, or the second at which a
-/// restored copy expires, or nothing if a first copy has arrived. None: it is another line.
+/// restored copy expires, or nothing if a first copy has arrived. A move that a plan has inferred ends with `true`, so
+/// earlier releases skip it. None: it is another line.
 pub fn parse(line: &str) -> Option<(u64, String, String, Note)> {
     let moved = || {
         serde_json::from_str(line)
@@ -23,7 +24,12 @@ pub fn parse(line: &str) -> Option<(u64, String, String, Note)> {
     let arrived = |_| {
         serde_json::from_str(line).map(|(at_s, bucket, key)| (at_s, bucket, key, Note::Arrived))
     };
-    moved().or_else(restored).or_else(arrived).ok()
+    let inferred = |_| {
+        serde_json::from_str(line).map(|(at_s, bucket, key, tier, _): (_, _, _, _, bool)| {
+            (at_s, bucket, key, Note::Inferred(tier))
+        })
+    };
+    moved().or_else(restored).or_else(arrived).or_else(inferred).ok()
 }
 
 /// All of them at once, by bucket and key, as `simulate --cluster` needs them.
@@ -89,6 +95,9 @@ impl RecordedMoves {
 
 #[cfg(test)]
 mod tests {
+    use vaultaire_runtime::access_buffer::AccessLogBuffer;
+    use vaultaire_runtime::log_clock::LogClock;
+
     use super::*;
 
     #[test]
@@ -103,6 +112,16 @@ mod tests {
             moves.write(&mut written).unwrap();
             assert_eq!(String::from_utf8_lossy(&written), line);
         }
+    }
+
+    #[test]
+    fn the_note_of_an_inferred_move_is_read_back() {
+        let notes = AccessLogBuffer::new(LogClock::TRUE);
+        notes.inferred(7, "photos", "k", "hot");
+
+        let line = String::from_utf8(notes.take_moves()).unwrap();
+        let note = Note::Inferred("hot".to_owned());
+        assert_eq!(parse(line.trim()), Some((7, "photos".to_owned(), "k".to_owned(), note)));
     }
 
     #[test]

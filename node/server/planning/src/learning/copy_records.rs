@@ -39,9 +39,15 @@ impl CopyRecords {
     }
 
     /// Sets the copies of a bucket from `day` on, and returns its whole history.
-    pub fn record(&mut self, bucket: BucketId, day: u64, copies: &Copies) -> CopyHistory {
+    pub fn record(
+        &mut self,
+        bucket: BucketId,
+        day: u64,
+        copies: &Copies,
+        hot: &str,
+    ) -> CopyHistory {
         let history = self.0.entry(bucket.0).or_default();
-        history.record(day, copies);
+        history.record(day, copies, hot);
         history.clone()
     }
 

@@ -1,6 +1,7 @@
 //! The plan for the cluster's own buckets: gathers its input, computes and stores it, and has it carried out.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::TryStreamExt;
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,7 @@ use vaultaire_data::accesses::objects::json;
 use vaultaire_data::pricing::gather::{self, TieredBuckets};
 use vaultaire_learner::digest::Digest;
 use vaultaire_learner::digest::joined::{DigestedObjects, Join};
-use vaultaire_learner::digest::own::OwnObjects;
+use vaultaire_learner::digest::own::{InferredMove, OwnObjects};
 use vaultaire_learner::live::day::{BucketRules, Day, Sharding};
 use vaultaire_learner::live::savings::Savings;
 use vaultaire_learner::live::{self, Planned};
@@ -158,7 +159,8 @@ impl NightlyPlan<'_> {
             let packed_since =
                 bucket.rules.packing.since.map(|since| self.planner.notes.clock.of(since));
             let terms = gather::terms(&self.planner.objects, bucket).await?;
-            let past_copies = copies.record(bucket.id, last_day, &terms.copies);
+            let past_copies =
+                copies.record(bucket.id, last_day, &terms.copies, &book.hot_tier().name);
             let of_one = BucketRules {
                 allowed: tiering.tiers.iter().filter_map(|tier| book.tier(tier)).collect(),
                 live: tiering.live,
@@ -224,11 +226,18 @@ impl NightlyPlan<'_> {
         let created_s = known.values().map(created_s).collect();
         let entries = known.keys().map(|name| vec![self.digest.entries(name)]).collect();
         let (tiers, model) = (objects.targets.tiers(), self.planner.read(MODEL).await?);
+        let notes = Arc::clone(&self.planner.notes);
         blocking::run(move || {
             let times_s = (first_s, last_s.min(now_s - 1));
             let objects = &DigestedObjects {
                 join: Join { buckets: known.into_keys().collect(), entries, stock: &stock },
-                interpreter: OwnObjects { book: &book, tiers: &tiers, times_s, created_s },
+                interpreter: OwnObjects {
+                    book: &book,
+                    tiers: &tiers,
+                    times_s,
+                    created_s,
+                    inferred: Mutex::default(),
+                },
             };
             let (model, seed) = (models::usable((first_s, now_s), model.as_deref()), models::SEED);
             let day = Day {
@@ -242,7 +251,15 @@ impl NightlyPlan<'_> {
                 seed,
                 compare,
             };
-            live::plan(&day, &Progress::default())
+            let planned = live::plan(&day, &Progress::default());
+
+            let inferred = objects.interpreter.inferred.lock();
+            for InferredMove { at_s, bucket, key, tier } in
+                inferred.unwrap_or_else(PoisonError::into_inner).iter()
+            {
+                notes.inferred(*at_s, &objects.join.buckets[*bucket as usize], key, tier);
+            }
+            planned
         })
         .await
     }
