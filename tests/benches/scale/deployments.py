@@ -100,11 +100,14 @@ class Deployment:
             time.sleep(0.2)
 
     def cpu_seconds(self) -> float:
-        ticks = 0
+        return sum(self.cpu_seconds_of_each())
+
+    def cpu_seconds_of_each(self) -> list[float]:
+        seconds = []
         for process in self.processes:
             fields = pathlib.Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()
-            ticks += int(fields[11]) + int(fields[12])
-        return ticks / os.sysconf("SC_CLK_TCK")
+            seconds.append((int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK"))
+        return seconds
 
     def disk_read_bytes(self) -> int:
         return self._sum_of("io", "read_bytes:")
@@ -150,18 +153,23 @@ class Vaultaire(Deployment):
 class VaultaireCluster(Vaultaire):
     """Three voters with a disk each. With two copies, it has the durability of MinIO's one parity drive."""
 
+    def __init__(self, folder: pathlib.Path, cores: str, binary: str, nodes: int = NODES) -> None:
+        """Further nodes are non-voting members."""
+        super().__init__(folder, cores, binary)
+        self.nodes = nodes
+
     def start(self) -> None:
-        addresses = [f"{LOCALHOST}:{port}" for port in self.ports(3 * NODES)]
+        addresses = [f"{LOCALHOST}:{port}" for port in self.ports(3 * self.nodes)]
         places = [
             cluster.Place(addresses[first], addresses[first + 1], addresses[first + 2], self.pin)
-            for first in range(0, 3 * NODES, 3)
+            for first in range(0, 3 * self.nodes, 3)
         ]
         self.data_dir = self.folder / "node-1"
 
         if self.data_dir.exists():
             nodes = self._restart(places)
         else:
-            nodes = cluster.form(self.binary, str(self.folder), NODES, places=places)
+            nodes = cluster.form(self.binary, str(self.folder), NODES, learners=self.nodes - NODES, places=places)
 
         self.processes = [node.process for node in nodes]
         self.addresses = [node.host for node in nodes]
@@ -173,7 +181,7 @@ class VaultaireCluster(Vaultaire):
             cluster.Node(self.binary, str(self.folder), number, False, place=place)
             for number, place in enumerate(places, 1)
         ]
-        with concurrent.futures.ThreadPoolExecutor(NODES) as pool:
+        with concurrent.futures.ThreadPoolExecutor(self.nodes) as pool:
             list(pool.map(lambda node: node.start(), nodes))
         return nodes
 

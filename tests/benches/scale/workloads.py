@@ -89,6 +89,7 @@ class Load:
 
         return {
             "per_second": found["per_second"],
+            "answered": found["answered"],
             "errors": found["errors"],
             "p50_ms": found["p50_us"] / 1000,
             "p99_ms": found["p99_us"] / 1000,
