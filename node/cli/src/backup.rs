@@ -73,10 +73,10 @@ async fn create(
     let request = admin::CreateBackupRequest { passphrase };
     let pieces = client.call(request).await?;
     if path == Path::new(STDOUT) {
-        return receive(pieces, &mut std::io::stdout(), path, check).await.map(drop);
+        return receive(pieces, &mut std::io::stdout(), path, check, output).await.map(drop);
     }
     let mut file = files::create_private(path)?;
-    let received = receive(pieces, &mut file, path, check).await.and_then(|written| {
+    let received = receive(pieces, &mut file, path, check, output).await.and_then(|written| {
         file.sync_all().map_err(|source| Error::file("write", path, source))?;
         Ok(written)
     });
@@ -113,9 +113,12 @@ async fn receive(
     to: &mut dyn Write,
     path: &Path,
     mut check: Option<StreamCheck>,
+    output: Output,
 ) -> Result<Written, Error> {
     let fail = |source| Error::file("write", path, source);
+    let activity = output.activity("writing the backup");
     let mut written = Written::default();
+
     while let Some(piece) = pieces.message().await.map_err(refused)? {
         to.write_all(&piece.chunk).map_err(fail)?;
         if let Some(check) = &mut check {
@@ -123,6 +126,7 @@ async fn receive(
         }
         written.size_bytes += piece.chunk.len() as u64;
         written.kept_ms = piece.kept_ms;
+        activity.set_message(format!(": {}", bytes(written.size_bytes)));
     }
 
     to.flush().map_err(fail)?;

@@ -13,7 +13,10 @@ const DIGEST_SHOWN: usize = 12;
 
 pub async fn run(client: Client, output: Output) -> Result<(), Error> {
     let request = admin::CompareReplicasRequest {};
-    let groups = client.call(request).await?.groups;
+    let groups = output
+        .while_showing("comparing the metadata of all nodes", client.call(request))
+        .await?
+        .groups;
     output.print(&json!({ "groups": groups.iter().map(to_json).collect::<Vec<_>>() }), || {
         text(&groups)
     })?;

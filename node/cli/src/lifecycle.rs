@@ -34,7 +34,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                 days,
                 rules_xml: String::new(),
             };
-            let preview = client.call(request).await?;
+            let preview =
+                output.while_showing("reading all versions", client.call(request)).await?;
             output.print(&to_json(&preview), || text(&bucket, &preview))
         }
         Command::Confirm { bucket } => {

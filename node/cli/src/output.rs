@@ -2,11 +2,14 @@
 //! go to stderr. A reader that has closed stdout is no error.
 
 use std::io::{self, IsTerminal, Write};
+use std::time::Duration;
 
 use comfy_table::{Table, presets};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 use vaultaire_cluster::error::Error;
+
+const ACTIVITY_TICK: Duration = Duration::from_millis(200);
 
 /// For whom a command prints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +49,21 @@ impl Output {
             bar.set_style(style);
         }
         bar
+    }
+
+    /// A line with the elapsed time, for work of unknown length. It disappears when it is dropped.
+    pub fn activity(self, text: &'static str) -> ProgressBar {
+        let line = self.bar("{spinner} {elapsed_precise} {prefix}{msg}", 0).with_prefix(text);
+        if self.is_watched() {
+            line.enable_steady_tick(ACTIVITY_TICK);
+        }
+        line
+    }
+
+    /// Shows an [activity](Self::activity) until the work ends.
+    pub async fn while_showing<T>(self, text: &'static str, work: impl Future<Output = T>) -> T {
+        let _line = self.activity(text);
+        work.await
     }
 }
 

@@ -91,7 +91,8 @@ pub async fn learn(args: LearnerArgs, output: Output) -> Result<(), Error> {
 
 pub async fn plan(args: PlanArgs, target: &Target, output: Output) -> Result<(), Error> {
     let request = admin::RunLearnerRequest { compare: args.compare };
-    let found = target.connect().await?.call(request).await?.savings_json;
+    let client = target.connect().await?;
+    let found = output.while_showing("planning", client.call(request)).await?.savings_json;
     let savings = read(&found, None)?;
     output.print(&savings, || text(&savings))
 }

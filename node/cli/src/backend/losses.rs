@@ -148,9 +148,16 @@ pub async fn list(
         with_summary: true,
     };
     let (mut stream, mut found) = (client.call(request).await?, Losses::default());
+
+    let activity = output.activity("checking copies");
     while let Some(loss) = stream.message().await.map_err(refused)? {
         found.add(loss);
+        if !activity.is_hidden() {
+            activity.set_message(format!("; {} blob(s) have no other copy", found.lost.count));
+        }
     }
+    drop(activity);
+
     let value = json!({
         "backend": name,
         "count": found.lost.count,

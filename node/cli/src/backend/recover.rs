@@ -102,9 +102,12 @@ pub async fn run(client: Client, output: Output, name: &str, from: &Path) -> Res
     let request = admin::RecoverBackendRequest { name: format!("{BACKENDS}{name}"), directory };
     let mut stream = client.call(request).await?;
     let mut found = Recovered::default();
+
+    let activity = output.activity("reading the disk");
     while let Some(answer) = stream.message().await.map_err(refused)? {
         found.add(answer);
     }
+    drop(activity);
 
     output.print(&found.to_json(name), || found.text())?;
     found.outcome()

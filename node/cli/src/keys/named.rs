@@ -106,7 +106,8 @@ pub async fn run(target: &Target, command: Command, output: Output) -> Result<()
             output.print(&json!({ "name": name }), || rewrapped(&name))
         }
         Command::Delete { name } => {
-            client.call(admin::DeleteNamedKeyRequest { name: name.clone() }).await?;
+            let deletion = client.call(admin::DeleteNamedKeyRequest { name: name.clone() });
+            output.while_showing("searching for objects that use the key", deletion).await?;
             output.print(&json!({ "deleted": name }), || format!("deleted key {name}"))
         }
     }
