@@ -351,6 +351,9 @@ def environment(rendered, known, zone):
         source = variable.get("valueFrom", {})
         if "fieldRef" in source:
             value = fields[source["fieldRef"]["fieldPath"]]
+        elif "resourceFieldRef" in source:
+            kind, resource = source["resourceFieldRef"]["resource"].split(".")
+            value = str(int(rendered.container["resources"][kind][resource].removesuffix("Mi")) << 20)
         elif "secretKeyRef" in source:
             value = known[source["secretKeyRef"]["name"]][source["secretKeyRef"]["key"]]
         else:
@@ -392,6 +395,21 @@ def check_config(rendered, binary, known, zone):
     check(known.returncode == 0, f"no node would start: {known.stderr.strip()}")
 
 
+def check_memory_variable(chart):
+    """Only a node without another size gets its request."""
+    for values, expected in (
+        (None, [str(512 << 20)]),
+        ({"resources": None}, []),
+        ({"resources": {"limits": {"memory": "4Gi"}}}, []),
+        ({"config": {"memory": "4GiB"}}, []),
+        ({"env": [{"name": "VAULTAIRE_MEMORY", "value": "2GiB"}]}, ["2GiB"]),
+    ):
+        rendered = Rendered(chart, values)
+        names = [variable["name"] for variable in rendered.container["env"]]
+        found = [environment(rendered, {}, "")[name] for name in names if name == "VAULTAIRE_MEMORY"]
+        check(found == expected, f"with {values}, VAULTAIRE_MEMORY is {found}")
+
+
 def check_version(chart, binary):
     """Checks the release that the chart installs by default."""
     release = subprocess.run([binary, "--version"], capture_output=True, text=True, timeout=CHECK_TIMEOUT_S, check=True).stdout.split()[-1]
@@ -427,6 +445,7 @@ def main():
         check_config(rendered, binary, known, zone)
         print(f"{len(rendered.manifests)} manifests are right", flush=True)
     check_every_value_counts(chart, rendered, chart.values)
+    check_memory_variable(chart)
     check_monitoring(rendered)
     check_alerts()
     check_refused(chart)

@@ -96,8 +96,13 @@ fn config_source() -> String {
 fn fields<'text>(source: &'text str, name: &str) -> Vec<(String, &'text str, &'text str)> {
     let body = between(source, &format!("struct {name} {{\n"), "\n}").unwrap_or_default();
     let (mut found, mut comment) = (Vec::new(), Vec::new());
-    for line in body.lines().map(str::trim) {
-        if let Some(text) = line.strip_prefix("/// ") {
+    let mut lines = body.lines().map(str::trim);
+    while let Some(line) = lines.next() {
+        if line == "#[serde(skip)]" {
+            // The field is no key of the file.
+            comment.clear();
+            lines.next();
+        } else if let Some(text) = line.strip_prefix("/// ") {
             comment.push(text);
         } else if let Some((name, kind)) = line.trim_start_matches("pub ").split_once(": ") {
             found.push((std::mem::take(&mut comment).join(" "), name, kind.trim_end_matches(',')));

@@ -88,6 +88,16 @@ spec:
             # The image would keep temporary files in the volume of the data.
             - name: TMPDIR
               value: /tmp
+            {{- $resources := .Values.resources | default dict }}
+            {{- $hasMemory := or (hasKey (.Values.config | default dict) "memory") (get ($resources.limits | default dict) "memory") }}
+            {{- range .Values.env }}{{ $hasMemory = or $hasMemory (eq .name "VAULTAIRE_MEMORY") }}{{ end }}
+            {{- if and (get ($resources.requests | default dict) "memory") (not $hasMemory) }}
+            # Without a limit, the node would size its caches from the memory of the whole machine.
+            - name: VAULTAIRE_MEMORY
+              valueFrom:
+                resourceFieldRef:
+                  resource: requests.memory
+            {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

@@ -66,6 +66,8 @@ pub struct Config {
     /// machine's memory.
     #[serde(default, deserialize_with = "gc::size")]
     pub memory: Option<ByteSize>,
+    #[serde(skip)]
+    pub memory_variable: Option<String>,
     /// The S3 API.
     #[serde(default)]
     pub s3: S3,
@@ -326,6 +328,7 @@ impl Config {
         let given = |name| variable(name).filter(|text| !text.is_empty());
         self.node_name = given("VAULTAIRE_NODE_NAME").or(self.node_name);
         self.zone = given("VAULTAIRE_ZONE").or(self.zone);
+        self.memory_variable = given(memory::VARIABLE);
         if let Some(peer) = &mut self.peer {
             peer.advertise = given("VAULTAIRE_PEER_ADVERTISE").or(peer.advertise.take());
         }
@@ -423,7 +426,7 @@ impl Config {
             replication_bytes_per_second: self.replication.settle()?,
             functions_socket: self.functions.socket,
             tiering: self.tiering.settle()?,
-            memory_bytes: memory::settle(self.memory)?,
+            memory_bytes: memory::settle(self.memory, self.memory_variable.as_deref())?,
             cache: self.cache.settle(&backends)?,
             access_log: self.access_log.settle()?,
             log_haste: None,

@@ -6,6 +6,8 @@ use bytesize::ByteSize;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::machine::METADATA_CACHE_BYTES_MIN;
 
+pub const VARIABLE: &str = "VAULTAIRE_MEMORY";
+
 /// What a busy node needs besides its caches: write buffers, the journal's cache and request bodies.
 const RESERVED_BYTES: u64 = 384 << 20;
 
@@ -16,17 +18,22 @@ const CONFIGURED_BYTES_MIN: u64 = 64 << 20;
 const MACHINE_PART: u64 = 4;
 
 /// The configured amount, or a part of the machine's memory, within the limit of the node's cgroup.
-pub fn settle(configured: Option<ByteSize>) -> Result<u64, Error> {
-    let configured = configured.map(|size| size.as_u64());
-    if configured.is_some_and(|bytes| bytes < CONFIGURED_BYTES_MIN) {
-        return Err(Error::setting("memory", "must be at least \"64MiB\", such as \"4GiB\""));
-    }
+/// `variable` is the value of [`VARIABLE`], which takes precedence.
+pub fn settle(configured: Option<ByteSize>, variable: Option<&str>) -> Result<u64, Error> {
+    let (name, size) = match (variable, configured) {
+        (Some(text), _) => (VARIABLE, text.trim().parse().ok()),
+        (None, Some(size)) => ("memory", Some(size)),
+        (None, None) => return Ok(default_bytes()),
+    };
 
-    Ok(available_bytes(Path::new("/"), configured))
+    let bytes =
+        size.map(|size: ByteSize| size.as_u64()).filter(|bytes| *bytes >= CONFIGURED_BYTES_MIN);
+    let why = "must be a size of at least \"64MiB\", such as \"4GiB\"";
+    Ok(within_cgroup(Path::new("/"), bytes.ok_or_else(|| Error::setting(name, why))?))
 }
 
 pub fn default_bytes() -> u64 {
-    available_bytes(Path::new("/"), None)
+    within_cgroup(Path::new("/"), machine_bytes() / MACHINE_PART)
 }
 
 /// Half of what is free. The other half is for nightly plans and for the overhead of the allocator.
@@ -35,18 +42,15 @@ pub fn metadata_cache_bytes(memory_bytes: u64, read_cache_bytes: u64) -> u64 {
     METADATA_CACHE_BYTES_MIN.max(free_bytes / 2)
 }
 
-/// `root` contains `proc` and `sys`. If nothing is known, caches get their smallest size.
-fn available_bytes(root: &Path, configured: Option<u64>) -> u64 {
-    let wanted = configured.or_else(|| Some(machine_bytes(root)? / MACHINE_PART));
-    wanted.unwrap_or(0).min(cgroup_limit(root).unwrap_or(u64::MAX))
+/// `root` contains `proc` and `sys`.
+fn within_cgroup(root: &Path, wanted_bytes: u64) -> u64 {
+    wanted_bytes.min(cgroup_limit(root).unwrap_or(u64::MAX))
 }
 
-fn machine_bytes(root: &Path) -> Option<u64> {
-    let text = std::fs::read_to_string(root.join("proc/meminfo")).ok()?;
-    let field = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    let kibibytes: u64 = field.trim().strip_suffix(" kB")?.parse().ok()?;
-
-    kibibytes.checked_mul(1024)
+/// From a system call, because the systemd unit hides `/proc/meminfo`.
+fn machine_bytes() -> u64 {
+    let machine = rustix::system::sysinfo();
+    machine.totalram.saturating_mul(machine.mem_unit.into())
 }
 
 /// The lowest limit of this process's cgroup and its parents. A container may see only its own cgroup,
@@ -86,8 +90,8 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    /// In MiB, on a machine of 16 GiB with these files below `/sys/fs/cgroup`.
-    fn available(membership: &str, limits: &[(&str, &str)], configured: Option<u64>) -> u64 {
+    /// In MiB, with these files below `/sys/fs/cgroup`.
+    fn available(membership: &str, limits: &[(&str, &str)], wanted: u64) -> u64 {
         let root = tempfile::tempdir().unwrap();
         let write = |path: &str, text: &str| {
             let file = root.path().join(path);
@@ -95,21 +99,20 @@ mod tests {
             std::fs::write(file, format!("{text}\n")).unwrap();
         };
 
-        write("proc/meminfo", "MemTotal:       16777216 kB\nMemFree:  12 kB");
         write("proc/self/cgroup", membership);
         for (path, limit) in limits {
             write(&format!("sys/fs/cgroup/{path}"), limit);
         }
-        available_bytes(root.path(), configured.map(|mebibytes| mebibytes * MIB)) / MIB
+        within_cgroup(root.path(), wanted * MIB) / MIB
     }
 
     #[test]
-    fn without_a_limit_the_default_is_a_quarter_of_the_machine() {
-        assert_eq!(available("0::/", &[("memory.max", "max")], None), 4096);
-        assert_eq!(available("0::/", &[], Some(12_000)), 12_000);
+    fn a_cgroup_without_a_limit_changes_nothing() {
+        assert_eq!(available("0::/", &[("memory.max", "max")], 4096), 4096);
+        assert_eq!(available("0::/", &[], 12_000), 12_000);
 
         let unlimited = [("memory/memory.limit_in_bytes", "9223372036854771712")];
-        assert_eq!(available("4:memory:/", &unlimited, None), 4096);
+        assert_eq!(available("4:memory:/", &unlimited, 4096), 4096);
     }
 
     #[test]
@@ -120,18 +123,33 @@ mod tests {
             ("system.slice/memory.high", "1073741824"),
             ("user.slice/memory.max", "4096"),
         ];
-        assert_eq!(available(unit, &limits, None), 1024);
-        assert_eq!(available(unit, &limits, Some(8192)), 1024);
-        assert_eq!(available(unit, &limits, Some(600)), 600);
+        assert_eq!(available(unit, &limits, 4096), 1024);
+        assert_eq!(available(unit, &limits, 8192), 1024);
+        assert_eq!(available(unit, &limits, 600), 600);
 
         let container = [("memory/memory.limit_in_bytes", "536870912")];
-        assert_eq!(available("5:cpu:/docker/1\n4:memory:/docker/1", &container, None), 512);
+        assert_eq!(available("5:cpu:/docker/1\n4:memory:/docker/1", &container, 4096), 512);
     }
 
     #[test]
     fn the_metadata_cache_gets_half_of_what_is_free() {
         assert_eq!(metadata_cache_bytes(4096 * MIB, 64 * MIB), 1824 * MIB);
         assert_eq!(metadata_cache_bytes(512 * MIB, 1024 * MIB), METADATA_CACHE_BYTES_MIN);
-        assert!(settle(Some(ByteSize(4096))).unwrap_err().to_string().contains("4GiB"));
+    }
+
+    #[test]
+    fn the_variable_takes_precedence_and_errors_name_their_source() {
+        let error = |configured, variable| settle(configured, variable).unwrap_err().to_string();
+
+        assert_eq!(settle(Some(ByteSize::mib(200)), Some("104857600")).unwrap(), 100 * MIB);
+        assert!(error(Some(ByteSize(4096)), None).contains("4GiB"));
+        assert!(error(None, Some("plenty")).contains(VARIABLE));
+    }
+
+    #[test]
+    fn the_machine_has_at_least_the_memory_that_its_processes_see() {
+        let text = std::fs::read_to_string("/proc/meminfo").unwrap();
+        let kibibytes: u64 = text.split_whitespace().nth(1).unwrap().parse().unwrap();
+        assert!(machine_bytes() >= kibibytes * 1024);
     }
 }
