@@ -1,6 +1,7 @@
 //! Prometheus metrics of the S3 front: requests, and the time until their response begins.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use http::StatusCode;
@@ -10,6 +11,9 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
+
+/// A slower read counts as this in [`Metrics::reads`], so that it does not outweigh all others.
+const READ_MICROS_MAX: u64 = 1_000_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct RequestLabels {
@@ -28,6 +32,8 @@ pub struct Metrics {
     seconds: Family<OperationLabel, Histogram, fn() -> Histogram>,
     in_flight: Gauge,
     ignored_headers: Counter,
+    reads: AtomicU64,
+    read_micros: AtomicU64,
 }
 
 impl Metrics {
@@ -40,6 +46,8 @@ impl Metrics {
             seconds: Family::new_with_constructor(buckets),
             in_flight: Gauge::default(),
             ignored_headers: Counter::default(),
+            reads: AtomicU64::new(0),
+            read_micros: AtomicU64::new(0),
         };
         let s3 = registry.sub_registry_with_prefix("vaultaire_s3");
         s3.register(
@@ -77,6 +85,17 @@ impl Metrics {
     pub(crate) fn answered(&self, operation: &'static str, status: StatusCode, elapsed: Duration) {
         self.requests.get_or_create(&RequestLabels { operation, status: status.as_u16() }).inc();
         self.seconds.get_or_create(&OperationLabel { operation }).observe(elapsed.as_secs_f64());
+
+        if matches!(operation, "GetObject" | "HeadObject") {
+            let micros = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
+            self.reads.fetch_add(1, Ordering::Relaxed);
+            self.read_micros.fetch_add(micros.min(READ_MICROS_MAX), Ordering::Relaxed);
+        }
+    }
+
+    /// The number of object reads so far, and the sum of their latencies in microseconds.
+    pub fn reads(&self) -> (u64, u64) {
+        (self.reads.load(Ordering::Relaxed), self.read_micros.load(Ordering::Relaxed))
     }
 }
 

@@ -4,6 +4,7 @@
 pub mod clock;
 pub mod random;
 pub mod executor;
+pub mod client_priority;
 pub mod throttle;
 pub mod idle;
 pub mod moments;

@@ -19,7 +19,7 @@ use crate::catalog::commands::Proposer;
 const QUERIES_IN_FLIGHT: usize = 64;
 
 /// Versions per read. Each may have 10,000 parts, so this bounds how far a page exceeds its size.
-const VERSIONS_PER_READ: usize = 16;
+const VERSIONS_PER_READ: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
 pub struct BulkReader<'node> {

@@ -1,20 +1,42 @@
 //! Limits the rate of bytes, commands or deletions, shared by many tasks.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::client_priority::ClientPriority;
+
 #[derive(Debug)]
 pub struct Throttle {
     per_second: AtomicU64,
     next: Mutex<Instant>,
+    clients: OnceLock<ClientPriority>,
 }
 
 impl Throttle {
     pub fn new(per_second: u64) -> Self {
-        Self { per_second: per_second.max(1).into(), next: Mutex::new(Instant::now()) }
+        Self {
+            per_second: per_second.max(1).into(),
+            next: Mutex::new(Instant::now()),
+            clients: OnceLock::new(),
+        }
+    }
+
+    /// From now on, every call of `take` also yields to clients.
+    pub fn give_priority_to(&self, clients: ClientPriority) {
+        if self.clients.set(clients).is_err() {
+            tracing::error!("clients were given priority twice, which is a bug");
+        }
+    }
+
+    /// Waits while another step of work would delay clients too much.
+    pub async fn yield_to_clients(&self) {
+        if let Some(clients) = self.clients.get() {
+            Box::pin(clients.admit()).await;
+        }
     }
 
     pub fn per_second(&self) -> u64 {
@@ -28,6 +50,8 @@ impl Throttle {
 
     /// Waits until this many may pass, in the order of the calls. Idle time is not saved up.
     pub async fn take(&self, count: u64) {
+        self.yield_to_clients().await;
+
         // Rounding to microseconds loses less than a thousandth, even for small chunks.
         let micros = count.saturating_mul(1_000_000) / self.per_second();
         let now = Instant::now();

@@ -11,6 +11,7 @@
 
 mod blob_repair;
 mod census;
+mod copy_policies;
 mod damaged;
 pub mod lost_copies;
 mod lost_garbage;
@@ -45,6 +46,7 @@ use crate::data::DataContext;
 use crate::region_clients::RegionClients;
 use crate::region_clients::holders::Rests;
 use crate::repair::blob_repair::{BackendStates, RepairContext};
+use crate::repair::copy_policies::CopyPolicies;
 use crate::repair::damaged::DamagedCopyQueue;
 use crate::repair::fetch::Fetcher;
 use crate::repair::lost_garbage::LostGarbage;
@@ -71,6 +73,7 @@ pub struct Repairer {
     paid_drops: Rests<Location>,
     /// The backends that new objects had to do without when this looked last.
     out: BTreeSet<BackendId>,
+    policies: CopyPolicies,
 }
 
 impl Repairer {
@@ -85,6 +88,7 @@ impl Repairer {
             lost_garbage: LostGarbage::default(),
             paid_drops: Rests::new(damaged::PAID_RETRY_AFTER_MAX),
             out: BTreeSet::new(),
+            policies: CopyPolicies::default(),
         }
     }
 
@@ -102,10 +106,17 @@ impl Repairer {
     /// Gives every walk a turn, and repairs the copies that were reported as corrupt.
     pub async fn step(&mut self, context: &DataContext) {
         self.damaged.step(context, &self.throttle, self.fetcher.as_ref()).await;
+
+        let policies = self.policies.have_changed(context.proposer.catalog()).await;
+        let has_new_policy = policies.unwrap_or_else(|error| {
+            tracing::debug!(%error, "the replication factors could not be read; will retry");
+            false
+        });
+
         let out = context.targets.out();
         // One that is back can take the copies that new objects lack, and one that is out lowers the
         // redundancy that the census reports.
-        if self.out != out {
+        if self.out != out || has_new_policy {
             for (_, census) in self.walks.iter_mut().filter(|((_, walk), _)| *walk == Walk::Census)
             {
                 census.hurry();

@@ -2,13 +2,17 @@
 //! the next start.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use vaultaire_cluster::runtime::client_priority::{ClientPriority, ReadTotals};
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_data::data::limits::MoveLimits;
 use vaultaire_data::region_clients::pace::UNLIMITED;
+use vaultaire_proto::Clock;
 use vaultaire_proto::row::PublicAccessBlock;
 use vaultaire_router::config::{Defaults, SharedDefaults};
 use vaultaire_router::cors;
+use vaultaire_router::metrics::Metrics;
 use vaultaire_runtime::config::certificate::RenewedCertificate;
 use vaultaire_runtime::config::settings::Settings;
 
@@ -21,6 +25,7 @@ pub struct LiveSettings {
     pub defaults: Arc<SharedDefaults>,
     /// Limits the bytes that the repair worker copies.
     pub repair: Arc<Throttle>,
+    repair_yields: Arc<AtomicBool>,
     /// Limits the bytes that go to other regions.
     pub replication: Arc<Throttle>,
     pub moves: Arc<MoveLimits>,
@@ -33,6 +38,7 @@ impl LiveSettings {
             certificates,
             defaults: Arc::default(),
             repair: Arc::new(Throttle::new(settings.repair.bytes_per_second)),
+            repair_yields: Arc::new(AtomicBool::new(settings.repair.yields_to_clients)),
             replication: Arc::new(Throttle::new(replication_rate(settings))),
             moves: Arc::new(MoveLimits::new(&settings.tiering)),
         };
@@ -40,10 +46,22 @@ impl LiveSettings {
         live
     }
 
+    /// Slows repair while it delays the reads that these metrics count.
+    pub fn let_repair_yield(&self, s3: Arc<Metrics>, clock: Arc<dyn Clock>) {
+        let yields = Arc::clone(&self.repair_yields);
+        let reads = Box::new(move || {
+            // Without reads, nothing limits the work.
+            let (count, micros) = if yields.load(Ordering::Relaxed) { s3.reads() } else { (0, 0) };
+            ReadTotals { count, micros }
+        });
+        self.repair.give_priority_to(ClientPriority::new(reads, clock));
+    }
+
     /// Follows changed settings. Returns the keys of those that need a restart.
     pub fn follow(&self, settings: &Settings) -> Vec<&'static str> {
         self.defaults.set(defaults(settings));
         self.repair.set_per_second(settings.repair.bytes_per_second);
+        self.repair_yields.store(settings.repair.yields_to_clients, Ordering::Relaxed);
         self.replication.set_per_second(replication_rate(settings));
         self.moves.follow(&settings.tiering);
         let (new, old) = (settings, &self.started);

@@ -303,6 +303,11 @@ impl Node {
             planner.notes.clock,
             Arc::clone(&self.workers),
         ));
+
+        let s3_metrics =
+            vaultaire_router::metrics::Metrics::register(&mut http_state.registry.write());
+        self.live.let_repair_yield(Arc::clone(&s3_metrics), engine.proposer.shared_clock());
+
         let service = S3Service::new(ServiceDeps {
             catalog,
             registry: Arc::clone(&engine.backends.registry),
@@ -310,7 +315,7 @@ impl Node {
             secrets: Arc::new(SecretUnsealer(Arc::clone(&engine.sealer))),
             epochs: Arc::clone(&engine.epochs),
             readiness: Arc::clone(&self.ready) as _,
-            metrics: vaultaire_router::metrics::Metrics::register(&mut http_state.registry.write()),
+            metrics: s3_metrics,
             settings: vaultaire_router::config::Settings {
                 base_domain: settings.base_domain.clone(),
                 website_domain: settings.website_domain.clone(),

@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::catalog::{ScanPosition, queries};
+use vaultaire_proto::catalog::ScanPosition;
 use vaultaire_proto::object::{Blob, Version, VersionEntry};
 use vaultaire_proto::row::BlobOwner;
-use vaultaire_proto::{BackendId, BucketId, Catalog, Consistency};
+use vaultaire_proto::{BackendId, BucketId, Consistency};
 
 use super::blob_repair::{Finding, RepairContext};
 use super::walk::{Tally, Task};
-use crate::data::versions::blobs_of;
+use crate::data::versions::{blobs_of, is_first_row};
 
 /// Every change is a compare-and-set, so old rows do no harm.
 const STALE: Consistency = Consistency::Stale;
@@ -31,7 +31,7 @@ pub async fn assess(
 
     for (position, entry) in page {
         let VersionEntry::Object(version) = entry else { continue };
-        if !is_first_row(catalog, &position, &version).await? {
+        if !is_first_row(catalog, STALE, &position, &version).await? {
             continue;
         }
 
@@ -72,22 +72,4 @@ fn task_for(
     let key = position.key.clone();
     let owner = BlobOwner::Version { bucket: position.bucket, key, version: version.id };
     Some(Task { copy, owner })
-}
-
-/// The current version of a key that is or was versioned has two rows, of which one counts.
-async fn is_first_row(
-    catalog: &dyn Catalog,
-    position: &ScanPosition,
-    version: &Version,
-) -> Result<bool, Error> {
-    match (position.version, version.null) {
-        (None, is_null) => Ok(is_null),
-        (Some(_), false) => Ok(true),
-        (Some(_), true) => {
-            let key = position.key.clone();
-            let current =
-                queries::version_without_parts(catalog, STALE, position.bucket, key, None).await?;
-            Ok(current.is_none_or(|current| current.id() != version.id))
-        }
-    }
 }

@@ -1,6 +1,6 @@
-//! The passes of repair over a shard, and their pace. A pass is urgent after a change of the backends or
-//! of the leader, and while it finds work. Other passes read one page in each step, so that an idle node
-//! uses little processor time however many objects it has.
+//! The passes of repair over a shard, and their pace. A pass is urgent after a change of the backends, of
+//! a replication factor or of the leader, and while it finds work. Other passes read at most one page in
+//! each step, so that an idle node uses little processor time however many objects it has.
 
 use std::time::Duration;
 
@@ -31,6 +31,10 @@ pub const BACKOFF: Backoff = Backoff::new(REST_MIN, REST_MAX);
 /// An urgent walk begins further pages for this long in each step. The worker's pause is left to clients.
 const URGENT_TURN: Duration = Duration::from_millis(250);
 const URGENT_PAGES_MAX: usize = 256;
+
+/// After its first steps, a routine pass reads a page only in one of this many steps.
+const ROUTINE_STEPS_PER_PAGE: u64 = 4;
+const ROUTINE_FIRST_STEPS: u64 = 32;
 
 /// The blobs that a walk covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,6 +83,8 @@ pub struct WalkProgress {
     /// How many passes are urgent, beginning with the current one.
     urgent_passes: u8,
     has_begun: bool,
+    /// Of the current pass.
+    steps: u64,
     compactor: Compactor,
 }
 
@@ -93,6 +99,7 @@ impl WalkProgress {
             rest: None,
             urgent_passes: 1,
             has_begun: false,
+            steps: 0,
             compactor: Compactor::default(),
         };
         progress.rewind();
@@ -115,6 +122,13 @@ impl WalkProgress {
             return Ok(false);
         }
 
+        self.steps += 1;
+        let is_routine_turn =
+            self.steps <= ROUTINE_FIRST_STEPS || self.steps.is_multiple_of(ROUTINE_STEPS_PER_PAGE);
+        if !is_routine_turn && !self.is_urgent() {
+            return Ok(false);
+        }
+
         let until = Instant::now() + URGENT_TURN;
         for _ in 0..URGENT_PAGES_MAX {
             let moved_before = self.tally.moved;
@@ -128,13 +142,17 @@ impl WalkProgress {
                 break;
             }
 
-            let is_urgent = self.urgent_passes > 0 || self.tally.moved > 0;
             let may_go_on = Instant::now() < until && (repair.context.leads)(repair.shard);
-            if !(is_full && is_urgent && may_go_on) {
+            if !(is_full && self.is_urgent() && may_go_on) {
                 break;
             }
+            repair.throttle.yield_to_clients().await;
         }
         Ok(false)
+    }
+
+    fn is_urgent(&self) -> bool {
+        self.urgent_passes > 0 || self.tally.moved > 0
     }
 
     /// Returns whether the page was full.
@@ -219,6 +237,7 @@ impl WalkProgress {
 
     fn rewind(&mut self) {
         self.has_begun = false;
+        self.steps = 0;
 
         match self.walk {
             Walk::Leave(backend) => self.blob_rows = Cursor::After(Some(first_location(backend))),

@@ -239,12 +239,12 @@ impl TierTransfer {
     async fn send_page(&self, objects: Vec<ListedObject>, tally: &mut Tally) -> Result<(), Error> {
         objects.iter().for_each(|object| tally.select(&object.key, &object.version));
 
-        let sends = objects.into_iter().map(|object| async move {
+        // The futures are large, so only those in flight exist.
+        let sends = stream::iter(objects).map(|object: ListedObject| async move {
             let size_bytes = object.version.size_bytes;
             Ok::<_, Error>((size_bytes, self.send(object.key, object.version).await?))
         });
-        let sends: Vec<_> = sends.collect();
-        let mut sends = stream::iter(sends).buffer_unordered(IN_FLIGHT);
+        let mut sends = sends.buffer_unordered(IN_FLIGHT);
         while let Some((size_bytes, sent)) = sends.try_next().await? {
             tally.count(size_bytes, &sent);
         }

@@ -18,7 +18,7 @@ use vaultaire_runtime::grpc::labels::short_backend;
 use vaultaire_storage::pack::TableEntry;
 
 use crate::backends::blob_check::{CopyStatus, RecordedBlob, check_copy, check_pack};
-use crate::data::versions::blobs_of;
+use crate::data::versions::{blobs_of, is_first_row};
 use crate::region_clients;
 use crate::region_clients::holders::SharedBlob;
 use crate::repair::suspects::note_condition;
@@ -232,7 +232,8 @@ impl Verifier {
             for (position, entry) in page {
                 let VersionEntry::Object(version) = entry else { continue };
                 let is_of_clients = self.log_bucket != Some(position.bucket);
-                let is_first_row = self.is_first_row(&position, &version).await?;
+                let is_first_row =
+                    is_first_row(self.proposer.catalog(), fresh, &position, &version).await?;
                 if is_first_row {
                     let copies = blobs_of(&version).into_iter().flat_map(|blob| &blob.copies);
                     let covered = copies.filter(|copy| self.covers(copy.backend)).count();
@@ -280,23 +281,6 @@ impl Verifier {
             }
         }
         Ok(confirmed)
-    }
-
-    /// Whether no other row counts for this version. The current version of a bucket that is, or
-    /// was, versioned has a row as the head of its key and one among the versions.
-    async fn is_first_row(
-        &self,
-        position: &ScanPosition,
-        version: &Version,
-    ) -> Result<bool, Error> {
-        match (position.version, version.null) {
-            (None, null) => Ok(null),
-            (Some(_), false) => Ok(true),
-            (Some(_), true) => {
-                let head = ScanPosition { version: None, ..position.clone() };
-                Ok(self.current(&head, version).await?.is_none())
-            }
-        }
     }
 
     async fn check_version(

@@ -15,6 +15,9 @@ pub struct RepairSection {
     /// Bandwidth limit for copying objects off draining or lost backends. Default: `"128MiB"`.
     #[serde(default, deserialize_with = "gc::size")]
     pub bytes_per_second: Option<ByteSize>,
+    /// Whether repair [slows down](../concepts/durability.md#replication-factor) while it delays
+    /// clients' reads. Default: `true`.
+    pub yields_to_clients: Option<bool>,
     /// Interval at which the [scrubber](../guides/backends.md#corrupt-copies-and-scrubbing) checks
     /// every copy; `"0s"` disables it. Default: `"24h"`.
     #[serde(default, deserialize_with = "gc::duration")]
@@ -32,7 +35,9 @@ impl RepairSection {
             let why = "must be more than zero: lost copies would never be repaired";
             return Err(Error::setting("repair.bytes_per_second", why));
         }
-        Ok(RepairSettings { bytes_per_second, scrub_every })
+
+        let yields_to_clients = self.yields_to_clients.unwrap_or(usual.yields_to_clients);
+        Ok(RepairSettings { bytes_per_second, yields_to_clients, scrub_every })
     }
 }
 

@@ -203,13 +203,18 @@ impl Default for GcSettings {
 pub struct RepairSettings {
     /// Bytes that this node copies per second, for all shards that it leads.
     pub bytes_per_second: u64,
+    pub yields_to_clients: bool,
     /// How often every copy is looked at. Zero: never.
     pub scrub_every: Duration,
 }
 
 impl Default for RepairSettings {
     fn default() -> Self {
-        Self { bytes_per_second: 128 * MIB, scrub_every: Duration::from_secs(24 * 60 * 60) }
+        Self {
+            bytes_per_second: 128 * MIB,
+            yields_to_clients: true,
+            scrub_every: Duration::from_secs(24 * 60 * 60),
+        }
     }
 }
 
