@@ -10,10 +10,11 @@ use std::error::Error;
 use std::path::PathBuf;
 
 /// Every file, named from the include root, which is this crate's folder.
-const FILES: [&str; 15] = [
+const FILES: [&str; 16] = [
     "vaultaire/v1/blob.proto",
     "vaultaire/v1/command.proto",
     "vaultaire/v1/custody.proto",
+    "vaultaire/v1/exchange.proto",
     "vaultaire/v1/identity.proto",
     "vaultaire/v1/inventory.proto",
     "vaultaire/v1/object.proto",
@@ -51,6 +52,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bytes(".vaultaire.v1.SnapshotPart.chunk")
         .bytes(".vaultaire.v1.PutBlobPart.chunk")
         .bytes(".vaultaire.v1.GetBlobPart.chunk")
+        .bytes(".vaultaire.v1.PutSmallBlob.body")
+        .bytes(".vaultaire.v1.SmallBlob.body")
         .emit_rerun_if_changed(false)
         .compile_fds(compiler.file_descriptor_set())?;
     Ok(())

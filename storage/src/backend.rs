@@ -21,6 +21,9 @@ pub type ByteStream = Pin<Box<dyn Stream<Item = Result<Bytes, Error>> + Send>>;
 /// The most keys on one page of a listing, whatever the caller asks for.
 pub const LIST_PAGE_MAX: usize = 10_000;
 
+/// Between nodes, a range or a body of at most this size travels in one message, which costs much less.
+pub const SMALL_TRANSFER_BYTES_MAX: u64 = 64 << 10;
+
 /// A place that stores blobs. No method has a default, so that no backend forgets a question. Those around
 /// another one are a [`Layer`](crate::layer::Layer), which passes on what it does not change.
 #[async_trait]

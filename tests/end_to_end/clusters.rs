@@ -281,3 +281,25 @@ fn machines_of_one_template_join_by_themselves_with_one_token() {
     let why = String::from_utf8_lossy(&refused.stderr);
     assert!(!refused.status.success() && why.contains("vaultaire cluster remove"), "{why}");
 }
+
+#[test]
+fn a_leader_with_unanswered_commands_stops_without_a_quorum() {
+    let mut cluster = Cluster::start(3);
+    let last = leader(&cluster, 1);
+    for node in (1..=3).filter(|node| *node != last) {
+        cluster.kill(node);
+    }
+
+    // Their entries take every slot of the control group's proposer.
+    std::thread::scope(|threads| {
+        for command in [["gc", "pause"], ["tier", "pause"], ["gc", "resume"]] {
+            let data_dir = cluster.node(last).data_dir.clone();
+            threads.spawn(move || {
+                let ended = vaultaire(&command).arg("--data-dir").arg(data_dir).output();
+                assert!(!ended.expect("the program runs").status.success(), "{command:?}");
+            });
+        }
+    });
+
+    cluster.stop(last);
+}

@@ -18,5 +18,14 @@ pub mod upload;
 #[cfg(test)]
 mod tests;
 
+use std::ops::Range;
+
+use vaultaire_storage::backend::SMALL_TRANSFER_BYTES_MAX;
+
 /// Bytes of a body per message. Larger chunks are split.
 pub const CHUNK_BYTES_MAX: usize = 256 << 10;
+
+/// Whether the bytes of a range travel in one message.
+fn is_small(range: &Range<u64>) -> bool {
+    range.end.saturating_sub(range.start) <= SMALL_TRANSFER_BYTES_MAX
+}

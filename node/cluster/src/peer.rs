@@ -2,7 +2,8 @@
 //! certificates and joining. `raft` and `catalog` define what the calls mean.
 //!
 //! `authority` (who is trusted), `token` (invitations), `calls` (to other nodes), `pool` (their
-//! connections), `seeds` (nodes that have moved), `clones` (nodes that run twice), `guard` (who may
+//! connections), `exchange` (one stream for small calls),
+//! `seeds` (nodes that have moved), `clones` (nodes that run twice), `guard` (who may
 //! call), `exclusion` (nodes that must not run), `join` (becoming a member), `about` (what a node
 //! reports), `command_level` (what all nodes can apply), `wall_clocks` (whose clock is wrong). `port`
 //! serves the calls.
@@ -12,6 +13,7 @@ pub mod authority;
 pub mod calls;
 pub mod clones;
 pub mod command_level;
+pub mod exchange;
 pub mod exclusion;
 pub mod guard;
 pub mod join;

@@ -4,7 +4,8 @@
 //! `types` and `codec` define openraft's types and their bytes; `log_store`, `state_machine`,
 //! `snapshot` and `network` implement its traits. `rpc_handler` answers other members,
 //! `snapshot_inbox` keeps partly received snapshots. Commands enter through `proposer`, batched by
-//! `sync_batcher`; reads through `barrier`. `replica` runs one group and `group` all of them, from
+//! `sync_batcher`; reads through `barrier`, which compares `positions`.
+//! `replica` runs one group and `group` all of them, from
 //! `startup` on. `takeover` lets one node go on alone.
 
 pub mod agreement;
@@ -22,6 +23,7 @@ pub mod log_store;
 pub mod members;
 pub mod network;
 pub mod objections;
+pub mod positions;
 pub mod proposer;
 pub mod purge;
 pub mod refusal;

@@ -3,6 +3,7 @@
 use tonic::{Code, Response, Status};
 use vaultaire_proto::convert::details::encode_fault;
 use vaultaire_proto::rejection::RejectionKind;
+use vaultaire_proto::wire::v1::exchange_answer::Failure;
 use vaultaire_proto::{CatalogError, Rejection};
 use vaultaire_storage::error::Class;
 
@@ -67,6 +68,21 @@ pub fn of_refusal(refusal: &Refusal) -> Status {
         Refusal::Broken(_) => Code::DataLoss,
     };
     Status::new(code, refusal.to_string())
+}
+
+/// A call in an exchange that has taken longer than any caller waits.
+pub fn call_timed_out() -> Status {
+    Status::deadline_exceeded("the call took too long")
+}
+
+/// A call in an exchange that has no answer, and may have had its effect.
+pub fn exchange_failed(why: &str) -> Status {
+    Status::unavailable(why)
+}
+
+/// The status that another node has sent in an exchange.
+pub fn of_failure(failure: Failure) -> Status {
+    Status::with_details(Code::from_i32(failure.code), failure.message, failure.details.into())
 }
 
 /// Another node asked for a backend that this node does not have.

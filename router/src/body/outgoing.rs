@@ -21,7 +21,9 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 use vaultaire_proto::BackendKey;
 use vaultaire_proto::object::{Blob, Location, Sealing};
-use vaultaire_storage::backend::{Backend, ByteStream, collect, one_chunk_stream};
+use vaultaire_storage::backend::{
+    Backend, ByteStream, SMALL_TRANSFER_BYTES_MAX, collect, one_chunk_stream,
+};
 use vaultaire_storage::cache::piece::{Content, ContentId};
 use vaultaire_storage::cache::{Fetch, ReadCache};
 use vaultaire_storage::error::{Class, Error as StorageError};
@@ -585,7 +587,10 @@ async fn fetch(
         meter.expect_fetch();
     }
 
-    let whole = range == (0..recorded_bytes);
+    // Only a range tells another node's disk that a read is small.
+    let is_small = (1..=SMALL_TRANSFER_BYTES_MAX).contains(&recorded_bytes);
+    let needs_range = is_small && backend.is_relayed() && backend.kind().is_of_node();
+    let whole = range == (0..recorded_bytes) && !needs_range;
     match backend.get(&key, (!whole).then_some(range)).await {
         Ok(object) if object.size_bytes == recorded_bytes => {
             return Ok(match meter {

@@ -368,4 +368,15 @@ impl Peers for SimulatedPeers {
         let work = |replica: Arc<Replica>| async move { Ok(replica.take_read_index().await) };
         self.call(to, "read index", group, deadline, work).await
     }
+
+    async fn positions(
+        &self,
+        to: NodeId,
+        deadline: Duration,
+    ) -> Result<wire::Positions, CallError> {
+        let (_, endpoint) = self.reach(to).await?;
+        let directory = Arc::clone(&endpoint.directory);
+        let work = move |_: Arc<Replica>| async move { Ok(directory.positions()) };
+        self.call(to, "positions", 0, deadline, work).await
+    }
 }

@@ -13,20 +13,24 @@ use tonic::{Response, Status, Streaming};
 use vaultaire_proto::object::archived::RestoreSpeed;
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::wire::v1::blobs_client::BlobsClient;
+use vaultaire_proto::wire::v1::exchange_answer::Answer;
+use vaultaire_proto::wire::v1::exchange_call::Call;
 use vaultaire_proto::wire::v1::get_blob_part::Part;
 use vaultaire_proto::{BackendId, BackendKey, NodeId, TimeMs};
 use vaultaire_storage::backend::{
     AttributesKept, Backend, BackendKind, BlobAttributes, BlobDescription, BlobInfo, BlobReader,
-    ByteStream, Capabilities, LIST_PAGE_MAX, ListedBlob, RestoreOrder, RestoreStatus, StoredBlob,
-    WriteOnce,
+    ByteStream, Capabilities, LIST_PAGE_MAX, ListedBlob, RestoreOrder, RestoreStatus,
+    SMALL_TRANSFER_BYTES_MAX, StoredBlob, WriteOnce, one_chunk_stream,
 };
 use vaultaire_storage::error::Error;
 use vaultaire_storage::space::Space;
 
 use super::attributes::{attributes_from_wire, attributes_to_wire};
 use super::faults::{BlobCall, Effect};
-use super::upload::{UploadProgress, body_to_parts};
+use super::is_small;
+use super::upload::{Gathered, UploadProgress, body_to_parts, gather};
 use crate::peer::MESSAGE_BYTES_MAX;
+use crate::peer::exchange::{Exchange, Unanswered};
 use crate::peer::pool::{ConnectionPurpose, PeerPool};
 
 /// Time limit for calls without a body, and for the first answer to a read.
@@ -61,6 +65,92 @@ impl PeerBackend {
         Ok(BlobsClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
+    }
+
+    /// Only for the disks of nodes. A call to a store may take much longer, and must end with its caller.
+    fn exchange(&self) -> Option<Arc<Exchange>> {
+        self.kind.is_of_node().then(|| self.pool.exchange(self.node, ConnectionPurpose::Bulk))?
+    }
+
+    /// `None`: the read needs a call of its own.
+    async fn get_small(
+        &self,
+        call: &BlobCall,
+        request: &wire::GetBlobRequest,
+    ) -> Option<Result<BlobReader, Error>> {
+        match self.exchange()?.call(Call::Get(request.clone()), ANSWER_MAX).await {
+            Ok(Answer::Blob(wire::SmallBlob { head: Some(head), body })) => Some(Ok(BlobReader {
+                size_bytes: head.size_bytes,
+                range: head.start..head.end,
+                stream: one_chunk_stream(body),
+            })),
+            Err(Unanswered::Failed(status)) => {
+                Some(Err(call.status_error(Effect::Nothing, &status)))
+            }
+            Ok(_) | Err(Unanswered::NotMade) => None,
+        }
+    }
+
+    /// `None`: nothing was written, and the write needs a call of its own.
+    async fn put_small(
+        &self,
+        call: &BlobCall,
+        request: wire::PutSmallBlob,
+    ) -> Option<Result<StoredBlob, Error>> {
+        Some(match self.exchange()?.call(Call::Put(request), ANSWER_MAX).await {
+            Ok(Answer::Stored(stored)) => Ok(StoredBlob { size_bytes: stored.size_bytes }),
+            Ok(_) => Err(call.no_answer(Effect::Maybe, "its answer is of another kind")),
+            Err(Unanswered::Failed(status)) => Err(call.status_error(Effect::Maybe, &status)),
+            Err(Unanswered::NotMade) => return None,
+        })
+    }
+
+    async fn put_streamed(
+        &self,
+        call: &BlobCall,
+        head: wire::put_blob_part::Head,
+        body: ByteStream,
+    ) -> Result<StoredBlob, Error> {
+        let mut client = self.client(call)?;
+        let progress = UploadProgress::default();
+        let parts = body_to_parts(head, body, &progress);
+        // The other node keeps nothing of a body without its end.
+        let effect = || match progress.is_complete() {
+            true => Effect::Maybe,
+            false => Effect::Nothing,
+        };
+        let answer = tokio::select! {
+            answer = client.put(self.request(None, parts)) => into_result(call, effect(), answer),
+            () = progress.stalled(IDLE_MAX) => Err(call.no_answer(effect(), "the transfer stalled")),
+        };
+        // If the body failed, that is the cause, whatever the answer says.
+        match (progress.failed(), answer) {
+            (Some(error), _) => Err(error),
+            (None, answer) => answer.map(|stored| StoredBlob { size_bytes: stored.size_bytes }),
+        }
+    }
+
+    async fn get_streamed(
+        &self,
+        call: BlobCall,
+        message: wire::GetBlobRequest,
+    ) -> Result<BlobReader, Error> {
+        let mut client = self.client(&call)?;
+        let opening = async {
+            let answer = client.get(self.request(None, message)).await;
+            let mut parts = into_result(&call, Effect::Nothing, answer)?;
+            let first = next_part(&call, &mut parts).await?;
+            Ok::<_, Error>((first, parts))
+        };
+        let opened = timeout(ANSWER_MAX, opening).await;
+        let (first, parts) = opened.unwrap_or_else(|_| {
+            Err(call.no_answer(Effect::Nothing, "it did not answer in time"))
+        })?;
+        let Some(Part::Head(head)) = first else {
+            return Err(call.no_answer(Effect::Nothing, "its response has no header"));
+        };
+        let range = head.start..head.end;
+        Ok(BlobReader { size_bytes: head.size_bytes, range, stream: chunks(call, parts) })
     }
 
     fn request<T>(&self, deadline: Option<Duration>, message: T) -> tonic::Request<T> {
@@ -129,52 +219,43 @@ impl Backend for PeerBackend {
         body: ByteStream,
     ) -> Result<StoredBlob, Error> {
         let call = self.call("write", Some(key));
-        let mut client = self.client(&call)?;
         let head = wire::put_blob_part::Head {
             backend: self.id.0,
             key: key.as_str().to_owned(),
             attributes: Some(attributes_to_wire(attributes.clone())),
             size_hint_bytes: size_hint,
         };
-        let progress = UploadProgress::default();
-        let parts = body_to_parts(head, body, &progress);
-        // The other node keeps nothing of a body without its end.
-        let effect = || match progress.is_complete() {
-            true => Effect::Maybe,
-            false => Effect::Nothing,
+
+        // Without an exchange, a node that is down fails the write before its body is read.
+        let small_bytes = size_hint.filter(|bytes| *bytes <= SMALL_TRANSFER_BYTES_MAX);
+        let body = match small_bytes.filter(|_| self.exchange().is_some()) {
+            None => body,
+            Some(size_bytes) => match gather(body, size_bytes).await? {
+                Gathered::Longer(body) => body,
+                Gathered::Whole(bytes) => {
+                    let request =
+                        wire::PutSmallBlob { head: Some(head.clone()), body: bytes.clone() };
+                    if let Some(outcome) = self.put_small(&call, request).await {
+                        return outcome;
+                    }
+                    one_chunk_stream(bytes)
+                }
+            },
         };
-        let answer = tokio::select! {
-            answer = client.put(self.request(None, parts)) => into_result(&call, effect(), answer),
-            () = progress.stalled(IDLE_MAX) => Err(call.no_answer(effect(), "the transfer stalled")),
-        };
-        // If the body failed, that is the cause, whatever the answer says.
-        match (progress.failed(), answer) {
-            (Some(error), _) => Err(error),
-            (None, answer) => answer.map(|stored| StoredBlob { size_bytes: stored.size_bytes }),
-        }
+        Box::pin(self.put_streamed(&call, head, body)).await
     }
 
     async fn get(&self, key: &BackendKey, range: Option<Range<u64>>) -> Result<BlobReader, Error> {
         let call = self.call("read", Some(key));
-        let mut client = self.client(&call)?;
+        let is_small = range.as_ref().is_some_and(is_small);
         let (start, end) = range.map(|range| (range.start, range.end)).unzip();
         let message =
             wire::GetBlobRequest { backend: self.id.0, key: key.as_str().to_owned(), start, end };
-        let opening = async {
-            let answer = client.get(self.request(None, message)).await;
-            let mut parts = into_result(&call, Effect::Nothing, answer)?;
-            let first = next_part(&call, &mut parts).await?;
-            Ok::<_, Error>((first, parts))
-        };
-        let opened = timeout(ANSWER_MAX, opening).await;
-        let (first, parts) = opened.unwrap_or_else(|_| {
-            Err(call.no_answer(Effect::Nothing, "it did not answer in time"))
-        })?;
-        let Some(Part::Head(head)) = first else {
-            return Err(call.no_answer(Effect::Nothing, "its response has no header"));
-        };
-        let range = head.start..head.end;
-        Ok(BlobReader { size_bytes: head.size_bytes, range, stream: chunks(call, parts) })
+
+        if is_small && let Some(outcome) = self.get_small(&call, &message).await {
+            return outcome;
+        }
+        Box::pin(self.get_streamed(call, message)).await
     }
 
     async fn head(&self, key: &BackendKey) -> Result<BlobInfo, Error> {

@@ -12,13 +12,15 @@ use vaultaire_proto::wire::v1::blobs_server::Blobs;
 use vaultaire_proto::wire::v1::get_blob_part::{Head, Part};
 use vaultaire_proto::wire::v1::put_blob_part::Part as PutPart;
 use vaultaire_proto::{BackendId, BackendKey, TimeMs};
-use vaultaire_storage::backend::{Backend, BlobReader, RestoreOrder, RestoreStatus};
+use vaultaire_storage::backend::{
+    Backend, BlobReader, RestoreOrder, RestoreStatus, SMALL_TRANSFER_BYTES_MAX, one_chunk_stream,
+};
 use vaultaire_storage::error::Error;
 use vaultaire_storage::registry::Registry;
 
-use super::CHUNK_BYTES_MAX;
 use super::attributes::{attributes_from_wire, attributes_to_wire};
 use super::upload::parts_to_body;
+use super::{CHUNK_BYTES_MAX, is_small};
 use crate::peer::pool::PeerPool;
 use crate::status;
 
@@ -32,6 +34,40 @@ impl OwnBackends {
     /// The registry also has backends of other nodes. The pool knows which node owns which backend.
     pub fn new(registry: Arc<Registry>, pool: Arc<PeerPool>) -> Self {
         Self { registry, pool }
+    }
+
+    pub async fn put_small(&self, request: wire::PutSmallBlob) -> Result<wire::BlobStored, Status> {
+        let head = request.head.unwrap_or_default();
+        let backend = self.backend(head.backend)?;
+        let key = parse_key(&head.key)?;
+        let attributes = attributes_from_wire(head.attributes.unwrap_or_default());
+
+        let body = one_chunk_stream(request.body);
+        let stored = backend.put(&key, &attributes, head.size_hint_bytes, body).await;
+        let stored = stored.map_err(|error| status::of_blobs(&error))?;
+        Ok(wire::BlobStored { size_bytes: stored.size_bytes })
+    }
+
+    /// `None`: the request names no small range.
+    pub async fn get_small(
+        &self,
+        request: wire::GetBlobRequest,
+    ) -> Result<Option<wire::SmallBlob>, Status> {
+        let range = request.start.zip(request.end).map(|(start, end)| start..end);
+        let Some(range) = range.filter(is_small) else { return Ok(None) };
+        let backend = self.backend(request.backend)?;
+        let key = parse_key(&request.key)?;
+
+        let to_status = |error: Error| status::of_blobs(&error);
+        let reader = backend.get(&key, Some(range)).await.map_err(to_status)?;
+        let head = Head {
+            size_bytes: reader.size_bytes,
+            start: reader.range.start,
+            end: reader.range.end,
+        };
+
+        let body = reader.collect(SMALL_TRANSFER_BYTES_MAX).await.map_err(to_status)?;
+        Ok(Some(wire::SmallBlob { head: Some(head), body }))
     }
 
     fn backend(&self, id: u32) -> Result<Arc<dyn Backend>, Status> {

@@ -1,5 +1,7 @@
 //! Another node's backend over a real connection with mutual TLS: conformance and access.
 
+mod exchange;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::task::Poll;

@@ -117,6 +117,33 @@ impl BodySender {
     }
 }
 
+pub enum Gathered {
+    Whole(Bytes),
+    /// The body is longer than its announcement. This stream has all of it.
+    Longer(ByteStream),
+}
+
+/// Reads a body that was announced with `size_bytes`.
+pub async fn gather(mut body: ByteStream, size_bytes: u64) -> Result<Gathered, Error> {
+    let mut chunks: Vec<Bytes> = Vec::new();
+    let mut read_bytes = 0;
+
+    while let Some(chunk) = body.next().await {
+        let chunk = chunk?;
+        read_bytes += chunk.len() as u64;
+        chunks.push(chunk);
+
+        if read_bytes > size_bytes {
+            return Ok(Gathered::Longer(stream::iter(chunks).map(Ok).chain(body).boxed()));
+        }
+    }
+
+    Ok(Gathered::Whole(match chunks.as_slice() {
+        [only] => only.clone(),
+        several => several.concat().into(),
+    }))
+}
+
 /// Turns received messages into a body. Without an `End`, or if the sender stalls, it ends in an
 /// error.
 pub fn parts_to_body<E: std::error::Error + Send + Sync + 'static>(

@@ -14,14 +14,20 @@ use futures::{Stream, StreamExt};
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 use vaultaire_proto::wire::v1 as wire;
+use vaultaire_proto::wire::v1::exchange_answer::Answer;
+use vaultaire_proto::wire::v1::exchange_call::Call;
 use vaultaire_proto::wire::v1::peer_client::PeerClient;
 use vaultaire_proto::{GroupId, NodeId};
 
+use super::exchange::Unanswered;
 use super::exclusion::{Exclusion, Reason};
 use super::pool::{ConnectionPurpose, PeerPool};
 use super::{APPLIED, GROUP, LOG_END, MESSAGE_BYTES_MAX};
 use crate::tables::meta::Applied;
 use crate::tables::table::Table;
+
+/// A larger proposal has a call of its own, so that it does not delay the reads in the exchange.
+const EXCHANGED_ENTRY_BYTES_MAX: usize = 64 << 10;
 
 /// Why a call has no answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -115,6 +121,10 @@ pub trait Peers: Debug + Send + Sync {
         deadline: Duration,
         request: wire::ReadIndexRequest,
     ) -> Result<wire::ReadIndexResponse, CallError>;
+
+    /// Asks for the terms and indexes of all groups of a node.
+    async fn positions(&self, to: NodeId, deadline: Duration)
+    -> Result<wire::Positions, CallError>;
 }
 
 fn client(
@@ -137,6 +147,10 @@ fn to_call_error(status: &Status) -> CallError {
         }
         _ => CallError::Failed(why),
     }
+}
+
+fn wrong_answer() -> CallError {
+    CallError::Failed("the answer is of another kind than the call".to_owned())
 }
 
 /// The message with its root cause, which says most about a failed connection.
@@ -167,6 +181,20 @@ impl PeerPool {
             }
             to_call_error(&status)
         })
+    }
+
+    /// `None`: the call was not made, and had no effect.
+    async fn exchanged(
+        &self,
+        to: NodeId,
+        deadline: Duration,
+        call: Call,
+    ) -> Option<Result<Answer, CallError>> {
+        match self.exchange(to, ConnectionPurpose::Control)?.call(call, deadline).await {
+            Ok(answer) => Some(Ok(answer)),
+            Err(Unanswered::Failed(status)) => Some(Err(to_call_error(&status))),
+            Err(Unanswered::NotMade) => None,
+        }
     }
 
     pub async fn describe(
@@ -302,6 +330,13 @@ impl Peers for PeerPool {
         deadline: Duration,
         request: wire::ProposeRequest,
     ) -> Result<wire::ProposeResponse, CallError> {
+        if request.entry.len() <= EXCHANGED_ENTRY_BYTES_MAX
+            && let Some(answer) = self.exchanged(to, deadline, Call::Propose(request.clone())).await
+        {
+            let Answer::Proposed(response) = answer? else { return Err(wrong_answer()) };
+            return Ok(response);
+        }
+
         let request = self.request(to, Some(deadline), request);
         self.answer(client(self, to, ConnectionPurpose::Control)?.propose(request).await)
     }
@@ -314,5 +349,17 @@ impl Peers for PeerPool {
     ) -> Result<wire::ReadIndexResponse, CallError> {
         let request = self.request(to, Some(deadline), request);
         self.answer(client(self, to, ConnectionPurpose::Control)?.read_index(request).await)
+    }
+
+    async fn positions(
+        &self,
+        to: NodeId,
+        deadline: Duration,
+    ) -> Result<wire::Positions, CallError> {
+        let answer = self.exchanged(to, deadline, Call::Positions(wire::PositionsRequest {})).await;
+        let answer = answer.ok_or_else(|| CallError::Refused("no exchange is open".to_owned()))?;
+
+        let Answer::Positions(positions) = answer? else { return Err(wrong_answer()) };
+        Ok(positions)
     }
 }

@@ -20,6 +20,20 @@ pub struct Guard {
     pool: Arc<PeerPool>,
 }
 
+/// The node that has opened a stream, which [`Guard::check`] has admitted.
+#[derive(Clone, Copy, Debug)]
+pub struct Caller {
+    node: NodeId,
+    generation: u32,
+}
+
+impl Caller {
+    pub fn of<T>(request: &Request<T>) -> Self {
+        let node = NodeId(metadata_number(request, FROM).unwrap_or_default());
+        Self { node, generation: generation(request) }
+    }
+}
+
 impl Guard {
     /// The pool knows who this node is and who was removed.
     pub fn new(pool: Arc<PeerPool>) -> Self {
@@ -59,23 +73,32 @@ impl Guard {
             self.pool.give_way(&fenced.message);
             return Err(status::of_exclusion(&Exclusion::peer_fenced(here, &fenced)));
         }
-        if self.pool.row(from).is_some_and(|row| row.phase == NodePhase::Removed) {
+        if self.is_removed(from) {
             return Err(status::of_exclusion(&Exclusion::removed(from)));
         }
         Ok(request)
     }
+
+    /// Repeats the checks whose results can change while a stream is open.
+    pub fn still_admits(&self, caller: Caller) -> bool {
+        caller.generation == self.pool.generation() && !self.is_removed(caller.node)
+    }
+
+    fn is_removed(&self, node: NodeId) -> bool {
+        self.pool.row(node).is_some_and(|row| row.phase == NodePhase::Removed)
+    }
 }
 
-fn generation(request: &Request<()>) -> u32 {
+fn generation<T>(request: &Request<T>) -> u32 {
     let told = metadata_number(request, GENERATION).map(u32::try_from);
     told.and_then(Result::ok).unwrap_or(1)
 }
 
-fn metadata_text<'request>(request: &'request Request<()>, name: &str) -> Option<&'request str> {
+fn metadata_text<'request, T>(request: &'request Request<T>, name: &str) -> Option<&'request str> {
     request.metadata().get(name)?.to_str().ok()
 }
 
-fn metadata_number(request: &Request<()>, name: &str) -> Option<u64> {
+fn metadata_number<T>(request: &Request<T>, name: &str) -> Option<u64> {
     metadata_text(request, name)?.parse().ok()
 }
 

@@ -20,6 +20,7 @@ use vaultaire_proto::wire::v1::peer_client::PeerClient;
 use vaultaire_proto::{BackendId, ClusterId, NodeId};
 
 use super::authority::Credentials;
+use super::exchange::Exchange;
 use super::exclusion::Reason;
 use super::{CLUSTER, FROM, GENERATION, TO, server_name};
 use crate::tables::table::Table;
@@ -76,6 +77,7 @@ struct Link {
     address: String,
     windows: Windows,
     channel: Channel,
+    exchange: Arc<Exchange>,
 }
 
 pub struct PeerPool {
@@ -85,6 +87,8 @@ pub struct PeerPool {
     credentials: Option<Credentials>,
     /// The rows of the control group, which say where the nodes are. Empty until they are open.
     control: OnceLock<Arc<Table>>,
+    /// Every call needs the row of a node. Each is kept with the revision of the rows that it came from.
+    recent_rows: RwLock<BTreeMap<NodeId, (u64, NodeRow)>>,
     /// What a gateway uses instead, since it has no rows.
     gateway_rows: RwLock<GatewayRows>,
     /// Nodes that have moved: the address that their rows have, and the one where they answer.
@@ -110,6 +114,7 @@ impl PeerPool {
             node,
             credentials,
             control: OnceLock::new(),
+            recent_rows: RwLock::default(),
             gateway_rows: RwLock::default(),
             moved: RwLock::default(),
             links: Mutex::default(),
@@ -171,9 +176,25 @@ impl PeerPool {
     /// The row of a node, if it is known.
     pub fn row(&self, node: NodeId) -> Option<NodeRow> {
         match self.control.get() {
-            Some(control) => rows::get(&control.view(), &key::node(node)),
+            Some(control) => self.row_in(control, node),
             None => self.gateway_rows.read().nodes.iter().find(|row| row.id == node).cloned(),
         }
+    }
+
+    fn row_in(&self, control: &Table, node: NodeId) -> Option<NodeRow> {
+        // Read before the view. If the rows change in between, this revision never comes again.
+        let revision = control.revision();
+        if let Some((of, row)) = self.recent_rows.read().get(&node)
+            && Some(*of) == revision
+        {
+            return Some(row.clone());
+        }
+
+        let row: NodeRow = rows::get(&control.view(), &key::node(node))?;
+        if let Some(revision) = revision {
+            self.recent_rows.write().insert(node, (revision, row.clone()));
+        }
+        Some(row)
     }
 
     /// All other nodes of the cluster that have an address, in the order of their ids.
@@ -199,6 +220,21 @@ impl PeerPool {
 
     /// The connection to a node. Only its use shows whether the node answers.
     pub fn channel(&self, node: NodeId, lane: ConnectionPurpose) -> Result<Channel, Unreachable> {
+        self.with_link(node, lane, |link| link.channel.clone())
+    }
+
+    /// The exchange with a node, if it is open. Otherwise a later call may find it open.
+    pub fn exchange(&self, node: NodeId, lane: ConnectionPurpose) -> Option<Arc<Exchange>> {
+        let exchange = self.with_link(node, lane, |link| Arc::clone(&link.exchange)).ok()?;
+        exchange.ensure_open(|| self.request(node, None, ())).then_some(exchange)
+    }
+
+    fn with_link<T>(
+        &self,
+        node: NodeId,
+        lane: ConnectionPurpose,
+        take: impl FnOnce(&Link) -> T,
+    ) -> Result<T, Unreachable> {
         let unreachable = |why: &str| Unreachable { node, why: why.to_owned() };
         let row = self.row(node).ok_or_else(|| unreachable("this node does not know it"))?;
         if row.phase == NodePhase::Removed {
@@ -214,11 +250,15 @@ impl PeerPool {
         let mut links = self.links.lock();
         let fits = |link: &&Link| link.address == address && link.windows == windows;
         if let Some(link) = links.get(&(node, lane)).filter(fits) {
-            return Ok(link.channel.clone());
+            return Ok(take(link));
         }
+
         let channel = self.dial(node, &address, windows)?;
-        links.insert((node, lane), Link { address, windows, channel: channel.clone() });
-        Ok(channel)
+        let exchange = Arc::new(Exchange::new(channel.clone()));
+        let link = Link { address, windows, channel, exchange };
+        let taken = take(&link);
+        links.insert((node, lane), link);
+        Ok(taken)
     }
 
     /// Only blobs from another region are worth the memory of large windows.

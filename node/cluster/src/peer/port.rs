@@ -1,5 +1,7 @@
 //! The gRPC server for other nodes. Each handler finds the Raft group and passes the call on.
 
+mod exchange;
+
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -15,6 +17,7 @@ use tonic::transport::{Server, ServerTlsConfig};
 use tonic::{Request, Response, Status, Streaming};
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::wire::v1::blobs_server::BlobsServer;
+use vaultaire_proto::wire::v1::exchange_server::ExchangeServer;
 use vaultaire_proto::wire::v1::join_server::JoinServer;
 use vaultaire_proto::wire::v1::peer_server::{Peer, PeerServer};
 use vaultaire_proto::wire::v1::snapshot_part::Part;
@@ -30,6 +33,7 @@ use crate::peer::calls::HeldLog;
 use crate::peer::guard::Guard;
 use crate::peer::join::JoinHandler;
 use crate::peer::pool::Windows;
+use crate::peer::port::exchange::ExchangeHandler;
 use crate::peer::{APPLIED, FROM, GROUP, LOG_END, MESSAGE_BYTES_MAX};
 use crate::raft::directory::Directory;
 use crate::raft::refusal::Refusal;
@@ -84,13 +88,22 @@ pub fn serve(listener: TcpListener, parts: PeerServices) -> BoxFuture<'static, R
             .identity(credentials.identity)
             .client_ca_root(credentials.authority)
             .client_auth_optional(true);
-        let peer = PeerServer::new(calls)
+
+        let calls = Arc::new(calls);
+        let blobs = Arc::new(blobs);
+        let exchange = ExchangeServer::new(ExchangeHandler {
+            calls: Arc::clone(&calls),
+            blobs: Arc::clone(&blobs),
+            guard: guard.clone(),
+        });
+        let peer = PeerServer::from_arc(calls)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        let blobs = BlobsServer::new(blobs)
+        let blobs = BlobsServer::from_arc(blobs)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        let same = guard.clone();
+        let check = move |request| guard.check(request);
+
         Server::builder()
             .tls_config(tls)
             .map_err(engine)?
@@ -101,8 +114,9 @@ pub fn serve(listener: TcpListener, parts: PeerServices) -> BoxFuture<'static, R
             // of a client, so that they seldom fill.
             .initial_stream_window_size(Windows::FAR.stream_bytes)
             .initial_connection_window_size(Windows::FAR.connection_bytes)
-            .add_service(InterceptedService::new(peer, move |request| guard.check(request)))
-            .add_service(InterceptedService::new(blobs, move |request| same.check(request)))
+            .add_service(InterceptedService::new(peer, check.clone()))
+            .add_service(InterceptedService::new(blobs, check.clone()))
+            .add_service(InterceptedService::new(exchange, check))
             .add_service(JoinServer::new(host))
             .serve_with_incoming_shutdown(
                 TcpIncoming::from(listener).with_nodelay(Some(true)),
@@ -117,6 +131,14 @@ impl PeerHandler {
     fn group(&self, group: u32) -> Result<Arc<Replica>, Status> {
         let found = u16::try_from(group).ok().and_then(|group| self.directory.get(GroupId(group)));
         found.ok_or_else(|| status::group_absent(group))
+    }
+
+    async fn take_proposals(
+        &self,
+        request: wire::ProposeRequest,
+    ) -> Result<wire::ProposeResponse, Status> {
+        let outcome = self.group(request.group)?.take_proposals(request).await;
+        outcome.map_err(|refusal| status::of_refusal(&refusal))
     }
 }
 
@@ -192,8 +214,7 @@ impl Peer for PeerHandler {
         &self,
         request: Request<wire::ProposeRequest>,
     ) -> Reply<wire::ProposeResponse> {
-        let request = request.into_inner();
-        reply(self.group(request.group)?.take_proposals(request).await)
+        self.take_proposals(request.into_inner()).await.map(Response::new)
     }
 
     async fn read_index(

@@ -4,11 +4,16 @@
 //! R1 A read uses only a confirmation that was requested after the read arrived. R2 A confirmation
 //! is used once. R3 It names the leader's term; if this node has heard of another leader since, it
 //! asks again. R4 One view, taken after the release. No leases: no answer depends on a clock.
+//!
+//! Most reads are confirmed by the `positions` of the voters. Raft's ReadIndex confirms the others: after
+//! an election, during a change of the members, and while nodes run an earlier release.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::metrics::RaftServerMetrics;
@@ -18,9 +23,12 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::wire::v1 as wire;
+use vaultaire_proto::wire::v1::group_position::Leadership;
 use vaultaire_proto::{CatalogError, GroupId, NodeId};
 
 use super::forward::{LeaderClient, ReadPoint};
+use super::positions::{Confirmation, OwnPosition, PositionClient, Verdict, is_majority};
 use super::proposer::not_queued;
 use super::types::{Raft, StoredMembership, TypeConfig};
 use crate::tables::table::Table;
@@ -53,6 +61,8 @@ pub struct Barrier {
     table: Arc<Table>,
     server: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
     queue: mpsc::Sender<PendingRead>,
+    own: Arc<OwnPosition>,
+    others: Arc<PositionClient>,
 }
 
 impl Barrier {
@@ -61,13 +71,15 @@ impl Barrier {
         raft: Raft,
         table: Arc<Table>,
         forward: LeaderClient,
+        own: Arc<OwnPosition>,
+        others: Arc<PositionClient>,
         stop: CancellationToken,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
         let (queue, waiting) = mpsc::channel(QUEUE_MAX);
         let server = raft.server_metrics();
         let (group, node) = (forward.group, forward.node.0);
         let task = BarrierTask { raft, table: Arc::clone(&table), forward };
-        (Self { group, node, table, server, queue }, task.run(waiting, stop))
+        (Self { group, node, table, server, queue, own, others }, task.run(waiting, stop))
     }
 
     /// Returns once a view of the group's table holds every write acknowledged before this call.
@@ -75,7 +87,76 @@ impl Barrier {
         if self.is_sole_voter() || planted::is(PlantedFault::ReadWithoutBarrier) {
             return Ok(());
         }
-        self.pass_confirmed().await
+
+        let Some(index) = self.index_by_positions().await else {
+            return self.pass_confirmed().await;
+        };
+        if self.table.applied().is_some_and(|applied| applied.index >= index) {
+            return Ok(());
+        }
+        in_time(self.group, self.table.wait_applied(index)).await
+    }
+
+    /// `None`: the positions confirm no index.
+    async fn index_by_positions(&self) -> Option<u64> {
+        if self.queue.is_closed() {
+            return None;
+        }
+
+        let (leader, term, mut asked) = {
+            let server = self.server.borrow_watched();
+            let voters: Vec<u64> = server.membership_config.voter_ids().collect();
+            (server.current_leader?, server.vote.leader_id.term, voters)
+        };
+        if is_majority(&asked, &[self.node, leader]) {
+            asked = vec![leader];
+        }
+
+        let mut confirmation = Confirmation::new(leader, term);
+        let mut verdict = confirmation.add(self.node, Some(&self.position()));
+        asked.retain(|node| *node != self.node && verdict == Verdict::Open);
+
+        let ask = |node: u64| {
+            let answer = self.others.ask(NodeId(node));
+            async move { (node, answer.await.ok()) }
+        };
+        let mut answers: FuturesUnordered<_> = asked.into_iter().map(ask).collect();
+        let group = u32::from(self.group.0);
+
+        loop {
+            match verdict {
+                Verdict::Confirmed(index) => return Some(index),
+                Verdict::Impossible => return None,
+                Verdict::Open => {}
+            }
+
+            let (node, positions) = answers.next().await?;
+            let mut groups = positions.iter().flat_map(|positions| &positions.groups);
+            verdict = confirmation.add(node, groups.find(|position| position.group == group));
+        }
+    }
+
+    pub fn position(&self) -> wire::GroupPosition {
+        let term = self.own.term();
+        wire::GroupPosition { group: self.group.0.into(), term, leadership: self.leadership(term) }
+    }
+
+    /// The voters come from the metrics, which may lack the latest proposed membership. That one is joint,
+    /// so each of its majorities still contains one of these voters: see [`Self::is_sole_voter`].
+    fn leadership(&self, term: u64) -> Option<Leadership> {
+        let voters = {
+            let server = self.server.borrow_watched();
+            let members = &server.membership_config;
+            let leads = server.state == ServerState::Leader && server.vote.leader_id.term == term;
+            let is_settled = members.log_id() == server.committed_membership_config.log_id();
+
+            let [voters] = members.get_joint_config().as_slice() else { return None };
+            (leads && is_settled).then(|| voters.iter().copied().collect())?
+        };
+
+        // Only then does the index cover all that earlier leaders have committed.
+        let has_applied_own = self.table.applied().is_some_and(|applied| applied.term == term);
+        has_applied_own.then(|| Leadership { index: self.own.committed(), voters })
     }
 
     /// Like `pass`, but always has the leader confirm that it still leads.

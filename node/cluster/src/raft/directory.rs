@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 use vaultaire_proto::GroupId;
+use vaultaire_proto::wire::v1 as wire;
 
 use super::replica::Replica;
 
@@ -25,6 +26,12 @@ impl Directory {
 
     pub fn clear(&self) {
         self.groups.write().clear();
+    }
+
+    /// For the reads of another node.
+    pub fn positions(&self) -> wire::Positions {
+        let groups = self.groups.read().values().map(|group| group.barrier.position()).collect();
+        wire::Positions { groups }
     }
 
     /// All groups, the control group first.

@@ -16,6 +16,7 @@ use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::steps::{self, CrashPoint};
 
 use super::codec;
+use super::positions::OwnPosition;
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use crate::data_dir::recovery_hints;
 use crate::error::Error;
@@ -38,12 +39,17 @@ pub struct LogStore {
     /// The last entry of the last snapshot that was installed. What this log had before it may be of a
     /// former leader, and is about to be purged.
     installed: Arc<AtomicU64>,
+    position: Arc<OwnPosition>,
 }
 
 impl LogStore {
     pub fn new(journal: Arc<Journal>, group: GroupId) -> Self {
         let (appended_bytes, applied, installed) = Default::default();
-        Self { journal, group, appended_bytes, applied, installed }
+        Self { journal, group, appended_bytes, applied, installed, position: Arc::default() }
+    }
+
+    pub fn position(&self) -> Arc<OwnPosition> {
+        Arc::clone(&self.position)
     }
 
     pub fn appended_bytes(&self) -> u64 {
@@ -62,6 +68,7 @@ impl LogStore {
     /// Notes that entries up to this one are about to be applied.
     pub fn applies(&self, index: u64) {
         self.applied.store(index, Ordering::Release);
+        self.position.raise_committed(index);
     }
 
     /// Notes that a snapshot took the place of all entries up to this one.
@@ -194,7 +201,12 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
         let vote = self.journal.state(self.group.0).vote;
-        vote.map(|bytes| codec::decode_vote(&bytes).map_err(io::Error::other)).transpose()
+        let vote =
+            vote.map(|bytes| codec::decode_vote(&bytes).map_err(io::Error::other)).transpose()?;
+
+        // openraft reads the vote once, when the group starts.
+        self.position.raise_term(vote.as_ref().map_or(0, |vote| vote.leader_id.term));
+        Ok(vote)
     }
 }
 
@@ -246,6 +258,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        self.position.raise_term(vote.leader_id.term);
+
         let vote = codec::encode_vote(vote);
         self.durably(|journal, group, done| journal.save_vote(group, vote, done)).await
     }

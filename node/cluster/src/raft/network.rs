@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::{GroupId, NodeId, TimeMs};
 
+use super::positions::OwnPosition;
 use super::snapshot::SnapshotData;
 use super::types::{Snapshot, TypeConfig, Vote};
 use super::wire::{self as messages, Ballot, InvalidMessage};
@@ -57,6 +58,8 @@ pub struct Network {
     pub peers: Arc<dyn Peers>,
     /// Learns the times of the other nodes' clocks.
     pub clock: Arc<NodeClock>,
+    /// Learns each commit index before a follower does.
+    pub position: Arc<OwnPosition>,
     pub sending: SnapshotSending,
     /// Cancelled when the group has stopped. openraft waits for the end of every open stream, and keeps
     /// the journal open meanwhile.
@@ -78,6 +81,7 @@ pub struct PeerClient {
     target: NodeId,
     peers: Arc<dyn Peers>,
     clock: Arc<NodeClock>,
+    position: Arc<OwnPosition>,
     sending: SnapshotSending,
     closed: CancellationToken,
     /// The open stream of heartbeats, between two of them. The lock only lets threads share it.
@@ -101,12 +105,13 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = PeerClient;
 
     async fn new_client(&mut self, target: u64, _node: &EmptyNode) -> PeerClient {
-        let Network { group, peers, clock, sending, closed } = self.clone();
+        let Network { group, peers, clock, position, sending, closed } = self.clone();
         PeerClient {
             group,
             target: NodeId(target),
             peers,
             clock,
+            position,
             sending,
             closed,
             heartbeats: Mutex::default(),
@@ -144,9 +149,12 @@ impl PeerClient {
     ) -> Result<BoxStream<'static, AppendOutcome>, RPCError<TypeConfig>> {
         let unanswered = Arc::new(AtomicUsize::new(0));
         let (sent, clock) = (Arc::clone(&unanswered), Arc::clone(&self.clock));
+        let position = Arc::clone(&self.position);
         let requests = input.map(move |request| {
             sent.fetch_add(1, Ordering::Relaxed);
-            messages::append_request(request, clock.own())
+            let message = messages::append_request(request, clock.own());
+            position.raise_committed(message.committed.map_or(0, |committed| committed.index));
+            message
         });
         let opening = self.peers.append(self.target, self.group, requests.boxed());
         let answers = match tokio::time::timeout(OPEN_MAX, opening).await {

@@ -2,6 +2,7 @@
 //! each with its own answer.
 
 use std::collections::VecDeque;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,7 +13,7 @@ use openraft::raft::ClientWriteResult;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use vaultaire_proto::command::COMMANDS_PER_ENTRY_MAX;
 use vaultaire_proto::convert::Stored;
@@ -30,10 +31,16 @@ const QUEUE_MAX: usize = 4096;
 /// Entries in flight, from proposal to answer. Two keep the disk busy while the next one fills.
 const ENTRIES_IN_FLIGHT_MAX: usize = 2;
 
+/// A replicated entry costs every node a sync and several messages. So on a node with this many open
+/// commands, a small entry waits for the one before it, and collects more commands meanwhile.
+const BUSY_COMMANDS_MIN: u64 = 4;
+const SMALL_ENTRY_COMMANDS: usize = 16;
+const PREDECESSOR_WAIT_MAX: Duration = Duration::from_millis(20);
+
 /// The size at which an entry is full, by estimate. A larger command gets an entry of its own.
 const ENTRY_BYTES_MAX: usize = 256 << 10;
 
-/// How long a group that is being stopped waits for its entries in flight.
+/// How long a group that is being stopped waits for its queued commands and its entries in flight.
 const STOP_WAIT: Duration = Duration::from_secs(10);
 
 /// The encoded size of a command by estimate, without its lists and texts that can be long.
@@ -60,8 +67,8 @@ pub struct Proposer {
 }
 
 impl Proposer {
-    /// Also returns the task that the owner of the group must run. It ends once `stop` is cancelled
-    /// and the queue is empty. The log accepts no entry larger than `payload_bytes_max`.
+    /// Also returns the task that the owner of the group must run. It ends soon after `stop` is
+    /// cancelled. The log accepts no entry larger than `payload_bytes_max`.
     pub fn new(
         raft: Raft,
         forward: LeaderClient,
@@ -130,12 +137,24 @@ struct ProposerTask {
 
 impl ProposerTask {
     async fn run(mut self, queue: mpsc::Receiver<QueuedCommand>, stop: CancellationToken) {
-        self.propose_all(queue, stop).await;
-        // Entries in flight get their answers, if those come in time.
-        let all = u32::try_from(ENTRIES_IN_FLIGHT_MAX).unwrap_or(u32::MAX);
-        if timeout(STOP_WAIT, self.in_flight.acquire_many(all)).await.is_err() {
-            let group = self.forward.group;
-            tracing::warn!(%group, "stopping with entries whose outcome is not known");
+        let group = self.forward.group;
+        let finished = async {
+            self.propose_all(queue, stop.clone()).await;
+
+            let all = u32::try_from(ENTRIES_IN_FLIGHT_MAX).unwrap_or(u32::MAX);
+            drop(self.in_flight.acquire_many(all).await);
+        };
+
+        // Without a quorum, entries get no answers, and so free no slot for the queued commands.
+        let given_up = async {
+            stop.cancelled().await;
+            sleep(STOP_WAIT).await;
+        };
+
+        tokio::select! {
+            biased;
+            () = finished => {}
+            () = given_up => tracing::warn!(%group, "stopping with entries whose outcome is not known"),
         }
     }
 
@@ -171,6 +190,7 @@ impl ProposerTask {
             match self.remote_leader() {
                 Some(leader) => self.forward_to(leader, place),
                 None => {
+                    self.wait_for_predecessor(&mut queue).await;
                     self.wait_for_batch(&mut queue, &mut arrived).await;
                     self.submit(place).await;
                 }
@@ -201,6 +221,30 @@ impl ProposerTask {
                 let _ = reply.send(answer);
             }
         });
+    }
+
+    async fn wait_for_predecessor(&mut self, queue: &mut mpsc::Receiver<QueuedCommand>) {
+        let is_replicated = || {
+            let server = self.raft.server_metrics();
+            server.borrow_watched().membership_config.voter_ids().nth(1).is_some()
+        };
+        let is_busy = self.sync_batcher.commands() >= BUSY_COMMANDS_MIN;
+        if self.in_flight.available_permits() > 0 || !is_busy || !is_replicated() {
+            return;
+        }
+
+        let mut time_up = pin!(sleep(PREDECESSOR_WAIT_MAX));
+        while self.held.len() < SMALL_ENTRY_COMMANDS {
+            tokio::select! {
+                biased;
+                queued = queue.recv() => match queued {
+                    Some(queued) => self.held.push_back(queued),
+                    None => return,
+                },
+                _ = self.in_flight.acquire() => return,
+                () = &mut time_up => return,
+            }
+        }
     }
 
     /// Waits for the batch of this entry, if that is worth it, and adds what arrives meanwhile.

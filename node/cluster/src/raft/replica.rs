@@ -17,6 +17,7 @@ use super::barrier::Barrier;
 use super::forward::LeaderClient;
 use super::log_store::LogStore;
 use super::network::{Network, SnapshotSending};
+use super::positions::PositionClient;
 use super::proposer::Proposer;
 use super::snapshot_inbox::PartialSnapshot;
 use super::state_machine::StateMachine;
@@ -105,6 +106,7 @@ pub struct NodeServices {
     /// Stamps new entries, and learns the stamps of applied ones.
     pub clock: Arc<NodeClock>,
     pub peers: Arc<dyn Peers>,
+    pub positions: Arc<PositionClient>,
     pub machine: Arc<dyn Machine>,
     pub journal: Arc<Journal>,
     pub sync_batcher: Arc<SyncBatcher>,
@@ -166,6 +168,7 @@ impl Replica {
             group,
             peers: Arc::clone(peers),
             clock: Arc::clone(clock),
+            position: log.position(),
             sending,
             closed: closed.clone(),
         };
@@ -183,8 +186,14 @@ impl Replica {
             stop.clone(),
         );
         let failure = group_failure::run(group, raft.clone(), Arc::clone(machine), stop.clone());
-        let (barrier, confirm) =
-            Barrier::new(raft.clone(), Arc::clone(&table), forward, stop.clone());
+        let (barrier, confirm) = Barrier::new(
+            raft.clone(),
+            Arc::clone(&table),
+            forward,
+            kept_log.position(),
+            Arc::clone(&services.positions),
+            stop.clone(),
+        );
         let tasks: Vec<GroupTask> =
             vec![Box::pin(propose), Box::pin(confirm), Box::pin(failure), Box::pin(voters)];
         let replica = Self {

@@ -17,6 +17,7 @@ use vaultaire_proto::{
 };
 
 use super::directory::Directory;
+use super::positions::PositionClient;
 use super::replica::{NodeServices, Replica};
 use super::sync_batcher::SyncBatcher;
 use super::{codec, objections, takeover};
@@ -106,6 +107,7 @@ impl Startup {
             node: config.node,
             clock: Arc::clone(&config.clock),
             peers: Arc::clone(&config.peers),
+            positions: Arc::new(PositionClient::new(Arc::clone(&config.peers))),
             machine,
             sync_batcher: Arc::new(SyncBatcher::new(Arc::downgrade(&journal))),
             journal,

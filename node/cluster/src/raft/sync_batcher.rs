@@ -86,6 +86,11 @@ impl SyncBatcher {
         CommandGuard(&self.commands)
     }
 
+    /// The commands of all groups that have no answer yet.
+    pub fn commands(&self) -> u64 {
+        self.commands.load(Ordering::Relaxed)
+    }
+
     /// Sets the function that counts the writes in progress. Until then, only commands count.
     pub fn count_writes_with(&self, writes: WriteCounter) {
         if self.writes.set(writes).is_err() {
