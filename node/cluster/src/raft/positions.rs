@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
 use vaultaire_proto::NodeId;
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::wire::v1 as wire;
@@ -22,6 +23,12 @@ use crate::peer::calls::Peers;
 const WAITING_MAX: usize = 16_384;
 
 const ANSWER_MAX: Duration = Duration::from_secs(1);
+
+/// Calls to a node this far away overlap, so that a read does not wait for two round trips.
+const FAR_FROM: Duration = Duration::from_millis(20);
+const CALLS_PER_ROUND_TRIP: u32 = 4;
+
+type Reply = oneshot::Sender<Arc<wire::Positions>>;
 
 /// The term and the commit index of a group on this node. Both rise before another node or a reader can
 /// learn of the new value. openraft's metrics are published only afterwards.
@@ -49,7 +56,7 @@ impl OwnPosition {
     }
 }
 
-/// Asks other nodes for their positions, with one call at a time to each. Shared by all groups.
+/// Asks other nodes for their positions, with one call at a time to a near one. Shared by all groups.
 #[derive(Debug)]
 pub struct PositionClient {
     peers: Arc<dyn Peers>,
@@ -59,10 +66,12 @@ pub struct PositionClient {
 #[derive(Debug, Default)]
 struct Queue {
     /// For the next call, because the one in progress began before these reads arrived (R1).
-    waiting: Vec<oneshot::Sender<Arc<wire::Positions>>>,
+    waiting: Vec<Reply>,
     is_calling: bool,
     /// No read waits for a node until it has answered again.
     has_failed: bool,
+    /// Of the last call.
+    round_trip: Duration,
 }
 
 impl PositionClient {
@@ -88,24 +97,41 @@ impl PositionClient {
 
     async fn call_while_asked(self: Arc<Self>, node: NodeId) {
         loop {
-            let mut served = self.with_queue(node, |queue| std::mem::take(&mut queue.waiting));
-            let answer = self.peers.positions(node, ANSWER_MAX).await.map(Arc::new);
+            let (served, round_trip) = self
+                .with_queue(node, |queue| (std::mem::take(&mut queue.waiting), queue.round_trip));
+
+            let call = Arc::clone(&self).call(node, served);
+            if round_trip < FAR_FROM {
+                call.await;
+            } else {
+                drop(timeout(round_trip / CALLS_PER_ROUND_TRIP, tokio::spawn(call)).await);
+            }
 
             let is_asked_again = self.with_queue(node, |queue| {
-                queue.has_failed = answer.is_err();
-                if queue.has_failed || planted::is(PlantedFault::ReadIndexReused) {
-                    served.append(&mut queue.waiting);
-                }
                 queue.is_calling = !queue.waiting.is_empty();
                 queue.is_calling
             });
-
-            if let Ok(positions) = answer {
-                served.into_iter().for_each(|reply| drop(reply.send(Arc::clone(&positions))));
-            }
             if !is_asked_again {
                 return;
             }
+        }
+    }
+
+    async fn call(self: Arc<Self>, node: NodeId, mut served: Vec<Reply>) {
+        let began = Instant::now();
+        let answer = self.peers.positions(node, ANSWER_MAX).await.map(Arc::new);
+
+        self.with_queue(node, |queue| {
+            queue.has_failed = answer.is_err();
+            queue.round_trip = if queue.has_failed { Duration::ZERO } else { began.elapsed() };
+
+            if queue.has_failed || planted::is(PlantedFault::ReadIndexReused) {
+                served.append(&mut queue.waiting);
+            }
+        });
+
+        if let Ok(positions) = answer {
+            served.into_iter().for_each(|reply| drop(reply.send(Arc::clone(&positions))));
         }
     }
 
