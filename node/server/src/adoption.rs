@@ -241,22 +241,40 @@ async fn list(
     ctx: &AdoptionContext,
     request: admin::ListAdoptionsRequest,
 ) -> Result<admin::ListAdoptionsResponse, Error> {
-    let rows = match request.name.as_str() {
-        "" => buckets::all(&ctx.proposer)
-            .await?
-            .into_iter()
-            .filter(|row| row.rules.adoption.is_some())
-            .collect(),
-        name => vec![names::find_any_bucket(&ctx.proposer, name).await?],
-    };
-    let looks = stream::iter(rows).map(|row| async move {
-        let adopted = with_origin(&ctx.proposer, row).await?;
-        let survey = origin::look_at(ctx, &adopted.origin).await;
-        shown(ctx, adopted, Some(survey)).await
-    });
-    Ok(admin::ListAdoptionsResponse {
-        adoptions: looks.buffered(SURVEYS_AT_ONCE).try_collect().await?,
-    })
+    if !request.name.is_empty() {
+        let row = names::find_any_bucket(&ctx.proposer, &request.name).await?;
+        return Ok(admin::ListAdoptionsResponse { adoptions: vec![surveyed(ctx, row).await?] });
+    }
+
+    let mut rows = buckets::all(&ctx.proposer).await?;
+    rows.retain(is_adopted);
+
+    let looks = stream::iter(rows).map(|row| surveyed_unless_ended(ctx, row));
+    let adoptions: Vec<_> = looks.buffered(SURVEYS_AT_ONCE).try_collect().await?;
+    Ok(admin::ListAdoptionsResponse { adoptions: adoptions.into_iter().flatten().collect() })
+}
+
+/// None: the adoption has ended since the buckets were listed. Errors and problems of the survey may
+/// then be effects of that end.
+async fn surveyed_unless_ended(
+    ctx: &AdoptionContext,
+    row: Bucket,
+) -> Result<Option<admin::Adoption>, Error> {
+    let id = row.id;
+    let adoption = surveyed(ctx, row).await;
+
+    let row = queries::bucket_by_id(ctx.proposer.catalog(), FRESH, id).await?;
+    if row.is_some_and(|row| is_adopted(&row)) { adoption.map(Some) } else { Ok(None) }
+}
+
+fn is_adopted(row: &Bucket) -> bool {
+    row.rules.adoption.is_some() && row.phase != BucketPhase::Deleted
+}
+
+async fn surveyed(ctx: &AdoptionContext, row: Bucket) -> Result<admin::Adoption, Error> {
+    let adopted = with_origin(&ctx.proposer, row).await?;
+    let survey = origin::look_at(ctx, &adopted.origin).await;
+    shown(ctx, adopted, Some(survey)).await
 }
 
 async fn unadopt(
