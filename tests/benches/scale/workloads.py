@@ -3,6 +3,7 @@
 import contextlib
 import dataclasses
 import json
+import os
 import pathlib
 import statistics
 import subprocess
@@ -10,12 +11,13 @@ import sys
 import time
 from collections.abc import Callable, Mapping
 
-from deployments import Deployment
+import minio_files
+from deployments import Deployment, Minio
 
 CONNECTIONS = 64
 FILL_CONNECTIONS = 128
 FILL_STEP = 50_000
-FILL_FAILURES_MAX = 5
+FILL_ATTEMPTS = 6
 READ_BYTES = 1 << 20
 
 Figures = dict[str, float]
@@ -34,24 +36,35 @@ class Load:
         """Continues where an earlier run has stopped."""
         record = server.folder / f"objects-of-{self.size_bytes}"
         filled = int(record.read_text()) if record.exists() else 0
-        failures = 0
 
         while filled < self.objects:
-            count = min(FILL_STEP, self.objects - filled)
-            options = ["--operation=put", "--once", f"--first={filled}", f"--connections={FILL_CONNECTIONS}"]
-            figures = self._run(server, "closed", count, options)
+            began = time.monotonic()
+            numbers = range(filled, min(filled + FILL_STEP, self.objects))
 
-            # SeaweedFS fails requests while it creates volumes.
-            if figures["errors"]:
-                failures += 1
-                if failures > FILL_FAILURES_MAX:
-                    raise RuntimeError(f"{server.name} keeps failing: see {server.folder}/log")
-                continue
+            if isinstance(server, Minio):
+                if not filled:
+                    self._put(server, range(minio_files.ORIGINALS))
+                for drive in server.folder.glob("drive-*"):
+                    minio_files.copy_objects(drive / server.bucket, numbers)
+            else:
+                self._put(server, numbers)
 
-            failures = 0
-            filled += count
+            filled = numbers.stop
             record.write_text(str(filled))
-            print(f"{server.name}: {filled} objects, {figures['per_second']:.0f}/s", file=sys.stderr)
+            print(
+                f"{server.name}: {filled} objects, {len(numbers) / (time.monotonic() - began):.0f}/s", file=sys.stderr
+            )
+
+        os.sync()
+
+    def _put(self, server: Deployment, numbers: range) -> None:
+        options = ["--operation=put", "--once", f"--first={numbers.start}", f"--connections={FILL_CONNECTIONS}"]
+
+        # SeaweedFS fails requests while it creates volumes.
+        for _ in range(FILL_ATTEMPTS):
+            if not self._run(server, "closed", len(numbers), options)["errors"]:
+                return
+        raise RuntimeError(f"{server.name} keeps failing: see {server.folder}/log")
 
     def measure(
         self, server: Deployment, operation: str, order: str = "uniform", keys: int = 0, rate: float = 0

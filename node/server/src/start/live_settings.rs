@@ -153,5 +153,9 @@ mod tests {
         assert!(live.follow(&settle("")).is_empty());
         assert_eq!(live.replication.per_second(), UNLIMITED);
         assert!(live.defaults.get().cors.is_empty());
+
+        assert!(live.repair_yields.load(Ordering::Relaxed));
+        assert!(live.follow(&settle("[repair]\nyields_to_clients = false")).is_empty());
+        assert!(!live.repair_yields.load(Ordering::Relaxed));
     }
 }
