@@ -6,6 +6,7 @@
 //! write_times  the key of a blob -> when it was written, for early deletion fees
 //! charges      quantities and prices -> what each store has cost on each day
 //! buckets      those charges -> the ledger of each bucket, in place of its estimates
+//! confirmation scans of all cold tiers -> the savings that may add to a risk budget
 //! report       those charges -> what `vaultaire savings --stores` shows
 //! spend        recent charges -> whether the last hour was unusual
 //! ```
@@ -14,6 +15,7 @@ pub mod quantities;
 pub mod write_times;
 pub mod charges;
 pub mod buckets;
+pub mod confirmation;
 pub mod report;
 pub mod spend;
 

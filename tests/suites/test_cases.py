@@ -7,7 +7,7 @@ import pytest
 from runner.processes import ROOT
 
 # These cases change a node's clock with libfaketime.
-NEED_FAKETIME = {"two-months", "copy-up", "overdue", "wrong-clock", "site-partition", "rejoin"}
+NEED_FAKETIME = {"two-months", "copy-up", "overdue", "wrong-clock", "site-partition", "rejoin", "disk-savings"}
 
 
 def cases(subject, without=()):

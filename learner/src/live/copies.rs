@@ -1,5 +1,5 @@
-//! How many copies a bucket's objects had on past days. Disks are not metered, so without this record a
-//! change of the replication factor would change past savings, and with them the risk budget.
+//! How many copies a bucket's objects had on past days. Without this record, a change of the
+//! replication factor would change the estimates for the past. Scans limit the savings independently of it.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -16,6 +16,12 @@ use crate::live::proposals::Stake;
 /// The most moves that are listed. Totals include all of them.
 pub const MOVES_MAX: usize = 100;
 
+const CENT: i64 = 10_000_000;
+
+/// Follows the amount of [`Savings::unconfirmed`] wherever that is shown.
+pub const UNCONFIRMED: &str = "of the savings is an estimate for days whose stored bytes were not counted, \
+                               and does not add to the risk budget";
+
 /// The ledger of a cluster, as the learner wrote it last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -58,7 +64,7 @@ pub struct Savings {
     /// The first midnight from which the costs of cloud backends are metered. None: all are estimates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metered_from: Option<u64>,
-    /// The part of the costs that metering replaces. Only a new plan has it.
+    /// The part of the costs that metering replaces or checks. Only a new plan has it.
     #[serde(skip)]
     pub estimates: Estimates,
 }
@@ -66,12 +72,16 @@ pub struct Savings {
 /// By bucket, tier and day since 1970.
 pub type Estimates = BTreeMap<(String, String, u64), Estimate>;
 
-/// What the access log says that a bucket has cost in a cloud backend on one day.
+/// What the access log says that a bucket has cost in a tier on one day.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Estimate {
+    /// The charges that are metered in cloud backends.
     pub total: i64,
+    /// The storage of all copies.
+    pub storage: i64,
     /// What one copy of the bytes that the log places there would have cost in the hot tier.
     pub avoided: i64,
+    pub is_of_disks: bool,
 }
 
 /// How far a demonstration has come, whose time and traffic are made up.
@@ -98,7 +108,7 @@ impl fmt::Display for Demonstration {
 impl Savings {
     /// How much less than everything hot was paid.
     pub fn saved(&self) -> i64 {
-        self.buckets.values().map(|bucket| bucket.all_hot - bucket.paid).sum()
+        self.buckets.values().map(OfBucket::saved).sum()
     }
 
     /// Adds to a bucket's bill what only the cluster has caused on some day since 1970, such as a listing.
@@ -112,6 +122,19 @@ impl Savings {
         own.all_hot = own.all_hot.saturating_add(all_hot);
         own.paid = own.paid.saturating_add(paid);
         self.add_day(Day { day: Date::of_day(day).to_string(), all_hot, paid });
+    }
+
+    pub fn add_unconfirmed(&mut self, bucket: &str, amount: i64) {
+        if let Some(own) = self.buckets.get_mut(bucket) {
+            own.unconfirmed = own.unconfirmed.saturating_add(amount);
+        }
+    }
+
+    /// The part of the total savings that no scan has confirmed. None: it is less than a cent.
+    pub fn unconfirmed(&self) -> Option<i64> {
+        let parts =
+            self.buckets.values().map(|bucket| bucket.unconfirmed.min(bucket.saved()).max(0));
+        Some(parts.sum()).filter(|amount| *amount >= CENT)
     }
 
     /// Adds the moves of a plan that is carried out to those before.
@@ -210,6 +233,42 @@ pub struct OfBucket {
     /// The most that moves may lose, and how much of it was risked so far.
     pub budget: i64,
     pub risked: i64,
+    /// The storage savings, before fees, of the days whose bytes no scan has counted.
+    pub unconfirmed: i64,
+    /// The part of those that an earlier release has already put at risk. None: the savings were not
+    /// checked against scans, as in an adopted bucket or by an earlier release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub carried: Option<i64>,
+}
+
+impl OfBucket {
+    pub fn saved(&self) -> i64 {
+        self.all_hot.saturating_sub(self.paid)
+    }
+
+    /// The savings that add to the risk budget.
+    pub fn credit(&self) -> i64 {
+        let carried = self.carried.unwrap_or(0).min(self.unconfirmed);
+        self.confirmed().saturating_add(carried).max(0)
+    }
+
+    /// For a plan that could not read the scans: no more is confirmed than in the plan before.
+    pub fn confirm_no_more_than(&mut self, former: Option<&Self>) {
+        let confirmed = former.filter(|former| former.carried.is_some()).map_or(0, Self::confirmed);
+        self.unconfirmed = self.saved().saturating_sub(confirmed).max(0);
+    }
+
+    /// An earlier release let moves risk unconfirmed savings. These keep covering that risk, and no other.
+    /// Otherwise the bucket could move nothing until it had saved the same amount again.
+    pub fn carry_over(&mut self, former: Option<&Self>, own_budget: i64) {
+        let beyond_budget = self.risked.saturating_sub(own_budget).max(0);
+        let uncovered = beyond_budget.saturating_sub(self.confirmed()).max(0);
+        self.carried = Some(former.map_or(0, |former| former.carried.unwrap_or(uncovered)));
+    }
+
+    fn confirmed(&self) -> i64 {
+        self.saved().saturating_sub(self.unconfirmed)
+    }
 }
 
 /// The objects of a bucket in one tier.

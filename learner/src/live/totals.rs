@@ -16,7 +16,9 @@ use crate::live::compared;
 use crate::live::day::{BucketRules, Day};
 use crate::live::placed::Place;
 use crate::live::proposals::Proposal;
-use crate::live::savings::{self, Estimates, Move, OfBucket, OfTier, Savings, nano_usd, rounded};
+use crate::live::savings::{
+    self, Estimate, Estimates, Move, OfBucket, OfTier, Savings, nano_usd, rounded,
+};
 use crate::logs::Names;
 use crate::objects::history::{Life, Window};
 
@@ -85,7 +87,10 @@ impl<'a> Totals<'a> {
             let BucketRules { live, budget, risked, .. } = *rules;
             let all_hot = nano_usd(of_bucket(&all_hot, name))?;
             let paid = nano_usd(of_bucket(&paid, name))?;
-            Ok((name.clone(), OfBucket { all_hot, paid, live, budget, risked }))
+            Ok((
+                name.clone(),
+                OfBucket { all_hot, paid, live, budget, risked, ..OfBucket::default() },
+            ))
         });
         let compared =
             self.compared.iter().map(|ledger| nano_usd(Bill::of(ledger, names)?.total_nanousd));
@@ -193,20 +198,17 @@ fn other_copies(day: &Day<'_>) -> BTreeMap<(u32, usize), Vec<OtherCopies>> {
     found
 }
 
-/// The charges in cloud backends that are metered too.
+/// The charges that metering replaces or checks.
 fn estimates(paid: &Ledger<'_>, avoided: &Ledger<'_>, day: &Day<'_>) -> Result<Estimates, Error> {
-    let key_in_store = |line: &BillLine| {
-        let bucket = &day.objects.buckets()[line.bucket as usize];
-        let tier = &day.book.tiers[line.tier].name;
-        let rules = day.buckets.get(bucket)?;
-
-        let is_store = rules.in_place.is_none() && rules.terms.stores.contains(tier);
-        is_store.then(|| (bucket.clone(), tier.clone(), line.day))
-    };
     let amount = |line: &BillLine| i64::try_from(line.amount.0).unwrap_or(i64::MAX);
     let mut estimates = Estimates::new();
 
     paid.lines(|line| {
+        let Some(estimate) = estimate_of(&mut estimates, day, &line) else { return };
+        if line.kind == ChargeKind::Storage {
+            estimate.storage = amount(&line);
+        }
+
         let is_metered = match line.kind {
             ChargeKind::Storage => day.book.tiers[line.tier].native.is_none(),
             // This egress is to clients, not from the store.
@@ -217,18 +219,36 @@ fn estimates(paid: &Ledger<'_>, avoided: &Ledger<'_>, day: &Day<'_>) -> Result<E
             | ChargeKind::EarlyDelete
             | ChargeKind::RestoreCopy => true,
         };
-        if is_metered && let Some(key) = key_in_store(&line) {
-            let estimate = estimates.entry(key).or_default();
+        if is_metered {
             estimate.total = estimate.total.saturating_add(amount(&line));
         }
     })?;
 
     avoided.lines(|line| {
-        if let Some(key) = key_in_store(&line) {
-            estimates.entry(key).or_default().avoided = amount(&line);
+        if let Some(estimate) = estimate_of(&mut estimates, day, &line) {
+            estimate.avoided = amount(&line);
         }
     })?;
     Ok(estimates)
+}
+
+/// None: nothing is measured in adopted buckets, or on hot disks.
+fn estimate_of<'a>(
+    estimates: &'a mut Estimates,
+    day: &Day<'_>,
+    line: &BillLine,
+) -> Option<&'a mut Estimate> {
+    let bucket = &day.objects.buckets()[line.bucket as usize];
+    let tier = &day.book.tiers[line.tier].name;
+    let rules = day.buckets.get(bucket).filter(|rules| rules.in_place.is_none())?;
+
+    let is_of_disks = !rules.terms.stores.contains(tier);
+    if is_of_disks && line.tier == day.book.hot {
+        return None;
+    }
+
+    let entry = estimates.entry((bucket.clone(), tier.clone(), line.day));
+    Some(entry.or_insert(Estimate { is_of_disks, ..Estimate::default() }))
 }
 
 /// Each day on which something was charged.

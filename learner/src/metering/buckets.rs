@@ -1,5 +1,5 @@
-//! Replaces the estimates in the ledger of each bucket with what was metered. Tiers of disks keep
-//! their estimates, since no provider bills them.
+//! Replaces the estimates in the ledger of each bucket with what was metered. This is for cloud
+//! backends; `confirmation` checks the estimates for disks.
 //!
 //! A bucket pays for its own blobs. Shared charges, such as listings, garbage and early deletion, go
 //! first to the buckets whose estimates exceed their own charges, because their logged moves and
@@ -27,6 +27,13 @@ pub struct TieredBucket {
     pub copies: CopyHistory,
 }
 
+impl TieredBucket {
+    /// What the bytes of an estimate would have cost in the hot tier, with all their copies.
+    pub fn avoided(&self, estimate: Estimate, day: u64) -> i64 {
+        estimate.avoided.saturating_mul(self.copies.on(day, &self.hot_tier).into())
+    }
+}
+
 /// `days` were priced with `prices`. After an error, `savings` is unchanged.
 pub fn apply(
     savings: &mut Savings,
@@ -35,13 +42,13 @@ pub fn apply(
     days: &[StoreDay],
 ) -> Result<(), Error> {
     let mut adjusted = savings.clone();
-    let estimates = std::mem::take(&mut adjusted.estimates);
     adjusted.metered_from = days.first().map(|first| first.day * DAY_S);
 
     for store in days {
         let estimate_of = |bucket: &TieredBucket| {
             let key = (bucket.name.clone(), store.tier.clone(), store.day);
-            (bucket.id, estimates.get(&key).copied().unwrap_or_default())
+            let estimate = savings.estimates.get(&key).filter(|estimate| !estimate.is_of_disks);
+            (bucket.id, estimate.copied().unwrap_or_default())
         };
         let estimates: BTreeMap<u64, Estimate> = buckets.iter().map(estimate_of).collect();
         let shares = shares(store, &estimates);
@@ -62,6 +69,9 @@ pub fn apply(
                 // Bytes such as noncurrent versions count on both sides, if their storage is metered.
                 let is_metered = prices.book.tiers[store.class].native.is_none();
                 let surplus = if is_metered { unlogged.max(0) } else { 0 };
+                if !store.is_confirmed {
+                    adjusted.add_unconfirmed(&bucket.name, surplus);
+                }
 
                 // Missing bytes, as after a drain without a note, are charged as hot.
                 let missing = if store.is_scanned { unlogged.min(0).saturating_neg() } else { 0 };
@@ -122,9 +132,7 @@ fn unlogged_storage(
     bucket: &TieredBucket,
     estimate: Estimate,
 ) -> Result<i64, Error> {
-    let held = store.accounts.get(&bucket.id).map_or(0, |account| account.sole_byte_seconds);
+    let held = store.accounts.get(&bucket.id).map_or(0, |account| account.displaced_byte_seconds);
     let held = rounded(&prices.book, prices.rent(bucket.hot_storage, held, store.day))?;
-
-    let copies = bucket.copies.on(store.day, &bucket.hot_tier);
-    Ok((held - estimate.avoided).saturating_mul(copies.into()))
+    Ok(held.saturating_sub(bucket.avoided(estimate, store.day)))
 }

@@ -52,6 +52,8 @@ pub struct StoreDay {
     pub is_complete: bool,
     /// Whether the stored bytes are known for the whole day.
     pub is_scanned: bool,
+    /// Whether the day's savings may add to a risk budget.
+    pub is_confirmed: bool,
     /// By the ID of a bucket, or `SHARED`.
     pub accounts: BTreeMap<u64, Account>,
 }
@@ -60,8 +62,8 @@ pub struct StoreDay {
 pub struct Account {
     pub charges: Vec<Charge>,
     pub billed_byte_seconds: u128,
-    /// Of live bytes without a copy elsewhere.
-    pub sole_byte_seconds: u128,
+    /// Of the bytes that the hot tier would hold instead.
+    pub displaced_byte_seconds: u128,
 }
 
 impl Account {
@@ -82,7 +84,7 @@ impl StorePrices {
         let mut days = Vec::new();
 
         for day in first_day.max(time_s.start / DAY_S)..time_s.end.div_ceil(DAY_S) {
-            let is_recorded = day > first_day && !records.damaged_days.contains(&day);
+            let is_scanned = records.is_scanned(day);
             let stored = records.stored_during(day, time_s.end);
 
             for tier in self.classes.keys() {
@@ -95,8 +97,9 @@ impl StorePrices {
                     day,
                     tier: tier.clone(),
                     class,
-                    is_complete: is_recorded && is_priced,
-                    is_scanned: is_recorded,
+                    is_complete: is_scanned && is_priced,
+                    is_scanned,
+                    is_confirmed: records.is_confirmed(day),
                     accounts: self.accounts(class, day, usage, stored.get(tier))?,
                 });
             }
@@ -143,6 +146,11 @@ impl StorePrices {
         own.native.is_none().then_some(amount)
     }
 
+    /// The same for what was stored, summed over the seconds of a day.
+    pub fn storage_during(&self, class: usize, day: u64, sums: &Stored) -> Option<ExactAmount> {
+        Some(self.storage(class, sums)?.times(self.ticks_per_second(day)))
+    }
+
     fn accounts(
         &self,
         class: usize,
@@ -158,10 +166,9 @@ impl StorePrices {
         for (bucket, sums) in stored.into_iter().flatten() {
             let account = accounts.entry(*bucket).or_default();
             account.billed_byte_seconds = sums.billed_bytes;
-            account.sole_byte_seconds = sums.live_bytes.saturating_sub(sums.extra_bytes);
-            let Some(storage) = self.storage(class, sums) else { continue };
+            account.displaced_byte_seconds = sums.displaced_bytes;
 
-            let storage = storage.times(self.ticks_per_second(day));
+            let Some(storage) = self.storage_during(class, day, sums) else { continue };
             account.charges.extend(self.to_charges(&[(Kind::Storage, class, storage)])?);
         }
         Ok(accounts)

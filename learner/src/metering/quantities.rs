@@ -55,8 +55,9 @@ pub struct Stored {
     pub billed_bytes: u128,
     /// Of versions and parts that still exist.
     pub live_bytes: u128,
-    /// The part of those that also has a copy on another backend, and so has not left its tier.
-    pub extra_bytes: u128,
+    /// What the hot tier would hold instead, with the bucket's number of copies there. A blob counts
+    /// only if all of its copies are in this tier.
+    pub displaced_bytes: u128,
 }
 
 /// The scans of one day. Each result holds until the next one, also across days without a record.
@@ -65,7 +66,8 @@ pub struct Stored {
 pub struct StoredDay {
     pub first_scan_s: u64,
     pub last_scan_s: u64,
-    /// The result of the last scan.
+    /// The results of the first and the last scan.
+    pub first: ByBucket<Stored>,
     pub latest: ByBucket<Stored>,
     /// The sum over the seconds between the two scans.
     pub sums: ByBucket<Stored>,
@@ -78,7 +80,7 @@ pub struct Records {
     pub first_day: Option<u64>,
     /// By day, for all nodes together.
     pub usage: BTreeMap<u64, ByBucket<Usage>>,
-    /// By day. It includes the last record before the days in question.
+    /// By day. It includes the last record before the days in question, and the first one after them.
     pub stored: BTreeMap<u64, StoredDay>,
     /// The days of which a record is lost or unreadable.
     pub damaged_days: BTreeSet<u64>,
@@ -133,13 +135,14 @@ impl Stored {
         self.stored_bytes += other.stored_bytes * times;
         self.billed_bytes += other.billed_bytes * times;
         self.live_bytes += other.live_bytes * times;
-        self.extra_bytes += other.extra_bytes * times;
+        self.displaced_bytes += other.displaced_bytes * times;
     }
 }
 
 impl StoredDay {
     pub fn begin(at_s: u64, latest: ByBucket<Stored>) -> Self {
-        Self { first_scan_s: at_s, last_scan_s: at_s, latest, sums: ByBucket::new() }
+        let first = latest.clone();
+        Self { first_scan_s: at_s, last_scan_s: at_s, first, latest, sums: ByBucket::new() }
     }
 
     /// Adds a later scan of the same day.
@@ -151,6 +154,16 @@ impl StoredDay {
 }
 
 impl Records {
+    /// Whether the stored bytes are known from the beginning of a day.
+    pub fn is_scanned(&self, day: u64) -> bool {
+        self.first_day.is_some_and(|first_day| day > first_day) && !self.damaged_days.contains(&day)
+    }
+
+    /// The same, and a scan on that day or later shows that the last result has not gone out of date.
+    pub fn is_confirmed(&self, day: u64) -> bool {
+        self.is_scanned(day) && self.stored.range(day..).next().is_some()
+    }
+
     /// What was stored, summed over the seconds of a day that lie before `until_s`.
     pub fn stored_during(&self, day: u64, until_s: u64) -> ByBucket<Stored> {
         let end_s = until_s.min((day + 1) * DAY_S);
@@ -159,13 +172,29 @@ impl Records {
 
         if let Some((_, before)) = self.stored.range(..day).next_back() {
             let replaced_s = own.map_or(end_s, |own| own.first_scan_s.min(end_s));
-            add_stored(&mut sums, &before.latest, replaced_s.saturating_sub(day * DAY_S));
+            let mut held = before.latest.clone();
+
+            // Scans may have failed for days. It is unknown when bytes left a tier meanwhile.
+            if let Some((_, next)) = self.stored.range(day..).next() {
+                limit_displaced(&mut held, &next.first);
+            }
+            add_stored(&mut sums, &held, replaced_s.saturating_sub(day * DAY_S));
         }
         if let Some(own) = own {
             add_stored(&mut sums, &own.sums, 1);
             add_stored(&mut sums, &own.latest, end_s.saturating_sub(own.last_scan_s));
         }
         sums
+    }
+}
+
+fn limit_displaced(stored: &mut ByBucket<Stored>, limits: &ByBucket<Stored>) {
+    for (tier, buckets) in stored {
+        for (bucket, stored) in buckets {
+            let limit = limits.get(tier).and_then(|buckets| buckets.get(bucket));
+            let limit_bytes = limit.map_or(0, |limit| limit.displaced_bytes);
+            stored.displaced_bytes = stored.displaced_bytes.min(limit_bytes);
+        }
     }
 }
 

@@ -64,7 +64,8 @@ impl StoreCosts {
         let days: Vec<DayCharge> =
             priced.iter().flat_map(|store| day_charges(prices, store)).collect();
 
-        let stores = prices.classes.keys().map(|tier| totals(prices, records, tier, &days));
+        let stores =
+            prices.classes.keys().map(|tier| totals(prices, records, tier, &days, time_s.end));
         let stores: Vec<StoreTotals> = stores.collect::<Result<_, _>>()?;
 
         let first_day = records.first_day.unwrap_or(time_s.end / DAY_S);
@@ -101,6 +102,7 @@ fn totals(
     records: &Records,
     tier: &str,
     days: &[DayCharge],
+    until_s: u64,
 ) -> Result<StoreTotals, Error> {
     let mut usage = Usage::default();
     for buckets in records.usage.values().filter_map(|day| day.get(tier)) {
@@ -108,8 +110,8 @@ fn totals(
     }
 
     let mut stored = Stored::default();
-    let last_scan = records.stored.last_key_value().and_then(|(_, day)| day.latest.get(tier));
-    if let Some(buckets) = last_scan {
+    let last_scan = records.stored.range(..until_s.div_ceil(DAY_S)).next_back();
+    if let Some(buckets) = last_scan.and_then(|(_, day)| day.latest.get(tier)) {
         buckets.values().for_each(|one| stored.add_times(one, 1));
     }
 

@@ -13,6 +13,7 @@ use vaultaire_proto::{BlobKey, EpochId, GroupId, NodeId};
 
 use super::buckets::{self, TieredBucket};
 use super::charges::{Kind, StorePrices};
+use super::confirmation::{self, Scans};
 use super::quantities::{ByBucket, Records, Restores, SHARED, Stored, StoredDay, Usage};
 use super::report::StoreCosts;
 use super::spend::{self, RecentSpend, THRESHOLD_MIN};
@@ -46,7 +47,7 @@ fn gibs(billed: u64, live: u64) -> Stored {
         stored_bytes: bytes,
         billed_bytes: bytes,
         live_bytes: (live * GIB).into(),
-        extra_bytes: 0,
+        displaced_bytes: (live * GIB).into(),
     }
 }
 
@@ -95,6 +96,111 @@ fn changes(records: &Records, hot_tier: &str, estimate_of_first: Estimate) -> [(
     let by_day: i64 = savings.days.iter().map(|day| day.all_hot - day.paid).sum();
     assert_eq!(by_day, savings.saved());
     ["1", "2"].map(|name| (savings.buckets[name].all_hot, savings.buckets[name].paid))
+}
+
+/// 30 GiB in a cold tier for a day, which would cost $0.023 in the hot tier for each copy.
+fn claim(is_of_disks: bool) -> Estimate {
+    Estimate { total: 4_000_000, storage: 4_000_000, avoided: 23_000_000, is_of_disks }
+}
+
+/// The ledger of a bucket whose log claims these savings, with three copies in the hot tier.
+fn checked(estimate: Estimate, records: &Records) -> OfBucket {
+    let prices = prices("GLACIER_IR");
+    let mut book = prices.book.clone();
+    book.tiers[prices.class_of("cold").unwrap()].name = "cold".to_owned();
+
+    let hot_tier = book.hot_tier().name.clone();
+    let mut copies = CopyHistory::default();
+    copies.record(DAY, &Copies::from([(hot_tier.clone(), 3)]), &hot_tier);
+    let hot_storage = book.hot_tier().storage;
+    let buckets = [TieredBucket { id: 1, name: "1".to_owned(), hot_tier, hot_storage, copies }];
+
+    let ledger =
+        OfBucket { all_hot: 3 * estimate.avoided, paid: estimate.total, ..OfBucket::default() };
+    let mut savings = Savings {
+        until: END_S,
+        buckets: BTreeMap::from([("1".to_owned(), ledger)]),
+        estimates: BTreeMap::from([(("1".to_owned(), "cold".to_owned(), DAY), estimate)]),
+        ..Savings::default()
+    };
+
+    let none = Records::default();
+    let (clouds, disks) = if estimate.is_of_disks { (&none, records) } else { (records, &none) };
+    let clouds = prices.days(clouds, START_S..END_S).unwrap();
+    buckets::apply(&mut savings, &prices, &buckets, &clouds).unwrap();
+    confirmation::apply(&mut savings, &buckets, &Scans { book: &book, clouds: &clouds, disks })
+        .unwrap();
+    savings.buckets.remove("1").unwrap()
+}
+
+/// Scans on the days before and after `DAY` find 30 GiB, which displace so many in the hot tier.
+fn scans(displaced_before: u64, displaced_after: u64) -> Records {
+    let found = |displaced: u64| {
+        cold([(1, Stored { displaced_bytes: (displaced * GIB).into(), ..gibs(30, 30) })])
+    };
+
+    let mut records = records(ByBucket::new(), found(displaced_before));
+    records.stored.insert(DAY + 1, StoredDay::begin(END_S, found(displaced_after)));
+    records
+}
+
+#[test]
+fn a_tier_saves_only_the_hot_copies_that_its_scans_found() {
+    for is_of_disks in [false, true] {
+        let saved = |before, after| {
+            let ledger = checked(claim(is_of_disks), &scans(before, after));
+            assert_eq!((ledger.unconfirmed, ledger.credit()), (0, ledger.saved().max(0)));
+            ledger.saved()
+        };
+
+        assert_eq!(saved(90, 90), 69_000_000 - 4_000_000);
+        assert_eq!(saved(30, 30), 23_000_000 - 4_000_000, "the bucket had one copy");
+        assert_eq!([saved(90, 30), saved(30, 90)], [19_000_000; 2], "a change between scans");
+        assert_eq!(saved(0, 0), -4_000_000, "other copies stayed in the hot tier");
+    }
+}
+
+#[test]
+fn disks_save_nothing_for_objects_that_have_left_them_without_a_note() {
+    let mut records = records(ByBucket::new(), ByBucket::new());
+    records.stored.insert(DAY, StoredDay::begin(START_S, ByBucket::new()));
+    assert_eq!(checked(claim(true), &records).saved(), 0);
+}
+
+#[test]
+fn savings_without_scans_add_nothing_to_the_budget() {
+    let first_day = Records { first_day: Some(DAY), ..scans(90, 90) };
+    let damaged = Records { damaged_days: [DAY].into(), ..scans(90, 90) };
+    let mut outdated = scans(90, 90);
+    outdated.stored.remove(&(DAY + 1));
+
+    for records in [Records::default(), first_day, damaged, outdated] {
+        for is_of_disks in [false, true] {
+            let ledger = checked(claim(is_of_disks), &records);
+            assert_eq!((ledger.saved(), ledger.credit()), (65_000_000, 0), "{records:?}");
+        }
+    }
+}
+
+#[test]
+fn savings_of_an_earlier_release_cover_only_the_risk_that_it_took() {
+    // It has saved 500 after fees of 100, and has risked 300 beyond the budget of 50.
+    let earlier = OfBucket { all_hot: 1000, paid: 500, risked: 350, ..OfBucket::default() };
+    let mut first = OfBucket { unconfirmed: 600, ..earlier.clone() };
+    first.carry_over(Some(&earlier), 50);
+    assert_eq!(first.credit(), 300);
+
+    let mut later = OfBucket { all_hot: 1070, risked: 400, ..first.clone() };
+    later.carry_over(Some(&first), 50);
+    assert_eq!(later.credit(), 370);
+
+    let mut unscanned = OfBucket { all_hot: 2000, ..later.clone() };
+    unscanned.confirm_no_more_than(Some(&later));
+    unscanned.carry_over(Some(&later), 50);
+    assert_eq!(unscanned.credit(), 370);
+
+    first.carry_over(None, 50);
+    assert_eq!(first.credit(), 0);
 }
 
 #[test]
@@ -172,7 +278,7 @@ fn the_report_names_what_it_leaves_out() {
 #[test]
 fn a_bucket_pays_for_its_own_reads_and_not_for_cache_hits() {
     let mut records = records(cold([(1, gets(1)), (2, gets(300))]), ByBucket::new());
-    let estimate = Estimate { total: 50_000, avoided: 0 };
+    let estimate = Estimate { total: 50_000, avoided: 0, ..Estimate::default() };
     assert_eq!(changes(&records, "hot", estimate), [(0, -40_000), (0, 3_000_000)]);
 
     // In the hot tier, neither is an effect of tiering.
@@ -188,7 +294,7 @@ fn shared_charges_go_first_where_the_log_explains_them() {
     let records = records(cold([(SHARED, gets(100))]), stored);
 
     // The log explains $0.0002 of $0.001. The rest is divided 1 to 3.
-    let estimate = Estimate { total: 4_200_000, avoided: 0 };
+    let estimate = Estimate { total: 4_200_000, avoided: 0, ..Estimate::default() };
     assert_eq!(changes(&records, "hot", estimate), [(0, 200_000), (0, 12_000_000 + 600_000)]);
 }
 
@@ -196,13 +302,13 @@ fn shared_charges_go_first_where_the_log_explains_them() {
 fn noncurrent_versions_count_on_both_sides_and_dead_space_on_one() {
     // 30 GiB are current, 30 are noncurrent, and 30 are deleted members of packs.
     let records = records(ByBucket::new(), cold([(1, gibs(90, 60))]));
-    let estimate = Estimate { total: 4_000_000, avoided: 20_000_000 };
+    let estimate = Estimate { total: 4_000_000, avoided: 20_000_000, ..Estimate::default() };
     assert_eq!(changes(&records, "hot", estimate), [(20_000_000, 8_000_000), (0, 0)]);
 }
 
 #[test]
 fn a_further_copy_of_a_hot_object_costs_and_saves_nothing() {
-    let extra = Stored { extra_bytes: (30 * GIB).into(), ..gibs(30, 30) };
+    let extra = Stored { displaced_bytes: 0, ..gibs(30, 30) };
     let records = records(ByBucket::new(), cold([(1, extra)]));
     assert_eq!(changes(&records, "hot", Estimate::default()), [(0, 4_000_000), (0, 0)]);
 }
@@ -210,7 +316,7 @@ fn a_further_copy_of_a_hot_object_costs_and_saves_nothing() {
 #[test]
 fn objects_that_have_left_a_store_without_a_note_are_charged_as_hot() {
     let records = records(ByBucket::new(), ByBucket::new());
-    let estimate = Estimate { total: 4_000_000, avoided: 20_000_000 };
+    let estimate = Estimate { total: 4_000_000, avoided: 20_000_000, ..Estimate::default() };
     assert_eq!(changes(&records, "hot", estimate), [(0, 20_000_000 - 4_000_000), (0, 0)]);
 }
 
@@ -218,7 +324,7 @@ fn objects_that_have_left_a_store_without_a_note_are_charged_as_hot() {
 fn a_store_saves_nothing_for_logged_bytes_that_it_does_not_hold() {
     // The log places 90 GiB there. The store holds 30 of them, and 60 GiB of garbage.
     let mut records = records(ByBucket::new(), cold([(1, gibs(90, 30))]));
-    let estimate = Estimate { total: 12_000_000, avoided: 60_000_000 };
+    let estimate = Estimate { total: 12_000_000, avoided: 60_000_000, ..Estimate::default() };
     assert_eq!(changes(&records, "hot", estimate), [(0, 40_000_000), (0, 0)]);
 
     records.usage.insert(DAY, cold([(SHARED, Usage { unpriced_events: 1, ..Usage::default() })]));

@@ -18,7 +18,7 @@ use maud::{Markup, html};
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
 use crate::bill::series::Series;
-use crate::live::savings::{Day, Demonstration, Savings};
+use crate::live::savings::{Day, Demonstration, Savings, UNCONFIRMED};
 use crate::page::bars::legend;
 use crate::page::plot::{self, Line};
 use crate::page::text::{grouped, money, rounded, share};
@@ -237,6 +237,9 @@ fn buckets(savings: &Savings) -> Markup {
             }
         }
         (omitted(buckets.len(), BUCKETS_MAX, "smaller bucket"))
+        @if let Some(amount) = savings.unconfirmed() {
+            p { (money(amount.into())) " " (UNCONFIRMED) "." }
+        }
     }
 }
 

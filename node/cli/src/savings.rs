@@ -8,7 +8,7 @@ use clap::Subcommand;
 use serde::Serialize;
 use serde_json::json;
 use vaultaire_cluster::error::Error;
-use vaultaire_learner::live::savings::{Day, Demonstration, Planned, Savings};
+use vaultaire_learner::live::savings::{Day, Demonstration, Planned, Savings, UNCONFIRMED};
 use vaultaire_learner::live::terms::COPIES_COUNTED;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_runtime::admin;
@@ -152,6 +152,9 @@ fn text(savings: &Savings) -> String {
             "the costs of cloud backends are metered from {}; `vaultaire savings --stores` shows them\n",
             Date::of_day(from_s / DAY_S)
         );
+    }
+    if let Some(amount) = savings.unconfirmed() {
+        text += &format!("{} {UNCONFIRMED}\n", dollars(amount));
     }
     if savings.owed > 0 {
         text += &format!(

@@ -27,6 +27,7 @@ fn savings() -> Savings {
         live,
         budget: if live { all_hot / 4 * DOLLAR } else { 0 },
         risked: risked * CENT,
+        ..OfBucket::default()
     };
     let buckets = [
         ("invoices", bucket(310, 214, true, 611)),

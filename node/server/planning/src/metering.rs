@@ -1,10 +1,11 @@
 //! Meters cloud backends: the requests that reach them, and the bytes that they hold. The learner's
 //! `metering` prices these quantities; this module measures and stores them. Metering begins once the
-//! cluster has a price book and a cloud backend, and every node's release supports it.
+//! cluster has a price book and a cloud backend, and every node's release supports it. The bytes in cold
+//! tiers of disks are counted too, as a limit for their estimated savings.
 //!
 //! In reading order: `stores` (what is metered), `records` (objects in the internal bucket), `usage`
 //! (every node attributes its own requests), `unsaved` and `recorder` (store them), `alert` (unusual
-//! spending), `scan` (one node counts the stored bytes).
+//! spending), `layout` (the tiers to scan), `count` (the bytes in one), `scan` (one node records them).
 
 mod stores;
 mod records;
@@ -12,6 +13,8 @@ mod usage;
 mod unsaved;
 mod recorder;
 mod alert;
+mod layout;
+mod count;
 pub mod scan;
 
 use std::collections::BTreeMap;
@@ -29,6 +32,7 @@ use vaultaire_data::pricing::gather::TieredBuckets;
 use vaultaire_learner::live::day::BucketRules;
 use vaultaire_learner::live::savings::Savings;
 use vaultaire_learner::metering::buckets::{self, TieredBucket};
+use vaultaire_learner::metering::confirmation::{self, Scans};
 use vaultaire_learner::metering::report::StoreCosts;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
@@ -37,7 +41,9 @@ use vaultaire_runtime::metrics::Metrics;
 use vaultaire_runtime::{admin, handlers};
 
 use crate::metering::alert::SpendAlert;
+use crate::metering::layout::Layout;
 use crate::metering::recorder::Recorder;
+use crate::metering::records::Series;
 use crate::metering::stores::Stores;
 use crate::metering::unsaved::UnsavedFile;
 
@@ -115,17 +121,8 @@ impl StoreMeter {
         recorder.close(&self.objects).await
     }
 
-    /// Counts the stored bytes now, instead of at the next scan.
-    pub async fn rescan(&self) -> Result<(), Error> {
-        let Some(stores) = Stores::read(&self.objects).await? else { return Ok(()) };
-
-        let stored = scan::record(&self.objects, &stores).await?;
-        self.metrics.stores_scanned(scan::gauges(stored));
-        Ok(())
-    }
-
-    /// Replaces the ledger's estimates for cloud backends with what was metered. `book` and `rules`
-    /// are those of the plan. After an error, `savings` is unchanged.
+    /// Replaces the ledger's estimates for cloud backends with what was metered, and checks those for
+    /// disks. `book` and `rules` are those of the plan. After an error, `savings` is unchanged.
     pub async fn apply_to(
         &self,
         savings: &mut Savings,
@@ -133,17 +130,43 @@ impl StoreMeter {
         book: &Book,
         rules: &BTreeMap<String, BucketRules>,
     ) -> Result<(), Error> {
-        let Some(stores) = Stores::read(&self.objects).await? else { return Ok(()) };
-        if let Err(error) = self.flush(&stores).await {
-            tracing::warn!(%error, "the plan leaves out this node's latest usage of cloud backends");
+        let stores = Stores::read(&self.objects).await?;
+        if let Err(error) = self.rescan(stores.as_ref(), &book.hot_tier().name).await {
+            tracing::warn!(%error, "the stored bytes could not be counted for the plan");
         }
 
+        let buckets = ledger_buckets(tiered, book, rules);
         let time_s = savings.from / DAY_S * DAY_S..savings.until;
-        let records = records::read(&self.objects, time_s.clone()).await?;
-        let days = stores.prices.days(&records, time_s).map_err(Error::simulation)?;
+        let mut metered = savings.clone();
+        let mut clouds = Vec::new();
 
-        buckets::apply(savings, &stores.prices, &ledger_buckets(tiered, book, rules), &days)
-            .map_err(Error::simulation)
+        if let Some(stores) = stores {
+            if let Err(error) = self.flush(&stores).await {
+                tracing::warn!(%error, "the plan leaves out this node's latest usage of cloud backends");
+            }
+
+            let records = records::read(&self.objects, Series::Clouds, time_s.clone()).await?;
+            clouds = stores.prices.days(&records, time_s.clone()).map_err(Error::simulation)?;
+            buckets::apply(&mut metered, &stores.prices, &buckets, &clouds)
+                .map_err(Error::simulation)?;
+        }
+
+        let disks = records::read(&self.objects, Series::Disks, time_s).await?;
+        let scans = Scans { book, clouds: &clouds, disks: &disks };
+        confirmation::apply(&mut metered, &buckets, &scans).map_err(Error::simulation)?;
+
+        *savings = metered;
+        Ok(())
+    }
+
+    /// Counts the stored bytes now, instead of at the next scan.
+    async fn rescan(&self, stores: Option<&Stores>, hot_tier: &str) -> Result<(), Error> {
+        Layout::set_hot_tier(&self.objects, hot_tier).await?;
+
+        if let Some(stores) = stores {
+            scan::clouds(self, stores).await?;
+        }
+        scan::disks(self).await
     }
 
     async fn flush(&self, stores: &Stores) -> Result<(), Error> {
@@ -189,7 +212,7 @@ async fn get_store_costs(
     let until_s = request.until_ms.map_or(now_s, |until_ms| now_s.min(until_ms / 1000));
     let time_s = from_s.min(until_s) / DAY_S * DAY_S..until_s;
 
-    let records = records::read(&meter.objects, time_s.clone()).await?;
+    let records = records::read(&meter.objects, Series::Clouds, time_s.clone()).await?;
     let mut costs = StoreCosts::new(&stores.prices, &records, time_s).map_err(Error::simulation)?;
     if !is_flushed {
         let note =

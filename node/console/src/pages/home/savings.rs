@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use chrono::NaiveDate;
 use maud::{Markup, PreEscaped, html};
 use vaultaire_learner::bill::series::Series;
-use vaultaire_learner::live::savings::{Day, Savings};
+use vaultaire_learner::live::savings::{Day, Savings, UNCONFIRMED};
 use vaultaire_learner::page::plot::{self, Line};
 use vaultaire_learner::page::savings::earlier_net_cost;
 use vaultaire_learner::page::text::rounded;
@@ -39,6 +39,9 @@ pub fn summary(ledger: Option<Savings>) -> Markup {
         @if ledger.days.iter().map(|day| saved(day).abs()).sum::<i128>() >= CHARTED_MIN_NANO_USD { (chart(&ledger)) }
         @if ledger.buckets.values().any(|bucket| !bucket.live) {
             p { small { "This includes estimates for buckets in shadow mode." } }
+        }
+        @if let Some(amount) = ledger.unconfirmed() {
+            p { small { (rounded(amount.into())) " " (UNCONFIRMED) "." } }
         }
         small { "Net of request, transition and retrieval fees. " a href="/costs/savings" { "Savings details" } }
     }

@@ -85,19 +85,9 @@ impl NightlyPlan<'_> {
         let compare = wanted.compare || month(former.until) != month(now_s);
         let mut planned = self.plan(book.clone(), rules.clone(), (planned_s, compare)).await?;
         let savings = &mut planned.savings;
-        if wanted.all
-            && let Err(error) = planner.meter.rescan().await
-        {
-            tracing::warn!(%error, "the bytes in cloud backends could not be counted for the plan");
-        }
         // The days of a demonstration are not those of the meter.
-        if planner.notes.clock.haste.is_none()
-            && let Err(error) = planner.meter.apply_to(savings, buckets, &book, &rules).await
-        {
-            tracing::warn!(
-                %error,
-                "the metered costs could not be read, so the savings are estimates until the next plan"
-            );
+        if planner.notes.clock.haste.is_none() {
+            self.meter(savings, &former, &book, &rules).await;
         }
         if !compare && !is_future {
             (savings.rules, savings.least, savings.compared) =
@@ -142,6 +132,33 @@ impl NightlyPlan<'_> {
         }
         // Stored last, so that the plan is made again if anything before fails.
         objects.put(&bucket, SAVINGS, json(&planned.savings)?).await
+    }
+
+    /// Checks the estimates of a new ledger against what was measured.
+    async fn meter(
+        &self,
+        savings: &mut Savings,
+        former: &Savings,
+        book: &Book,
+        rules: &BTreeMap<String, BucketRules>,
+    ) {
+        let metered = self.planner.meter.apply_to(savings, &self.buckets, book, rules).await;
+        if let Err(error) = &metered {
+            tracing::warn!(
+                %error,
+                "the metered costs could not be read, so the savings are estimates until the next plan"
+            );
+        }
+
+        for (bucket, tiering) in self.buckets.values() {
+            let Some(ledger) = savings.buckets.get_mut(bucket.name.as_str()) else { continue };
+            let former = former.buckets.get(bucket.name.as_str());
+
+            if metered.is_err() {
+                ledger.confirm_no_more_than(former);
+            }
+            ledger.carry_over(former, to_i64(tiering.budget_nano_usd));
+        }
     }
 
     async fn rules(

@@ -10,7 +10,7 @@ use vaultaire_data::accesses::digests::{self, Digests};
 use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_data::functions::calls::FunctionCaller;
 use vaultaire_data::pricing::gather;
-use vaultaire_learner::live::savings::Savings;
+use vaultaire_learner::live::savings::{OfBucket, Savings};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::ConfigureTiering;
 use vaultaire_proto::prices::calendar::DAY_S;
@@ -188,11 +188,10 @@ impl Planner {
     }
 }
 
-/// What moves have saved a bucket so far. This may be risked again.
+/// The savings of a bucket that may be risked again.
 pub fn saved(savings: &Savings, bucket: &str) -> u64 {
-    let ledger = savings.buckets.get(bucket);
-    let saved = ledger.map_or(0, |ledger| ledger.all_hot.saturating_sub(ledger.paid));
-    u64::try_from(saved).unwrap_or(0)
+    let credit = savings.buckets.get(bucket).map_or(0, OfBucket::credit);
+    u64::try_from(credit).unwrap_or(0)
 }
 
 pub fn to_i64(amount: u64) -> i64 {

@@ -11,7 +11,7 @@ use vaultaire_learner::page::text::money;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_runtime::metrics::Metrics;
 
-use super::records;
+use super::records::{self, Series};
 use super::stores::Stores;
 
 /// The threshold is computed once a day, and this often while it is exceeded or unknown.
@@ -71,7 +71,7 @@ impl SpendAlert {
     ) -> Result<(), Error> {
         let past_s = today.saturating_sub(BASELINE_DAYS) * DAY_S..today * DAY_S;
         let tomorrow_s = (today + 1) * DAY_S..(today + 2) * DAY_S;
-        let records = records::read(objects, past_s.start..tomorrow_s.end).await?;
+        let records = records::read(objects, Series::Clouds, past_s.start..tomorrow_s.end).await?;
 
         // Tomorrow has only the storage of the last scan, which serves while there is no history.
         let past = stores.prices.days(&records, past_s).map_err(Error::simulation)?;

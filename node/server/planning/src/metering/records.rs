@@ -5,6 +5,8 @@
 //! metering/2026-12-20/usage-1-3-8.json   the requests of generation 1, node 3, incarnation 8
 //! metering/2026-12-20/stored.json        the scans of that day
 //! metering/write-times.json              log positions by time
+//! metering/hot-tier.json                 the hot tier of the last plan
+//! metering-disks/2026-12-20/stored.json  the scans of cold disks on that day
 //! ```
 
 use std::collections::BTreeSet;
@@ -24,11 +26,27 @@ use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_proto::row::Bucket;
 
 pub const WRITE_TIMES: &str = "metering/write-times.json";
+pub const HOT_TIER: &str = "metering/hot-tier.json";
 
-const PREFIX: &str = "metering/";
 const STORED: &str = "stored.json";
 
 const READS_IN_FLIGHT: usize = 16;
+
+/// Each has its own records, which begin on different days.
+#[derive(Clone, Copy, Debug)]
+pub enum Series {
+    Clouds,
+    Disks,
+}
+
+impl Series {
+    fn prefix(self) -> &'static str {
+        match self {
+            Self::Clouds => "metering/",
+            Self::Disks => "metering-disks/",
+        }
+    }
+}
 
 /// The record of a day, as it is listed.
 struct Listed {
@@ -43,11 +61,17 @@ pub fn now_s(objects: &InternalBucket) -> u64 {
 }
 
 pub fn usage_name(day: u64, generation: u32, NodeRun { node, incarnation }: NodeRun) -> String {
-    format!("{PREFIX}{}/usage-{generation}-{node}-{incarnation}.json", Date::of_day(day))
+    let prefix = Series::Clouds.prefix();
+    format!("{prefix}{}/usage-{generation}-{node}-{incarnation}.json", Date::of_day(day))
 }
 
-pub fn stored_name(day: u64) -> String {
-    format!("{PREFIX}{}/{STORED}", Date::of_day(day))
+pub fn stored_name(series: Series, day: u64) -> String {
+    format!("{}{}/{STORED}", series.prefix(), Date::of_day(day))
+}
+
+pub async fn has_begun(objects: &InternalBucket, series: Series) -> Result<bool, Error> {
+    let Some(bucket) = objects.bucket().await? else { return Ok(false) };
+    Ok(!list(objects, &bucket, series).await?.is_empty())
 }
 
 /// None: there is no such record, or it is lost or unreadable.
@@ -74,15 +98,22 @@ pub async fn put(
 }
 
 /// Reads all that is needed to price a time.
-pub async fn read(objects: &InternalBucket, time_s: Range<u64>) -> Result<Records, Error> {
+pub async fn read(
+    objects: &InternalBucket,
+    series: Series,
+    time_s: Range<u64>,
+) -> Result<Records, Error> {
     let Some(bucket) = objects.bucket().await? else { return Ok(Records::default()) };
-    let mut listed = list(objects, &bucket).await?;
+    let mut listed = list(objects, &bucket, series).await?;
 
     let days = time_s.start / DAY_S..time_s.end.div_ceil(DAY_S);
     let scanned: BTreeSet<u64> =
         listed.iter().filter(|one| one.is_scan).map(|one| one.day).collect();
     let scan_before = scanned.range(..days.start).next_back().copied();
-    listed.retain(|one| days.contains(&one.day) || (one.is_scan && Some(one.day) == scan_before));
+    let scan_after = scanned.range(days.end..).next().copied();
+    let is_adjacent =
+        |one: &Listed| one.is_scan && [scan_before, scan_after].contains(&Some(one.day));
+    listed.retain(|one| days.contains(&one.day) || is_adjacent(one));
 
     let mut records = Records { first_day: scanned.first().copied(), ..Records::default() };
     for batch in listed.chunks(READS_IN_FLIGHT) {
@@ -102,9 +133,9 @@ pub async fn read(objects: &InternalBucket, time_s: Range<u64>) -> Result<Record
 }
 
 /// Keeps as many days as the access log does. Their age does not count, as a clock may be wrong.
-pub async fn delete_oldest(objects: &InternalBucket) -> Result<(), Error> {
+pub async fn delete_oldest(objects: &InternalBucket, series: Series) -> Result<(), Error> {
     let Some(bucket) = objects.bucket().await? else { return Ok(()) };
-    let listed = list(objects, &bucket).await?;
+    let listed = list(objects, &bucket, series).await?;
 
     let days: BTreeSet<u64> = listed.iter().map(|one| one.day).collect();
     let Some(first_kept) = days.into_iter().nth_back(DAYS_MAX - 1) else { return Ok(()) };
@@ -116,9 +147,13 @@ pub async fn delete_oldest(objects: &InternalBucket) -> Result<(), Error> {
     Ok(())
 }
 
-async fn list(objects: &InternalBucket, bucket: &Bucket) -> Result<Vec<Listed>, Error> {
-    let all = objects.all(bucket, PREFIX).await?;
-    Ok(all.into_iter().filter_map(|one| Listed::of(one.key)).collect())
+async fn list(
+    objects: &InternalBucket,
+    bucket: &Bucket,
+    series: Series,
+) -> Result<Vec<Listed>, Error> {
+    let all = objects.all(bucket, series.prefix()).await?;
+    Ok(all.into_iter().filter_map(|one| Listed::of(one.key, series)).collect())
 }
 
 async fn get_bytes(
@@ -153,8 +188,8 @@ fn parse<T: DeserializeOwned>(bytes: Option<Bytes>) -> Option<T> {
 
 impl Listed {
     /// None: it is not the record of a day.
-    fn of(key: ObjectKey) -> Option<Self> {
-        let (date, name) = key.as_str().strip_prefix(PREFIX)?.split_once('/')?;
+    fn of(key: ObjectKey, series: Series) -> Option<Self> {
+        let (date, name) = key.as_str().strip_prefix(series.prefix())?.split_once('/')?;
         let day = Date::parse(date)?.day_number();
         let is_scan = name == STORED;
         (is_scan || name.starts_with("usage-")).then_some(Self { key, day, is_scan })
@@ -170,12 +205,14 @@ mod tests {
     #[test]
     fn names_tell_the_day_and_the_kind() {
         let read = |name: &str| {
-            Listed::of(parse_key(name).unwrap()).map(|listed| (listed.day, listed.is_scan))
+            Listed::of(parse_key(name).unwrap(), Series::Clouds)
+                .map(|listed| (listed.day, listed.is_scan))
         };
         let run = NodeRun { node: NodeId(3), incarnation: 8 };
 
         assert_eq!(read(&usage_name(20_545, 1, run)), Some((20_545, false)));
-        assert_eq!(read(&stored_name(20_545)), Some((20_545, true)));
+        assert_eq!(read(&stored_name(Series::Clouds, 20_545)), Some((20_545, true)));
+        assert_eq!(read(&stored_name(Series::Disks, 20_545)), None);
         assert_eq!(read(WRITE_TIMES), None);
     }
 }

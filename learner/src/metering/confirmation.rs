@@ -1,0 +1,77 @@
+//! Checks the savings that the access log claims against scans of the stored bytes. The log can miss a
+//! move, and does not know the number of copies. So cold disks save at most what their scans found, and
+//! the savings of days without scans are marked as unconfirmed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use vaultaire_proto::prices::Book;
+
+use crate::error::Error;
+use crate::live::savings::{Estimate, Savings, rounded};
+use crate::metering::buckets::TieredBucket;
+use crate::metering::charges::{StoreDay, StorePrices};
+use crate::metering::quantities::{ByBucket, Records, Stored};
+
+pub struct Scans<'a> {
+    /// The book of the plan, in which tiers have the names of the cluster's.
+    pub book: &'a Book,
+    pub clouds: &'a [StoreDay],
+    pub disks: &'a Records,
+}
+
+pub fn apply(
+    savings: &mut Savings,
+    buckets: &[TieredBucket],
+    scans: &Scans<'_>,
+) -> Result<(), Error> {
+    let buckets: BTreeMap<&str, &TieredBucket> =
+        buckets.iter().map(|bucket| (bucket.name.as_str(), bucket)).collect();
+    let confirmed = scans.clouds.iter().filter(|store| store.is_confirmed);
+    let confirmed: BTreeSet<(&str, u64)> =
+        confirmed.map(|store| (store.tier.as_str(), store.day)).collect();
+
+    let prices = StorePrices { book: scans.book.clone(), classes: BTreeMap::new() };
+    let mut on_disks: BTreeMap<u64, ByBucket<Stored>> = BTreeMap::new();
+
+    for ((name, tier, day), estimate) in std::mem::take(&mut savings.estimates) {
+        let Some(bucket) = buckets.get(name.as_str()).filter(|bucket| bucket.hot_tier != tier)
+        else {
+            continue;
+        };
+        let claimed = bucket.avoided(estimate, day).saturating_sub(estimate.storage);
+
+        if estimate.is_of_disks && scans.disks.is_confirmed(day) {
+            let stored = on_disks
+                .entry(day)
+                .or_insert_with(|| scans.disks.stored_during(day, savings.until));
+            let held = stored.get(&tier).and_then(|buckets| buckets.get(&bucket.id));
+            let held = held.copied().unwrap_or_default();
+
+            let found = saved_on_disks(&prices, (&tier, day), &held, estimate)?;
+            if claimed > found {
+                savings.charge(&name, day, claimed.saturating_sub(found));
+            }
+        } else if estimate.is_of_disks || !confirmed.contains(&(tier.as_str(), day)) {
+            savings.add_unconfirmed(&name, claimed.max(0));
+        }
+    }
+    Ok(())
+}
+
+/// `held` is summed over the seconds of the day.
+fn saved_on_disks(
+    prices: &StorePrices,
+    (tier, day): (&str, u64),
+    held: &Stored,
+    estimate: Estimate,
+) -> Result<i64, Error> {
+    let book = &prices.book;
+    let avoided = rounded(book, prices.rent(book.hot_tier().storage, held.displaced_bytes, day))?;
+
+    // The price of a class that tiers by itself depends on the reads, which only the log knows.
+    let paid = match book.tier(tier).and_then(|class| prices.storage_during(class, day, held)) {
+        Some(amount) => rounded(book, amount)?,
+        None => estimate.storage,
+    };
+    Ok(avoided.saturating_sub(paid))
+}

@@ -1,0 +1,58 @@
+//! The backends of each tier, and the tier that savings are compared with.
+
+use std::collections::BTreeMap;
+
+use vaultaire_cluster::error::Error;
+use vaultaire_data::accesses::objects::InternalBucket;
+use vaultaire_data::pricing::{book, gather};
+use vaultaire_learner::live::copies;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::BackendRow;
+use vaultaire_proto::{BackendId, BucketId, Consistency};
+
+use super::records::{self, HOT_TIER};
+
+pub struct Layout {
+    backends: Vec<BackendRow>,
+    hot_tier: String,
+}
+
+impl Layout {
+    pub async fn read(objects: &InternalBucket) -> Result<Self, Error> {
+        let backends = queries::backends(objects.proposer.catalog(), Consistency::Stale).await?;
+        let planned = records::get(objects, HOT_TIER).await?;
+        Ok(Self { backends, hot_tier: planned.unwrap_or_else(|| gather::hot_tier(objects)) })
+    }
+
+    /// Nodes may differ in `write_to`, and scans must use the hot tier of the node that plans.
+    pub async fn set_hot_tier(objects: &InternalBucket, tier: &str) -> Result<(), Error> {
+        let stored: Option<String> = records::get(objects, HOT_TIER).await?;
+        if stored.as_deref() == Some(tier) {
+            return Ok(());
+        }
+        records::put(objects, HOT_TIER, &tier).await
+    }
+
+    /// By the name of the tier. Removed disks are included, so that scans see their tier become empty.
+    pub fn cold_disks(&self) -> BTreeMap<&str, Vec<BackendId>> {
+        let mut tiers: BTreeMap<&str, Vec<BackendId>> = BTreeMap::new();
+        for row in &self.backends {
+            if row.node.is_some() && row.tier() != self.hot_tier {
+                tiers.entry(row.tier()).or_default().push(row.id);
+            }
+        }
+        tiers
+    }
+
+    /// How many copies the objects of a bucket get in the hot tier.
+    pub async fn hot_copies(
+        &self,
+        objects: &InternalBucket,
+        bucket: BucketId,
+    ) -> Result<u32, Error> {
+        let catalog = objects.proposer.catalog();
+        let row = queries::bucket_by_id(catalog, Consistency::Stale, bucket).await?;
+        let policy = row.and_then(|row| row.copies).unwrap_or_default();
+        Ok(copies::in_tier(&book::copies(&self.backends, policy), &self.hot_tier))
+    }
+}
