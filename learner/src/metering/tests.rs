@@ -173,8 +173,10 @@ fn savings_without_scans_add_nothing_to_the_budget() {
     let damaged = Records { damaged_days: [DAY].into(), ..scans(90, 90) };
     let mut outdated = scans(90, 90);
     outdated.stored.remove(&(DAY + 1));
+    let mut restored = scans(90, 90);
+    restored.stored.get_mut(&(DAY + 1)).unwrap().generation += 1;
 
-    for records in [Records::default(), first_day, damaged, outdated] {
+    for records in [Records::default(), first_day, damaged, outdated, restored] {
         for is_of_disks in [false, true] {
             let ledger = checked(claim(is_of_disks), &records);
             assert_eq!((ledger.saved(), ledger.credit()), (65_000_000, 0), "{records:?}");

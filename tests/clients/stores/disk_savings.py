@@ -1,6 +1,7 @@
 """The savings of a cold tier of disks over 100 days, after changes that the access log does not show."""
 
 import pathlib
+import shutil
 
 from case import eventually
 from harness import MIB, check, payload
@@ -9,6 +10,7 @@ from locations import Bucket
 DAY_S = 24 * 3600
 DAYS = 100
 SIZE = 32 * MIB
+COLD_DISK = '[backends.cold]\nkind = "disk"\npath = "cold"\n'
 
 # In nano-dollars, for one copy in STANDARD and in STANDARD_IA, in a month of 30 days.
 HOT_DAY = 23_000_000 * SIZE / (1024 * MIB) / 30
@@ -24,7 +26,7 @@ def two_hot_disks_and_a_cold_one(case):
 
     config = pathlib.Path(here.nodes[0].config)
     text = config.read_text().replace('path = "disk-1"', 'paths = ["disk-1", "disk-2"]')
-    config.write_text(f'{text}[backends.cold]\nkind = "disk"\npath = "cold"\n[access_log]\nevery = "1h"\n')
+    config.write_text(f'{text}{COLD_DISK}[access_log]\nevery = "1h"\n')
 
     here.start()
     here.cli("tier", "prices", "aws-us-east-1", "hot=STANDARD", "cold=STANDARD_IA")
@@ -42,6 +44,11 @@ def restart(here, days_ahead=0):
     here.run_worker("stored-bytes")
 
 
+def plan(here):
+    eventually(lambda: here.attempt("tier", "plan").returncode == 0, "a plan")
+    return here.cli("savings")["buckets"]
+
+
 def check_savings(here, ledger, bucket, expected):
     tiering = here.cli("tier", "bucket", bucket)
     amounts = {
@@ -55,7 +62,7 @@ def check_savings(here, ledger, bucket, expected):
 
 
 def disk_savings(case):
-    """Cold disks save what scans have found, whatever the number of copies later is, and if a crash loses a move."""
+    """Cold disks save what scans have found, also after a change of copies, a lost move and a lost disk."""
     here = two_hot_disks_and_a_cold_one(case)
     copies = {"steady": 2, "raised": 1, "returned": 2}
 
@@ -76,9 +83,18 @@ def disk_savings(case):
     for name in copies:
         here.cli("tier", "bucket", name)
 
-    eventually(lambda: here.attempt("tier", "plan").returncode == 0, "a plan")
-    ledger = here.cli("savings")["buckets"]
-
+    ledger = plan(here)
     check_savings(here, ledger, "steady", DAYS * (2 * HOT_DAY - COLD_DAY))
     check_savings(here, ledger, "raised", DAYS * (HOT_DAY - COLD_DAY))
     check_savings(here, ledger, "returned", 0)
+
+    # The objects of a lost disk stay in the catalog.
+    here.stop()
+    shutil.rmtree(pathlib.Path(here.folder, "cold"))
+    config = pathlib.Path(here.nodes[0].config)
+    config.write_text(config.read_text().replace(COLD_DISK, ""))
+    here.start()
+    here.cli("backend", "remove", "cold@1", "--lost", "--accept-loss", len(copies))
+
+    restart(here, 2 * DAYS)
+    check_savings(here, plan(here), "steady", DAYS * (2 * HOT_DAY - COLD_DAY))

@@ -29,6 +29,7 @@ const BEFORE_ALL: BlobKey = BlobKey {
 
 pub struct TierCount<'a> {
     pub objects: &'a InternalBucket,
+    pub layout: &'a Layout,
     pub backends: &'a [BackendId],
     /// None: the tier has no price.
     pub class: Option<&'a Tier>,
@@ -44,7 +45,7 @@ struct Tally {
 
 impl TierCount<'_> {
     /// By the ID of the bucket.
-    pub async fn run(&self, layout: &Layout) -> Result<BTreeMap<u64, Stored>, Error> {
+    pub async fn run(&self) -> Result<BTreeMap<u64, Stored>, Error> {
         let mut tallies = BTreeMap::new();
         for shard in self.objects.proposer.shards() {
             for backend in self.backends {
@@ -55,7 +56,7 @@ impl TierCount<'_> {
         let mut buckets = BTreeMap::new();
         for (bucket, Tally { mut stored, extra_bytes }) in tallies {
             if bucket != SHARED {
-                let copies = layout.hot_copies(self.objects, BucketId(bucket)).await?;
+                let copies = self.layout.hot_copies(self.objects, BucketId(bucket)).await?;
                 let moved_bytes = stored.live_bytes.saturating_sub(extra_bytes);
                 stored.displaced_bytes = moved_bytes * u128::from(copies);
             }
@@ -106,10 +107,10 @@ impl TierCount<'_> {
         Ok(())
     }
 
-    /// Whether a copy is the one by which its blob counts as moved to this tier.
+    /// Whether a copy is the one by which its blob counts as moved to this tier. Lost copies are ignored.
     fn stands_for(&self, copy: Location, copies: &[Location]) -> bool {
-        copies.first() == Some(&copy)
-            && copies.iter().all(|one| self.backends.contains(&one.backend))
+        let mut remaining = copies.iter().filter(|one| self.layout.has(one.backend));
+        remaining.next() == Some(&copy) && remaining.all(|one| self.backends.contains(&one.backend))
     }
 }
 

@@ -13,13 +13,17 @@ use vaultaire_proto::{BackendId, BucketId, Consistency};
 use super::records::{self, HOT_TIER};
 
 pub struct Layout {
+    /// Without removed and lost ones.
     backends: Vec<BackendRow>,
     hot_tier: String,
 }
 
 impl Layout {
     pub async fn read(objects: &InternalBucket) -> Result<Self, Error> {
-        let backends = queries::backends(objects.proposer.catalog(), Consistency::Stale).await?;
+        let mut backends =
+            queries::backends(objects.proposer.catalog(), Consistency::Stale).await?;
+        backends.retain(|row| !row.state.is_gone());
+
         let planned = records::get(objects, HOT_TIER).await?;
         Ok(Self { backends, hot_tier: planned.unwrap_or_else(|| gather::hot_tier(objects)) })
     }
@@ -33,7 +37,7 @@ impl Layout {
         records::put(objects, HOT_TIER, &tier).await
     }
 
-    /// By the name of the tier. Removed disks are included, so that scans see their tier become empty.
+    /// By the name of the tier.
     pub fn cold_disks(&self) -> BTreeMap<&str, Vec<BackendId>> {
         let mut tiers: BTreeMap<&str, Vec<BackendId>> = BTreeMap::new();
         for row in &self.backends {
@@ -42,6 +46,10 @@ impl Layout {
             }
         }
         tiers
+    }
+
+    pub fn has(&self, backend: BackendId) -> bool {
+        self.backends.iter().any(|row| row.id == backend)
     }
 
     /// How many copies the objects of a bucket get in the hot tier.

@@ -104,8 +104,14 @@ pub(super) async fn clouds(meter: &StoreMeter, stores: &Stores) -> Result<(), Er
     let mut stored = ByBucket::new();
     for (tier, backend) in &stores.backends {
         let class = stores.class(tier);
-        let count = TierCount { objects, backends: &[*backend], class, is_of_disks: false };
-        stored.insert(tier.clone(), count.run(&layout).await?);
+        let count = TierCount {
+            objects,
+            layout: &layout,
+            backends: &[*backend],
+            class,
+            is_of_disks: false,
+        };
+        stored.insert(tier.clone(), count.run().await?);
     }
 
     let gauges = gauges(&stored);
@@ -130,8 +136,9 @@ pub(super) async fn disks(meter: &StoreMeter) -> Result<(), Error> {
     for (name, backends) in layout.cold_disks() {
         let tier = tiers.iter().find(|tier| tier.name == name);
         let class = tier.and_then(|tier| book.tiers.get(book.tier(&tier.price)?));
-        let count = TierCount { objects, backends: &backends, class, is_of_disks: true };
-        stored.insert(name.to_owned(), count.run(&layout).await?);
+        let count =
+            TierCount { objects, layout: &layout, backends: &backends, class, is_of_disks: true };
+        stored.insert(name.to_owned(), count.run().await?);
     }
 
     stored.retain(|_, buckets| !buckets.is_empty());
@@ -157,7 +164,9 @@ async fn record(
             records::put(objects, &name, &today).await
         }
         None => {
-            records::put(objects, &name, &StoredDay::begin(now_s, stored)).await?;
+            let generation = objects.proposer.catalog().cluster().generation;
+            let today = StoredDay { generation, ..StoredDay::begin(now_s, stored) };
+            records::put(objects, &name, &today).await?;
             records::delete_oldest(objects, series).await
         }
     }
