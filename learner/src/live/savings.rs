@@ -124,9 +124,10 @@ impl Savings {
         self.add_day(Day { day: Date::of_day(day).to_string(), all_hot, paid });
     }
 
+    /// A loss is not added, so that it still reduces the risk budget.
     pub fn add_unconfirmed(&mut self, bucket: &str, amount: i64) {
         if let Some(own) = self.buckets.get_mut(bucket) {
-            own.unconfirmed = own.unconfirmed.saturating_add(amount);
+            own.unconfirmed = own.unconfirmed.saturating_add(amount.max(0));
         }
     }
 

@@ -13,7 +13,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use crate::error::Error;
 use crate::live::copies::CopyHistory;
 use crate::live::savings::{Estimate, Savings, rounded};
-use crate::metering::charges::{Account, StoreDay, StorePrices};
+use crate::metering::charges::{Account, Kind, StoreDay, StorePrices};
 use crate::metering::quantities::SHARED;
 
 /// A bucket of the ledger.
@@ -69,12 +69,17 @@ pub fn apply(
                 // Bytes such as noncurrent versions count on both sides, if their storage is metered.
                 let is_metered = prices.book.tiers[store.class].native.is_none();
                 let surplus = if is_metered { unlogged.max(0) } else { 0 };
-                if !store.is_confirmed {
-                    adjusted.add_unconfirmed(&bucket.name, surplus);
-                }
 
                 // Missing bytes, as after a drain without a note, are charged as hot.
                 let missing = if store.is_scanned { unlogged.min(0).saturating_neg() } else { 0 };
+
+                if !store.is_confirmed {
+                    let avoided =
+                        bucket.avoided(estimate, store.day).saturating_add(surplus - missing);
+                    let is_known = is_metered && store.is_scanned;
+                    let storage = if is_known { storage(store, bucket) } else { estimate.storage };
+                    adjusted.add_unconfirmed(&bucket.name, avoided.saturating_sub(storage));
+                }
                 (surplus, paid.saturating_add(missing))
             };
             if paid != 0 || all_hot != 0 {
@@ -85,6 +90,11 @@ pub fn apply(
 
     *savings = adjusted;
     Ok(())
+}
+
+fn storage(store: &StoreDay, bucket: &TieredBucket) -> i64 {
+    let charges = store.accounts.get(&bucket.id).into_iter().flat_map(|account| &account.charges);
+    charges.filter(|charge| charge.kind == Kind::Storage).map(|charge| charge.amount).sum()
 }
 
 /// The charges of each bucket, with its part of the shared ones.

@@ -15,6 +15,7 @@ use crate::metering::quantities::{ByBucket, Records, Stored};
 pub struct Scans<'a> {
     /// The book of the plan, in which tiers have the names of the cluster's.
     pub book: &'a Book,
+    /// These are already applied to the ledger.
     pub clouds: &'a [StoreDay],
     pub disks: &'a Records,
 }
@@ -26,9 +27,8 @@ pub fn apply(
 ) -> Result<(), Error> {
     let buckets: BTreeMap<&str, &TieredBucket> =
         buckets.iter().map(|bucket| (bucket.name.as_str(), bucket)).collect();
-    let confirmed = scans.clouds.iter().filter(|store| store.is_confirmed);
-    let confirmed: BTreeSet<(&str, u64)> =
-        confirmed.map(|store| (store.tier.as_str(), store.day)).collect();
+    let metered: BTreeSet<(&str, u64)> =
+        scans.clouds.iter().map(|store| (store.tier.as_str(), store.day)).collect();
 
     let prices = StorePrices { book: scans.book.clone(), classes: BTreeMap::new() };
     let mut on_disks: BTreeMap<u64, ByBucket<Stored>> = BTreeMap::new();
@@ -38,9 +38,12 @@ pub fn apply(
         else {
             continue;
         };
-        let claimed = bucket.avoided(estimate, day).saturating_sub(estimate.storage);
+        if !estimate.is_of_disks && metered.contains(&(tier.as_str(), day)) {
+            continue;
+        }
+        let mut saved = bucket.avoided(estimate, day).saturating_sub(estimate.storage);
 
-        if estimate.is_of_disks && scans.disks.is_confirmed(day) {
+        if estimate.is_of_disks && scans.disks.is_scanned(day) {
             let stored = on_disks
                 .entry(day)
                 .or_insert_with(|| scans.disks.stored_during(day, savings.until));
@@ -48,11 +51,14 @@ pub fn apply(
             let held = held.copied().unwrap_or_default();
 
             let found = saved_on_disks(&prices, (&tier, day), &held, estimate)?;
-            if claimed > found {
-                savings.charge(&name, day, claimed.saturating_sub(found));
+            if saved > found {
+                savings.charge(&name, day, saved.saturating_sub(found));
+                saved = found;
             }
-        } else if estimate.is_of_disks || !confirmed.contains(&(tier.as_str(), day)) {
-            savings.add_unconfirmed(&name, claimed.max(0));
+        }
+
+        if !(estimate.is_of_disks && scans.disks.is_confirmed(day)) {
+            savings.add_unconfirmed(&name, saved);
         }
     }
     Ok(())

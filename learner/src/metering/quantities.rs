@@ -64,8 +64,6 @@ pub struct Stored {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StoredDay {
-    /// Of the cluster, at the first scan. A restore or a recovery raises it.
-    pub generation: u32,
     pub first_scan_s: u64,
     pub last_scan_s: u64,
     /// The results of the first and the last scan.
@@ -144,7 +142,7 @@ impl Stored {
 impl StoredDay {
     pub fn begin(at_s: u64, latest: ByBucket<Stored>) -> Self {
         let first = latest.clone();
-        Self { first_scan_s: at_s, last_scan_s: at_s, first, latest, ..Self::default() }
+        Self { first_scan_s: at_s, last_scan_s: at_s, first, latest, sums: ByBucket::new() }
     }
 
     /// Adds a later scan of the same day.
@@ -156,26 +154,15 @@ impl StoredDay {
 }
 
 impl Records {
-    /// Whether the stored bytes are known from the beginning of a day.
+    /// Whether a scan before a day tells the stored bytes from its beginning on.
     pub fn is_scanned(&self, day: u64) -> bool {
-        self.first_day.is_some_and(|first_day| day > first_day)
-            && !self.damaged_days.contains(&day)
-            && !self.is_lost_in_restore(day)
+        self.first_day.is_some_and(|first_day| day > first_day) && !self.damaged_days.contains(&day)
     }
 
-    /// A restore brings back the rows of its backup. The scans before and after it then agree, whatever
-    /// was deleted or moved between them.
-    fn is_lost_in_restore(&self, day: u64) -> bool {
-        let before = self.stored.range(..day).next_back();
-        let next = self.stored.range(day..).next();
-        before
-            .zip(next)
-            .is_some_and(|((_, before), (_, next))| before.generation != next.generation)
-    }
-
-    /// The same, and a scan on that day or later shows that the last result has not gone out of date.
+    /// The same, and the day has a scan of its own. Scans around a gap may agree although the bytes have
+    /// changed within it, as they do after a restore from a backup.
     pub fn is_confirmed(&self, day: u64) -> bool {
-        self.is_scanned(day) && self.stored.range(day..).next().is_some()
+        self.is_scanned(day) && self.stored.contains_key(&day)
     }
 
     /// What was stored, summed over the seconds of a day that lie before `until_s`.

@@ -133,14 +133,14 @@ fn checked(estimate: Estimate, records: &Records) -> OfBucket {
     savings.buckets.remove("1").unwrap()
 }
 
-/// Scans on the days before and after `DAY` find 30 GiB, which displace so many in the hot tier.
+/// Scans on the day before `DAY` and at the end of `DAY` find 30 GiB, which displace so many in the hot tier.
 fn scans(displaced_before: u64, displaced_after: u64) -> Records {
     let found = |displaced: u64| {
         cold([(1, Stored { displaced_bytes: (displaced * GIB).into(), ..gibs(30, 30) })])
     };
 
     let mut records = records(ByBucket::new(), found(displaced_before));
-    records.stored.insert(DAY + 1, StoredDay::begin(END_S, found(displaced_after)));
+    records.stored.insert(DAY, StoredDay::begin(END_S, found(displaced_after)));
     records
 }
 
@@ -172,14 +172,22 @@ fn savings_without_scans_add_nothing_to_the_budget() {
     let first_day = Records { first_day: Some(DAY), ..scans(90, 90) };
     let damaged = Records { damaged_days: [DAY].into(), ..scans(90, 90) };
     let mut outdated = scans(90, 90);
-    outdated.stored.remove(&(DAY + 1));
-    let mut restored = scans(90, 90);
-    restored.stored.get_mut(&(DAY + 1)).unwrap().generation += 1;
+    outdated.stored.remove(&DAY);
 
-    for records in [Records::default(), first_day, damaged, outdated, restored] {
+    // The next scan is a day later, and limits the savings.
+    let mut gap = scans(90, 30);
+    let next = gap.stored.remove(&DAY).unwrap();
+    gap.stored.insert(DAY + 1, next);
+
+    let unscanned = [Records::default(), first_day, damaged, outdated];
+    let cases =
+        unscanned.into_iter().map(|records| (records, 65_000_000)).chain([(gap, 19_000_000)]);
+
+    for (records, saved) in cases {
         for is_of_disks in [false, true] {
             let ledger = checked(claim(is_of_disks), &records);
-            assert_eq!((ledger.saved(), ledger.credit()), (65_000_000, 0), "{records:?}");
+            assert_eq!((ledger.saved(), ledger.unconfirmed), (saved, saved), "{records:?}");
+            assert_eq!(ledger.credit(), 0);
         }
     }
 }

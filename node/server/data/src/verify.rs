@@ -9,6 +9,7 @@ pub mod orphans;
 pub mod imported;
 mod unindexed;
 mod missing;
+pub mod missing_copies;
 mod duplicates;
 mod reunion;
 pub mod tally;
@@ -40,10 +41,12 @@ use vaultaire_runtime::grpc::labels::short_backend;
 use vaultaire_storage::envelope::Envelope;
 use vaultaire_storage::registry::Registry;
 
+use crate::accesses::objects::InternalBucket;
 use crate::backends::BackendsContext;
 use crate::backends::blob_check::UnresponsiveBackends;
 use crate::backends::sync::BackendSync;
 use crate::verify::compare::Comparer;
+use crate::verify::missing_copies::MissingCopies;
 use crate::verify::reunion::Reunion;
 use crate::verify::rows::Unchecked;
 
@@ -53,6 +56,8 @@ const PROGRESS_EVERY: u64 = 200;
 /// A check waits up to five seconds until this node can reach all backends.
 const BACKENDS_CHECKS_MAX: u32 = 20;
 const BACKENDS_PAUSE: Duration = Duration::from_millis(250);
+
+const STORE_MISSING_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
@@ -133,6 +138,9 @@ pub struct Verifier {
     keys: Option<Arc<KeyRing>>,
     /// Finds out whether every node can apply what puts a copy back.
     support: Option<CommandLevelCheck>,
+    missing: MissingCopies,
+    /// Where those are stored. `None`: they are not.
+    objects: Option<InternalBucket>,
 }
 
 impl Verifier {
@@ -158,6 +166,8 @@ impl Verifier {
             reunion: options.reunites.then(Reunion::default),
             keys: None,
             support: None,
+            missing: MissingCopies::default(),
+            objects: None,
         }
     }
 
@@ -167,7 +177,8 @@ impl Verifier {
         let targets = Arc::clone(&ctx.targets);
 
         Self {
-            keys: Some(Arc::clone(&ctx.keys)),
+            keys: Some(Arc::clone(&ctx.objects.keys)),
+            objects: Some(ctx.objects.clone()),
             support: Some(ctx.control.command_levels.clone()),
             ..Self::new(ctx.proposer.clone(), registry, targets, options, events)
         }
@@ -203,10 +214,29 @@ impl Verifier {
         if self.options.unswept {
             self.report_closed(&rows).await?;
         }
+        self.store_missing().await;
+
         self.summary.counts_block_checksums = true;
         let took = started.elapsed().as_millis();
         self.summary.duration_ms = u64::try_from(took).unwrap_or(u64::MAX);
         self.send(Event::Summary(self.summary)).await
+    }
+
+    /// A failure does not end the check, whose findings matter more than the savings.
+    async fn store_missing(&mut self) {
+        let Some(objects) = &self.objects else { return };
+        let is_complete = self.options.backend.is_none() && self.summary.unreadable == 0;
+
+        let store = Box::pin(std::mem::take(&mut self.missing).store(objects, is_complete));
+        let error = match tokio::time::timeout(STORE_MISSING_MAX, store).await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => error.to_string(),
+            Err(elapsed) => elapsed.to_string(),
+        };
+        tracing::warn!(
+            error,
+            "savings may include missing copies until `vaultaire verify` runs again"
+        );
     }
 
     /// Reports only the blobs without a row, and the backends that cannot be listed.
@@ -370,6 +400,10 @@ impl Verifier {
             None => String::new(),
         };
         let backend_key = location.key.backend_key(catalog.cluster().cluster).to_string();
+        if kind == FindingKind::Dangling {
+            self.missing.add(location.backend.0, backend_key.clone());
+        }
+
         let blob = Finding { kind, backend, backend_key, detail, ..Finding::default() };
         self.report(Finding { bucket, object_key, version_id, ..blob }).await
     }
@@ -383,8 +417,8 @@ pub struct VerifyContext {
     pub registry: Arc<Registry>,
     pub targets: Arc<BackendSelector>,
     pub backend_sync: Arc<BackendSync>,
-    /// Decrypts the names in the labels of blobs.
-    pub keys: Arc<KeyRing>,
+    /// Its keys also decrypt the names in the labels of blobs.
+    pub objects: InternalBucket,
     pub comparer: Arc<Comparer>,
     pub node: NodeId,
     /// Ends long streams when the node stops.

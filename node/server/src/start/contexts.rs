@@ -297,7 +297,7 @@ impl NodeParts<'_> {
             registry: Arc::clone(&self.engine.backends.registry),
             targets: Arc::clone(&self.engine.watch.targets),
             backend_sync: Arc::clone(&self.engine.watch),
-            keys: Arc::clone(&self.planner.objects.keys),
+            objects: self.planner.objects.clone(),
             comparer: Arc::clone(self.comparer),
             node: self.engine.node,
             stop: self.stop.clone(),

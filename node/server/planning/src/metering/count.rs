@@ -39,7 +39,7 @@ pub struct TierCount<'a> {
 #[derive(Default)]
 struct Tally {
     stored: Stored,
-    /// The live bytes that save nothing: further copies of a blob, and blobs with a copy in another tier.
+    /// The live bytes that save nothing: missing copies, further copies of a blob, and blobs with a copy in another tier.
     extra_bytes: u128,
 }
 
@@ -92,19 +92,25 @@ impl TierCount<'_> {
             // A repair or a drain may put one of several copies into a cloud, but never into a pack there.
             page.retain(|(location, row)| {
                 let may_have_copies = self.is_of_disks || location.in_pack().is_none();
-                may_have_copies && matches!(row.state, BlobState::Live(_))
+                (may_have_copies || self.is_missing(*location))
+                    && matches!(row.state, BlobState::Live(_))
             });
             let locations = page.iter().map(|(location, _)| *location).collect();
             let blobs = BulkReader { proposer, shard, consistency }.blobs_of(locations).await?;
 
             for ((location, row), blob) in page.iter().zip(blobs) {
-                if !blob.is_some_and(|blob| self.stands_for(*location, &blob.copies)) {
+                let is_moved = blob.is_some_and(|blob| self.stands_for(*location, &blob.copies));
+                if !is_moved || self.is_missing(*location) {
                     let tally = tallies.entry(bucket_of(row)).or_default();
                     tally.extra_bytes += u128::from(row.size_bytes);
                 }
             }
         }
         Ok(())
+    }
+
+    fn is_missing(&self, copy: Location) -> bool {
+        self.layout.missing.contains(copy, self.objects.proposer.catalog().cluster().cluster)
     }
 
     /// Whether a copy is the one by which its blob counts as moved to this tier. Lost copies are ignored.

@@ -1,10 +1,11 @@
-//! The backends of each tier, and the tier that savings are compared with.
+//! The backends of each tier, the copies that they lack, and the tier that savings are compared with.
 
 use std::collections::BTreeMap;
 
 use vaultaire_cluster::error::Error;
 use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_data::pricing::{book, gather};
+use vaultaire_data::verify::missing_copies::MissingCopies;
 use vaultaire_learner::live::copies;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BackendRow;
@@ -16,6 +17,7 @@ pub struct Layout {
     /// Without removed and lost ones.
     backends: Vec<BackendRow>,
     hot_tier: String,
+    pub missing: MissingCopies,
 }
 
 impl Layout {
@@ -25,7 +27,9 @@ impl Layout {
         backends.retain(|row| !row.state.is_gone());
 
         let planned = records::get(objects, HOT_TIER).await?;
-        Ok(Self { backends, hot_tier: planned.unwrap_or_else(|| gather::hot_tier(objects)) })
+        let hot_tier = planned.unwrap_or_else(|| gather::hot_tier(objects));
+
+        Ok(Self { backends, hot_tier, missing: MissingCopies::read(objects).await? })
     }
 
     /// Nodes may differ in `write_to`, and scans must use the hot tier of the node that plans.

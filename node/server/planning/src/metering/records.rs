@@ -6,6 +6,7 @@
 //! metering/2026-12-20/stored.json        the scans of that day
 //! metering/write-times.json              log positions by time
 //! metering/hot-tier.json                 the hot tier of the last plan
+//! metering/missing.json                  the copies that `verify` has found missing
 //! metering-disks/2026-12-20/stored.json  the scans of cold disks on that day
 //! ```
 

@@ -164,9 +164,7 @@ async fn record(
             records::put(objects, &name, &today).await
         }
         None => {
-            let generation = objects.proposer.catalog().cluster().generation;
-            let today = StoredDay { generation, ..StoredDay::begin(now_s, stored) };
-            records::put(objects, &name, &today).await?;
+            records::put(objects, &name, &StoredDay::begin(now_s, stored)).await?;
             records::delete_oldest(objects, series).await
         }
     }

@@ -1,0 +1,67 @@
+//! Stores the copies that checks have found missing. Their rows stay until an operator deletes the objects,
+//! and scans of the rows would otherwise count savings for bytes that no longer exist.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::object::Location;
+use vaultaire_proto::{ClusterId, Consistency};
+
+use crate::accesses::objects::{InternalBucket, json};
+
+const NAME: &str = "metering/missing.json";
+
+/// With this many, all copies of a backend count as missing.
+const PER_BACKEND_MAX: usize = 10_000;
+
+/// The keys of the copies, by the ID of their backend.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MissingCopies(BTreeMap<u32, BTreeSet<String>>);
+
+impl MissingCopies {
+    pub async fn read(objects: &InternalBucket) -> Result<Self, Error> {
+        let bytes = objects.get_derived(NAME).await?.unwrap_or_default();
+        Ok(serde_json::from_slice(&bytes).unwrap_or_default())
+    }
+
+    pub fn contains(&self, copy: Location, cluster: ClusterId) -> bool {
+        self.0.get(&copy.backend.0).is_some_and(|keys| {
+            keys.len() >= PER_BACKEND_MAX
+                || keys.contains(&copy.key.backend_key(cluster).to_string())
+        })
+    }
+
+    pub(super) fn add(&mut self, backend: u32, key: String) {
+        let keys = self.0.entry(backend).or_default();
+        if keys.len() < PER_BACKEND_MAX {
+            keys.insert(key);
+        }
+    }
+
+    /// Only a check that has seen every copy replaces the findings of earlier ones.
+    pub(super) async fn store(
+        mut self,
+        objects: &InternalBucket,
+        is_complete: bool,
+    ) -> Result<(), Error> {
+        let (book, _) = queries::tiers(objects.proposer.catalog(), Consistency::Stale).await?;
+        if book.is_empty() {
+            return Ok(());
+        }
+
+        let stored = Self::read(objects).await?;
+        if !is_complete {
+            for (backend, keys) in &stored.0 {
+                keys.iter().for_each(|key| self.add(*backend, key.clone()));
+            }
+        }
+        if self == stored {
+            return Ok(());
+        }
+
+        let bucket = objects.make_bucket().await?;
+        objects.put(&bucket, NAME, json(&self)?).await
+    }
+}
