@@ -400,7 +400,7 @@ impl Verifier {
             None => String::new(),
         };
         let backend_key = location.key.backend_key(catalog.cluster().cluster).to_string();
-        if kind == FindingKind::Dangling {
+        if matches!(kind, FindingKind::Dangling | FindingKind::SizeMismatch) {
             self.missing.add(location.backend.0, backend_key.clone());
         }
 

@@ -1,4 +1,4 @@
-//! Stores the copies that checks have found missing. Their rows stay until an operator deletes the objects,
+//! Stores the copies that checks have found missing or truncated. Their rows stay until an operator deletes the objects,
 //! and scans of the rows would otherwise count savings for bytes that no longer exist.
 
 use std::collections::{BTreeMap, BTreeSet};
