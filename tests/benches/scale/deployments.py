@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import subprocess
+import sys
 import time
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -41,6 +42,8 @@ class Deployment:
     name: str
     # Whether its failed requests are counted, instead of ending the benchmark.
     may_fail = True
+    # It gets no more objects than this.
+    objects_max = sys.maxsize
     access_key: str = cluster.ACCESS_KEY
     secret_key: str = cluster.SECRET_KEY
     bucket: str = cluster.BUCKET

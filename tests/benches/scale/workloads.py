@@ -36,10 +36,11 @@ class Load:
         """Continues where an earlier run has stopped."""
         record = server.folder / f"objects-of-{self.size_bytes}"
         filled = int(record.read_text()) if record.exists() else 0
+        objects = min(self.objects, server.objects_max)
 
-        while filled < self.objects:
+        while filled < objects:
             began = time.monotonic()
-            numbers = range(filled, min(filled + FILL_STEP, self.objects))
+            numbers = range(filled, min(filled + FILL_STEP, objects))
 
             if isinstance(server, Minio):
                 if not filled:
@@ -74,7 +75,9 @@ class Load:
         options += [f"--seconds={self.seconds}", f"--seed={time.time_ns()}"]
         if rate:
             options.append(f"--rate={rate}")
-        return self._run(server, "open" if rate else "closed", keys or self.objects, options)
+
+        keys = keys or min(self.objects, server.objects_max)
+        return self._run(server, "open" if rate else "closed", keys, options)
 
     def medians(self, measurements: Mapping[str, Callable[[], Figures]]) -> dict[str, Figures]:
         """The order alternates, because one server's background work may slow the next one."""
