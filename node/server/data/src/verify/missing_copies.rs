@@ -1,7 +1,8 @@
-//! Stores the copies that checks have found missing or truncated. Their rows stay until an operator deletes the objects,
-//! and scans of the rows would otherwise count savings for bytes that no longer exist.
+//! Stores the copies that checks have found missing or truncated. Their rows stay until an operator
+//! deletes the objects, and scans of the rows would otherwise count savings for bytes that no longer exist.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 use vaultaire_cluster::error::Error;
@@ -9,7 +10,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::{ClusterId, Consistency};
 
-use crate::accesses::objects::{InternalBucket, json};
+use crate::accesses::objects::{InternalBucket, is_lost, json, parse_key};
 
 const NAME: &str = "metering/missing.json";
 
@@ -21,9 +22,16 @@ const PER_BACKEND_MAX: usize = 10_000;
 pub struct MissingCopies(BTreeMap<u32, BTreeSet<String>>);
 
 impl MissingCopies {
+    /// A lost or unreadable record is an error, so that no scan confirms savings for the copies in it.
     pub async fn read(objects: &InternalBucket) -> Result<Self, Error> {
-        let bytes = objects.get_derived(NAME).await?.unwrap_or_default();
-        Ok(serde_json::from_slice(&bytes).unwrap_or_default())
+        let Some(bucket) = objects.bucket().await? else { return Ok(Self::default()) };
+
+        match objects.get(&bucket, &parse_key(NAME)?).await {
+            Ok(None) => Ok(Self::default()),
+            Ok(Some(bytes)) => serde_json::from_slice(&bytes).map_err(unreadable),
+            Err(error) if is_lost(&error) => Err(unreadable(error)),
+            Err(error) => Err(error),
+        }
     }
 
     pub fn contains(&self, copy: Location, cluster: ClusterId) -> bool {
@@ -51,17 +59,27 @@ impl MissingCopies {
             return Ok(());
         }
 
-        let stored = Self::read(objects).await?;
-        if !is_complete {
+        let stored = match Self::read(objects).await {
+            Ok(stored) => Some(stored),
+            Err(_) if is_complete => None,
+            Err(error) => return Err(error),
+        };
+        if !is_complete && let Some(stored) = &stored {
             for (backend, keys) in &stored.0 {
                 keys.iter().for_each(|key| self.add(*backend, key.clone()));
             }
         }
-        if self == stored {
+        if stored.as_ref() == Some(&self) {
             return Ok(());
         }
 
         let bucket = objects.make_bucket().await?;
         objects.put(&bucket, NAME, json(&self)?).await
     }
+}
+
+fn unreadable(cause: impl Display) -> Error {
+    Error::Unmet(format!(
+        "the record of missing copies cannot be read: {cause}; run `vaultaire verify` to renew it"
+    ))
 }
