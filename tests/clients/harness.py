@@ -5,9 +5,11 @@ and the runner evaluates them.
 """
 
 import contextlib
+import glob
 import hashlib
 import json
 import os
+import pathlib
 import random
 import shutil
 import signal
@@ -83,6 +85,11 @@ def same(got, expected, what):
 def payload(size_bytes, seed=0):
     """Incompressible bytes that follow from the seed."""
     return random.Random(f"vaultaire-{seed}-{size_bytes}").randbytes(size_bytes)
+
+
+def find(folder, pattern):
+    """Like `Path.glob`, which fails if a node deletes a directory during the search."""
+    return sorted({pathlib.Path(folder, name) for name in glob.glob(pattern, root_dir=folder, recursive=True)})
 
 
 def file_sha256(path):

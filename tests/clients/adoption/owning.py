@@ -11,7 +11,7 @@ import stores
 from case import equal, eventually, keys, refused
 from cluster import BUCKET
 from estate import DEED, PART_BYTES, bodies, fill_kinds, fill_small, go_home, move_line, own, portraits, until_custody, until_problem
-from harness import check
+from harness import check, find
 from stores import HERE, THERE, adopt_line
 
 
@@ -110,7 +110,7 @@ def damaged_copies(case):
     here = own(estate.front(case, store.endpoint), "--keep-originals")
 
     def blobs(key):
-        stored = filter(pathlib.Path.is_file, pathlib.Path(here.folder).glob("*/blobs/w/**/*"))
+        stored = filter(pathlib.Path.is_file, find(here.folder, "*/blobs/w/**/*"))
         found = [path for path in stored if written[key][:32] in path.read_bytes()]
         check(found, f"no blob of {key}")
         return found

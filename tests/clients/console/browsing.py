@@ -5,12 +5,11 @@ import gzip
 import io
 import json
 import os
-import pathlib
 import socket
 import zipfile
 
 from cluster import BUCKET
-from harness import check, same
+from harness import check, find, same
 from person import Person, keys, priced_region, put, read
 
 SORTED_MAX = 5000
@@ -128,7 +127,7 @@ def broken_zip(case):
 
     region.s3.delete_object(Bucket=BUCKET, Key="b")
     case.expected_failures.extend(["has no blob at", "We encountered an internal error"])
-    blobs = pathlib.Path(region.folder).glob("disk-1/blobs/w/**/@*")
+    blobs = find(region.folder, "disk-1/blobs/w/**/@*")
     max(blobs, key=lambda path: path.stat().st_mtime_ns).unlink()
     _, length, body = zip_over_http_1_0(person)
     check(len(body) < length, "a ZIP that lacks a lost object looks complete")

@@ -10,7 +10,7 @@ import urllib.parse
 from case import client, eventually, put
 from cluster import ACCESS_KEY, BUCKET, wait_until
 from deployment import CLOUD, start_minio
-from harness import same
+from harness import find, same
 
 CONTENT = os.urandom(200_000)
 URL = f"s3://{BUCKET}/object"
@@ -132,7 +132,7 @@ def unreachable_source(case):
     corrupt_blob(store)
 
     # A corrupt source stands in for one that cannot be read at the moment.
-    (source,) = pathlib.Path(here.folder).glob("disk-1/blobs/w/**/@*")
+    (source,) = find(here.folder, "disk-1/blobs/w/**/@*")
     source.write_bytes(bytes(len(CONTENT)))
     here.refuses("verify")
     here.run_worker("repair")
@@ -164,7 +164,7 @@ def source_in_a_pack(case):
         return any(one["Key"].endswith(".pack") for one in store.list_objects_v2(Bucket="blobs")["Contents"])
 
     def disk_files():
-        return list(pathlib.Path(here.folder).glob("disk-1/blobs/w/**/@*"))
+        return find(here.folder, "disk-1/blobs/w/**/@*")
 
     eventually(lambda: has_pack() and not disk_files(), "the collection of the first copies")
     here.cli("gc", "pause")
@@ -193,7 +193,7 @@ def corrupt_relinked_copy(case):
 
     # Garbage collection has reached only the first node.
     here.kill()
-    for path in folder.glob("disk-1/blobs/w/**/@*"):
+    for path in find(folder, "disk-1/blobs/w/**/@*"):
         path.unlink()
     for node in here.nodes:
         shutil.rmtree(node.data_dir)

@@ -9,6 +9,7 @@ import estate
 import matrix
 from case import client, each, eventually
 from cluster import ACCESS_KEY
+from harness import find
 from link import Link
 from matrix import JOURNEYS, MIGRATED, PACKED, SINGLE
 from named import Vault
@@ -140,7 +141,7 @@ class Deployment:
         eventually(lambda: self.here.attempt("verify").returncode == 0, "the repair")
 
     def files(self, disk, pattern):
-        return {path for path in self.folder.glob(f"{disk}/**/w/**/{pattern}") if path.is_file()}
+        return {path for path in find(self.folder, f"{disk}/**/w/**/{pattern}") if path.is_file()}
 
     def back_up(self):
         self.here.cli("backup", "create", self.folder / "backup", *self.passphrase)

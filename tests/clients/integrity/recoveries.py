@@ -10,7 +10,7 @@ import urllib.parse
 from case import equal, eventually, put
 from cluster import ACCESS_KEY, BUCKET
 from deployment import CLOUD, start_minio
-from harness import check, same
+from harness import check, find, same
 from matrix import CUSTOMER_KEY, PART_BYTES
 
 COLD = '[backends.cold]\nkind = "disk"\npath = "cold-1"\n'
@@ -43,7 +43,7 @@ class Site:
         self.here.cli("tier", "move", f"s3://{BUCKET}/{prefix}", "--prefix", "--to", tier, "--wait")
 
     def hot_files(self, pattern="@*"):
-        return list(self.folder.glob(f"disk-1/blobs/w/**/{pattern}"))
+        return find(self.folder, f"disk-1/blobs/w/**/{pattern}")
 
     def lose_catalog(self):
         self.here.kill()
@@ -189,7 +189,7 @@ def corrupt_known_copies(case):
     site.lose_catalog()
     for path in corrupt:
         flip_bit(path)
-    for path in site.folder.glob("cold-1/blobs/w/**/@*"):
+    for path in find(site.folder, "cold-1/blobs/w/**/@*"):
         if path.stat().st_size == LARGE_BYTES + 1:
             label_as_released(path, "released")
     site.restore()
@@ -457,7 +457,7 @@ def corrupt_survivor(case):
     # Node 1 may not know the second disk yet. Repair then adds the copies.
     eventually(lambda: [disk["live_blobs"] for disk in here.cli("backend", "list")["backends"]] == [3, 3], "two copies")
     here.kill()
-    corrupt, unreadable, _ = folder.glob("disk-1/blobs/w/**/@*")
+    corrupt, unreadable, _ = find(folder, "disk-1/blobs/w/**/@*")
     flip_bit(corrupt)
     unreadable.unlink()
     unreadable.symlink_to(unreadable)

@@ -7,7 +7,7 @@ import shutil
 
 from case import equal, eventually, put
 from cluster import BUCKET
-from harness import same
+from harness import find, same
 from recoveries import COLD, LARGE_BYTES, Site, flip_bit
 
 
@@ -36,7 +36,7 @@ def returned_disk(case):
     lost = lose_cold(site, only_hot, 4)
 
     disk = site.folder / "cold-1"
-    flip_bit(max(disk.glob("blobs/w/**/@*"), key=lambda path: path.stat().st_size))
+    flip_bit(max(find(disk, "blobs/w/**/@*"), key=lambda path: path.stat().st_size))
     before = {path: path.stat().st_mtime_ns for path in disk.rglob("*")}
     ended = site.here.attempt("backend", "recover", lost, "--from", disk)
     report = json.loads(ended.stdout)
@@ -119,7 +119,7 @@ def returned_archive(case):
     put(here, "archived", content)
     eventually(lambda: here.attempt("backend", "check", "deep@2").returncode == 0, "the second archive")
     here.cli("tier", "move", f"s3://{BUCKET}/archived", "--to", "deep", "--wait")
-    flip_bit(next(folder.glob("deep-1/blobs/w/**/@*")))
+    flip_bit(find(folder, "deep-1/blobs/w/**/@*")[0])
 
     equal(here.cli("backend", "losses", "deep@2")["checked_by_size"], 1, "the copies that were not read")
     lost = here.cli("backend", "remove", "deep@2", "--lost", "--accept-loss", 0)["full_name"]

@@ -1,10 +1,9 @@
 """Cases about changes that must not stay in the backlog, and versions that must not enter it."""
 
-import pathlib
 
 from case import each, equal, eventually, fill, keys, put, refused, rules, same_object, set_rules, status_of
 from cluster import BUCKET
-from harness import MIB, check, payload, same
+from harness import MIB, check, find, payload, same
 
 CUSTOMER_KEY = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
 # The mass-deletion guard allows 655 deletions per hour in each of two shards.
@@ -88,7 +87,7 @@ def customer_keys(case):
     with refused("InvalidRequest", "did not match"):
         us.s3.get_object(Bucket=BUCKET, Key="small", SSECustomerAlgorithm="AES256", SSECustomerKey="x" * 32)
 
-    blobs = [path for path in pathlib.Path(us.folder).glob("disk-1/blobs/w/**/*") if path.is_file()]
+    blobs = [path for path in find(us.folder, "disk-1/blobs/w/**/*") if path.is_file()]
     check(all(b"secret secret" not in path.read_bytes() for path in blobs), "us stores plain text")
     us.cli("verify")
     eu.cli("replication", "switchover", BUCKET, "--to", "us", "--hold", "0s")
@@ -178,7 +177,7 @@ def packed_replicas(case):
 
     check(is_archived("large"), "a large replica was not written directly to the archive")
     eventually(lambda: all(each(is_archived, contents)), "the move to the archive")
-    blobs = [path for path in pathlib.Path(us.folder).glob("deep/blobs/w/**/*") if path.is_file()]
+    blobs = [path for path in find(us.folder, "deep/blobs/w/**/*") if path.is_file()]
     check(0 < len(blobs) < len(contents) / 5, f"{len(contents)} replicas are {len(blobs)} blobs in the archive")
 
     us.s3.restore_object(Bucket=BUCKET, Key="small/7", RestoreRequest={"Days": 1})

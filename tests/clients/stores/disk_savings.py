@@ -5,7 +5,7 @@ import shutil
 import time
 
 from case import eventually
-from harness import MIB, check, payload
+from harness import MIB, check, find, payload
 from locations import Bucket
 
 DAY_S = 24 * 3600
@@ -63,7 +63,7 @@ def check_close(amount, expected, slack, what):
 
 
 def lose_largest_file(here):
-    files = [path for path in pathlib.Path(here.folder, "cold").rglob("*") if path.is_file()]
+    files = [path for path in find(here.folder, "cold/**/*") if path.is_file()]
     max(files, key=lambda path: path.stat().st_size).unlink()
     here.refuses("verify", saying=["dangling"])
 

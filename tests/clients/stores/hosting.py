@@ -15,7 +15,7 @@ import replays
 import servers
 from case import client, equal, eventually
 from cluster import COMMAND_MAX_S, REGION
-from harness import MIB, Endpoint, check
+from harness import MIB, Endpoint, check, find
 from trial import NODE_VARIABLES
 
 TOLERANCE = 0.1
@@ -183,7 +183,7 @@ class Deployment:
         return plan.replay(endpoints, lambda: (sum(self.cloud.sizes().values()), self.disk_bytes()))
 
     def disk_bytes(self):
-        paths = pathlib.Path(self.here.folder).glob("disk-*/**/*")
+        paths = find(self.here.folder, "disk-*/**/*")
         files = [path.stat() for path in paths if path.is_file()]
         return sum(min(file.st_size, file.st_blocks * 512) for file in files)
 

@@ -6,6 +6,7 @@ import datetime
 import json
 import pathlib
 import re
+import subprocess
 import threading
 import time
 import urllib.parse
@@ -403,8 +404,17 @@ def stop_without_quorum(node):
     node.move(bucket, "a", "cloud")
     same(bucket.read("a"), content, "a")
 
-    for server in reversed(here.nodes):
+    last, *others = here.nodes
+    for server in reversed(others):
         server.stop()
+
+    # A report tries to store the usage, and is still waiting for a quorum during the stop.
+    report = [*last.program, "savings", "--stores", "--data-dir", last.data_dir]
+    with subprocess.Popen(report, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as waiting:
+        time.sleep(1)
+        last.stop()
+        waiting.kill()
+
     unsaved = pathlib.Path(here.data_dir, "unsaved-usage.json")
     check(unsaved.exists(), "the last node kept no usage")
     here.start()

@@ -19,7 +19,7 @@ import stores
 import tools
 from case import client, equal, eventually, refused
 from cluster import BUCKET, COMMAND_MAX_S
-from harness import MIB, check, payload
+from harness import MIB, check, find, payload
 from locations import Bucket
 from transport import self_signed
 from trial import NODE_VARIABLES
@@ -293,7 +293,7 @@ def check_settings(here, s3):
     equal(sorted(name for name, is_on in block.items() if is_on), ["BlockPublicAcls", "IgnorePublicAcls"], "the block")
 
     equal(Bucket(s3, "encrypted").head("old/secret")["ServerSideEncryption"], "AES256", "the encryption")
-    files = [path for path in pathlib.Path(here.folder, "disk-1").rglob("*") if path.is_file()]
+    files = [path for path in find(here.folder, "disk-1/**/*") if path.is_file()]
     check(files and not any(SECRET_TEXT in path.read_bytes() for path in files), "a disk has the plain text")
 
 

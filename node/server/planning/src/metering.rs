@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_data::accesses::writer::NodeRun;
@@ -60,6 +61,8 @@ pub struct StoreMeter {
     is_active: AtomicBool,
     recorder: Mutex<Recorder>,
     alert: Mutex<SpendAlert>,
+    /// Ends every wait for a quorum that holds `recorder`, which `close` needs.
+    closing: CancellationToken,
 }
 
 handlers! {
@@ -74,12 +77,15 @@ impl StoreMeter {
         run: NodeRun,
         data_dir: &Path,
     ) -> Self {
+        let closing = CancellationToken::new();
+
         Self {
             objects,
             metrics,
             is_active: AtomicBool::new(false),
-            recorder: Mutex::new(Recorder::new(run, UnsavedFile::new(data_dir))),
+            recorder: Mutex::new(Recorder::new(run, UnsavedFile::new(data_dir), closing.clone())),
             alert: Mutex::new(SpendAlert::new()),
+            closing,
         }
     }
 
@@ -98,12 +104,14 @@ impl StoreMeter {
             return;
         };
 
-        let mut recorder = self.recorder.lock().await;
-        let last_hour = recorder.collect(&self.objects, &stores, &self.metrics).await;
+        let last_hour =
+            self.recorder.lock().await.collect(&self.objects, &stores, &self.metrics).await;
         self.alert.lock().await.check(&self.objects, &stores, &self.metrics, last_hour).await;
 
+        let mut recorder = self.recorder.lock().await;
         if recorder.is_due()
-            && let Err(error) = recorder.save(&self.objects).await
+            && let Some(Err(error)) =
+                self.closing.run_until_cancelled(recorder.save(&self.objects)).await
         {
             tracing::warn!(%error, "the usage of cloud backends could not be stored; will retry");
         }
@@ -111,6 +119,7 @@ impl StoreMeter {
 
     /// Stores this node's usage before the node stops.
     pub async fn close(&self) -> Result<(), Error> {
+        self.closing.cancel();
         if !self.is_active.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -172,7 +181,9 @@ impl StoreMeter {
     async fn flush(&self, stores: &Stores) -> Result<(), Error> {
         let mut recorder = self.recorder.lock().await;
         recorder.collect(&self.objects, stores, &self.metrics).await;
-        recorder.save(&self.objects).await
+
+        let saved = self.closing.run_until_cancelled(recorder.save(&self.objects)).await;
+        saved.unwrap_or_else(|| Err(Error::Unmet("the node is stopping".to_owned())))
     }
 }
 

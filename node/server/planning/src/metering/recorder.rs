@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_data::accesses::writer::NodeRun;
@@ -30,6 +31,9 @@ const SAVE_INHERITED_EVERY: Duration = Duration::from_secs(5);
 
 const WRITE_TIMES_AGE_MAX: Duration = Duration::from_secs(10 * 60);
 
+/// How long a stopping node waits for the write times. Without a quorum, they never arrive.
+const WRITE_TIMES_WAIT_AT_STOP: Duration = Duration::from_secs(1);
+
 /// Stored days stay in memory for a while: if the clock goes back, their totals must continue.
 const DAYS_KEPT: u64 = 3;
 
@@ -47,10 +51,11 @@ pub struct Recorder {
     write_times: WriteTimes,
     write_times_read_at: Option<Instant>,
     recent: RecentSpend,
+    closing: CancellationToken,
 }
 
 impl Recorder {
-    pub fn new(run: NodeRun, file: UnsavedFile) -> Self {
+    pub fn new(run: NodeRun, file: UnsavedFile, closing: CancellationToken) -> Self {
         Self {
             run,
             days: BTreeMap::new(),
@@ -62,6 +67,7 @@ impl Recorder {
             write_times: WriteTimes::default(),
             write_times_read_at: None,
             recent: RecentSpend::default(),
+            closing,
         }
     }
 
@@ -157,7 +163,18 @@ impl Recorder {
         if self.write_times_read_at.is_some_and(|at| at.elapsed() < WRITE_TIMES_AGE_MAX) {
             return;
         }
-        match records::get::<WriteTimes>(objects, WRITE_TIMES).await {
+
+        let patience = async {
+            self.closing.cancelled().await;
+            tokio::time::sleep(WRITE_TIMES_WAIT_AT_STOP).await;
+        };
+        let read = tokio::select! {
+            biased;
+            read = records::get::<WriteTimes>(objects, WRITE_TIMES) => read,
+            () = patience => return,
+        };
+
+        match read {
             Ok(Some(write_times)) => {
                 self.write_times = write_times;
                 self.write_times_read_at = Some(Instant::now());
