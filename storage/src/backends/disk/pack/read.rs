@@ -19,12 +19,25 @@ use crate::error::Error;
 /// A member that is deleted while it is read looks damaged, and is gone at the second look.
 const LOOKS: usize = 2;
 
+/// A read that misses the page cache makes the kernel fetch the page. On a busy node, the page has
+/// usually arrived when the other requests have had their turn, which saves two switches of threads.
+/// Both the slot and the member may miss.
+const CACHE_RETRIES: usize = 2;
+
 /// `None`: no pack has this blob.
 pub async fn member(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<Option<Record>, Error> {
     let Some(seat) = Seat::of(key) else { return Ok(None) };
     if let Ok(found) = from_cache(root, &seat) {
         return Ok(found);
     }
+
+    for _retry in 0..CACHE_RETRIES {
+        tokio::task::yield_now().await;
+        if let Ok(found) = from_cache(root, &seat) {
+            return Ok(found);
+        }
+    }
+
     let key = key.clone();
     Box::pin(
         root.blocking(IoKind::Read, "get", move |root| from_disk(root, &seat, &key, Table::read)),
@@ -67,8 +80,8 @@ fn from_cache(root: &DiskRoot, seat: &Seat) -> Result<Option<Record>, AskDisk> {
         // The file may have been deleted or replaced since, so only a member that it has counts.
         if !rustix::fs::fstat(&file).is_ok_and(|stat| stat.st_nlink > 0) {
             root.open_packs.remove(&seat.path);
-        } else if let found @ Ok(Some(_)) = from_cached_file(root, &file, seat) {
-            return found;
+        } else if let found @ Some(_) = from_cached_file(root, &file, seat)? {
+            return Ok(found);
         }
     }
     let file = match open_cached(root, &seat.path) {
@@ -76,11 +89,11 @@ fn from_cache(root: &DiskRoot, seat: &Seat) -> Result<Option<Record>, AskDisk> {
         Err(Errno::NOENT) => return Ok(None),
         Err(_) => return Err(AskDisk),
     };
-    let found = from_cached_file(root, &file, seat)?;
-    if found.is_some() {
+    let found = from_cached_file(root, &file, seat);
+    if !matches!(found, Ok(None)) {
         root.open_packs.insert(seat.path.clone(), Arc::new(file));
     }
-    Ok(found)
+    found
 }
 
 fn from_cached_file(root: &DiskRoot, file: &File, seat: &Seat) -> Result<Option<Record>, AskDisk> {
