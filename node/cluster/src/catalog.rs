@@ -7,6 +7,7 @@ mod recent;
 pub mod attempts;
 pub mod commands;
 pub mod bulk;
+pub mod garbage;
 pub mod attribution;
 pub mod idempotency;
 pub mod views;

@@ -11,7 +11,7 @@ use vaultaire_proto::state::key::{self, Prefix};
 use vaultaire_proto::state::query::answer;
 use vaultaire_proto::state::{copy, move_source, rows};
 use vaultaire_proto::tables::{Reader, scan};
-use vaultaire_proto::{Answer, CatalogError, Consistency, GroupId, Query};
+use vaultaire_proto::{Answer, BackendId, CatalogError, Consistency, GroupId, Query};
 
 use crate::catalog::commands::Proposer;
 
@@ -92,6 +92,15 @@ impl BulkReader<'_> {
             copies.into_iter().map(|one| move_source::of_copy(reader, one)).collect()
         };
         replicas.read(shard, consistency, read).await
+    }
+
+    /// False only if the backend certainly has no source of a move.
+    pub async fn may_have_sources(self, backend: BackendId) -> Result<bool, CatalogError> {
+        let Some(replicas) = self.proposer.replicas() else { return Ok(true) };
+
+        let prefix = [key::all(Prefix::MoveSource), backend.0.to_be_bytes().to_vec()].concat();
+        let read = move |reader: &dyn Reader| scan(reader, &prefix).next().is_some();
+        replicas.read(self.shard, self.consistency, read).await
     }
 
     /// The next versions with their parts, as in [`queries::versions`], until they have `blobs` blobs.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures::StreamExt;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
+use vaultaire_cluster::catalog::bulk::BulkReader;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
@@ -24,9 +25,6 @@ use crate::backup::create::BackupSource;
 
 /// How many pieces of a backup wait for a slow backend.
 const PIECES_MAX: usize = 8;
-
-/// The most garbage of a backend and shard that is looked at to tell what backups cost.
-const GARBAGE_MAX: usize = 100_000;
 
 fn prefix(cluster: ClusterId) -> String {
     format!("b/{cluster}/")
@@ -179,9 +177,10 @@ async fn add_kept(
     for row in queries::backends(catalog, stale).await? {
         let mut size_bytes = 0_u64;
         for shard in ctx.proposer.shards().filter(|_| !row.state.is_gone()) {
-            let due = queries::garbage(catalog, stale, shard, row.id, now, GARBAGE_MAX).await?;
-            answer.kept_blobs += u64::try_from(due.len()).unwrap_or(u64::MAX);
-            size_bytes += due.iter().map(|garbage| garbage.size_bytes).sum::<u64>();
+            let reader = BulkReader { proposer: &ctx.proposer, shard, consistency: stale };
+            let due = reader.garbage_totals(row.id, now).await?;
+            answer.kept_blobs += due.blobs;
+            size_bytes += due.size_bytes;
         }
         answer.kept_bytes += size_bytes;
         let cost = price(&row)

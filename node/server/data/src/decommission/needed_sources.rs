@@ -1,6 +1,7 @@
 //! The sources of moves on a backend whose new copies are not intact. Garbage collection would
 //! have checked them, but no longer does once the backend is removed.
 
+use vaultaire_cluster::catalog::bulk::BulkReader;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
@@ -49,6 +50,11 @@ impl NeededSources {
         }
 
         for shard in ctx.proposer.shards() {
+            let reader = BulkReader { proposer: &ctx.proposer, shard, consistency: FRESH };
+            if !reader.may_have_sources(backend).await? {
+                continue;
+            }
+
             let copies = CopyChecker::new(catalog, &ctx.registry, &ctx.targets.damaged, None);
             let mut after = first_location(backend);
 

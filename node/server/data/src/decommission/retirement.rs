@@ -3,6 +3,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use vaultaire_cluster::catalog::bulk::BulkReader;
 use vaultaire_cluster::catalog::commands::{Proposer, accepted, request_id};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries::{self, live_data_of};
@@ -18,9 +19,6 @@ use crate::decommission::needed_sources::NeededSources;
 use crate::decommission::{DecommissionContext, losses};
 
 const FRESH: Consistency = Consistency::Linearizable;
-
-/// The most garbage of a shard that is looked at to tell how long backups need it.
-const GARBAGE_MAX: usize = 100_000;
 
 /// Sets the state of a backend. Returns once every shard knows it.
 pub async fn set_state(
@@ -193,9 +191,9 @@ async fn ensure_unneeded(
     }
     let mut last: Option<TimeMs> = None;
     for shard in ctx.proposer.shards() {
-        let until = TimeMs(u64::MAX);
-        let kept = queries::garbage(catalog, FRESH, shard, row.id, until, GARBAGE_MAX).await?;
-        last = last.max(kept.last().map(|garbage| garbage.ready_at.plus_ms(kept_ms)));
+        let reader = BulkReader { proposer: &ctx.proposer, shard, consistency: FRESH };
+        let ready_at = reader.last_garbage_time(row.id).await?;
+        last = last.max(ready_at.map(|ready_at| ready_at.plus_ms(kept_ms)));
     }
     match last.filter(|until| *until > ctx.proposer.clock().now()) {
         None => Ok(()),

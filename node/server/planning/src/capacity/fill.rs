@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::timeout;
+use vaultaire_cluster::catalog::bulk::BulkReader;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::backends::usage::TierUsage;
 use vaultaire_data::data::DataContext;
@@ -14,16 +15,13 @@ use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::row::watermark::Watermark;
 use vaultaire_proto::{BackendId, Consistency, TimeMs};
 
-/// The most garbage that is read of one backend in one shard.
-const GARBAGE_MAX: usize = 100_000;
-
 /// Disks that take longer are left out.
 const MEASURED_WITHIN: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub struct Fill {
     pub usage: TierUsage,
-    /// `None`: there is too much to count.
+    /// `None`: the garbage of a disk is not known.
     pub garbage_bytes: Option<u64>,
 }
 
@@ -47,8 +45,7 @@ impl Fill {
         let spaces: BTreeMap<_, _> = join_all(measurements).await.into_iter().flatten().collect();
 
         let usage = TierUsage::of(&rows, tier, |id| spaces.get(&id).copied());
-        let garbage_bytes =
-            usage.backends.iter().map(|id| garbage.get(id).copied().flatten()).sum();
+        let garbage_bytes = usage.backends.iter().map(|id| garbage.get(id).copied()).sum();
         Ok(Self { usage, garbage_bytes })
     }
 
@@ -69,20 +66,19 @@ impl Fill {
     }
 }
 
-async fn garbage_on(context: &DataContext, backend: BackendId) -> Result<Option<u64>, Error> {
-    let catalog = context.proposer.catalog();
+async fn garbage_on(context: &DataContext, backend: BackendId) -> Result<u64, Error> {
     let mut bytes = 0_u64;
 
     for shard in context.proposer.shards() {
-        let fresh = Consistency::Linearizable;
-        let all = queries::garbage(catalog, fresh, shard, backend, TimeMs(u64::MAX), GARBAGE_MAX);
-        let all = all.await?;
-        if all.len() >= GARBAGE_MAX {
-            return Ok(None);
-        }
-        bytes = all.iter().map(|garbage| garbage.size_bytes).fold(bytes, u64::saturating_add);
+        let reader = BulkReader {
+            proposer: &context.proposer,
+            shard,
+            consistency: Consistency::Linearizable,
+        };
+        let all = reader.garbage_totals(backend, TimeMs(u64::MAX)).await?;
+        bytes = bytes.saturating_add(all.size_bytes);
     }
-    Ok(Some(bytes))
+    Ok(bytes)
 }
 
 #[cfg(test)]
