@@ -1,7 +1,7 @@
-//! Reads all versions and unfinished uploads of a bucket, and finds what its lifecycle rules let go or
+//! Reads the versions and unfinished uploads of a bucket, and finds what its lifecycle rules let go or
 //! send to tiers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{
@@ -105,6 +105,8 @@ pub struct BucketScan<'a> {
     now: TimeMs,
     versions: VersionScan<'a>,
     next: Next,
+    /// The prefixes that follow the present one, in order.
+    prefixes: VecDeque<String>,
     /// All versions and delete markers so far, and their size.
     pub read: Amount,
 }
@@ -138,6 +140,7 @@ impl Amount {
 }
 
 impl<'a> BucketScan<'a> {
+    /// Reads every version.
     pub fn new(
         catalog: &'a dyn Catalog,
         bucket: BucketId,
@@ -146,7 +149,38 @@ impl<'a> BucketScan<'a> {
     ) -> Self {
         let list = ListVersions { bucket, limit: queries::PAGE, ..ListVersions::default() };
         let (versions, read) = (VersionScan::new(&rules.rules, now), Amount::default());
-        Self { catalog, rules, now, versions, next: Next::Versions(list), read }
+        Self {
+            catalog,
+            rules,
+            now,
+            versions,
+            next: Next::Versions(list),
+            prefixes: VecDeque::new(),
+            read,
+        }
+    }
+
+    /// Reads only the prefixes whose versions a rule can change.
+    pub fn of_affected(
+        catalog: &'a dyn Catalog,
+        bucket: BucketId,
+        rules: &'a TieredRules,
+        now: TimeMs,
+    ) -> Self {
+        let mut scan = Self::new(catalog, bucket, rules, now);
+        scan.prefixes = affected_prefixes(&rules.rules).into();
+        scan.next = scan.next_list(bucket);
+        scan
+    }
+
+    fn next_list(&mut self, bucket: BucketId) -> Next {
+        let limit = queries::PAGE;
+        match self.prefixes.pop_front() {
+            Some(prefix) => {
+                Next::Versions(ListVersions { bucket, prefix, limit, ..ListVersions::default() })
+            }
+            None => Next::Uploads(ListUploads { bucket, limit, ..ListUploads::default() }),
+        }
     }
 
     /// What is due on the next page. None: there is no other page.
@@ -187,8 +221,7 @@ impl<'a> BucketScan<'a> {
             None => {
                 let ended = VersionScan::new(&self.rules.rules, self.now);
                 std::mem::replace(&mut self.versions, ended).finish(&mut found.expired);
-                let (bucket, limit) = (list.bucket, list.limit);
-                Next::Uploads(ListUploads { bucket, limit, ..ListUploads::default() })
+                self.next_list(list.bucket)
             }
         };
 
@@ -239,6 +272,30 @@ impl<'a> BucketScan<'a> {
         }
         Ok(DueChanges { expired, moves: Vec::new() })
     }
+}
+
+/// In order, and without those that another one contains.
+fn affected_prefixes(rules: &[LifecycleRule]) -> Vec<String> {
+    let affecting = rules.iter().filter(|rule| rule.is_enabled && !only_aborts_uploads(rule));
+    let mut prefixes: Vec<_> =
+        affecting.map(|rule| rule.filter.prefix.clone().unwrap_or_default()).collect();
+
+    prefixes.sort_unstable();
+    prefixes.dedup_by(|later, earlier| later.starts_with(earlier.as_str()));
+    prefixes
+}
+
+/// Compares whole rules, so that an action that is added later counts as one for versions.
+fn only_aborts_uploads(rule: &LifecycleRule) -> bool {
+    let aborting = LifecycleRule {
+        id: rule.id.clone(),
+        is_enabled: rule.is_enabled,
+        filter: rule.filter.clone(),
+        upload_days: rule.upload_days,
+        archives_small: rule.archives_small,
+        ..LifecycleRule::default()
+    };
+    *rule == aborting
 }
 
 /// Rules count from when something was really written.

@@ -118,7 +118,7 @@ impl LifecycleWorker {
         let Some(rules) = rules(context, bucket).await? else {
             return Ok(Progress::Again);
         };
-        let mut scan = BucketScan::new(context.proposer.catalog(), bucket.id, &rules, now);
+        let mut scan = BucketScan::of_affected(context.proposer.catalog(), bucket.id, &rules, now);
         let status =
             queries::cluster_status(context.proposer.catalog(), Consistency::Stale).await?;
         while let Some(mut page) = scan.page().await? {
@@ -237,8 +237,9 @@ async fn check(context: &DataContext, bucket: &Bucket, now: TimeMs) -> Result<Pr
         return Ok(Progress::Again);
     };
     let percent = context.garbage.brake_percent;
-    let preview = preview(&context.proposer, bucket, &rules, now).await?;
-    let state = match percent < ALL_PERCENT && preview.exceeds(percent) {
+    let is_too_much = percent < ALL_PERCENT
+        && preview(&context.proposer, bucket, &rules, now).await?.exceeds(percent);
+    let state = match is_too_much {
         true => LifecycleState::Held,
         false => LifecycleState::Active,
     };

@@ -8,10 +8,12 @@ use vaultaire_data::accesses::blocking;
 use vaultaire_data::buckets::url_encoded;
 use vaultaire_learner::digest::stock::{Stock, StockSorter, StockedObject};
 use vaultaire_learner::objects::source::Handle;
-use vaultaire_proto::catalog::queries;
+use vaultaire_proto::catalog::{ScanPosition, queries};
 use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
 use vaultaire_proto::row::{BackendRow, BackendState};
-use vaultaire_proto::{BackendId, BucketId, Catalog, Consistency, GroupId, TimeMs, VersionId};
+use vaultaire_proto::{
+    BackendId, BucketId, Catalog, Consistency, GroupId, ObjectKey, TimeMs, VersionId,
+};
 use vaultaire_runtime::log_clock::LogClock;
 
 pub const INVENTORY_HEADER: &str = "Bucket,Key,Size,LastModifiedDate\n";
@@ -66,6 +68,7 @@ pub async fn take(
 
             // The current versions of all keys come first; the rows after them are not needed.
             after = page.last().map(|(last, _)| last.clone()).filter(|last| last.version.is_none());
+            after = after.and_then(|last| skip_other_buckets(last, buckets));
             consistency = Consistency::Stale;
             let current = page.into_iter().filter(|(position, _)| position.version.is_none());
             let objects = current.filter_map(|(position, entry)| {
@@ -85,6 +88,23 @@ pub async fn take(
         }
     }
     blocking::run(|| sorter.finish()).await
+}
+
+/// Where a scan continues, so that a large bucket without tiering is not read. `None`: no bucket follows.
+fn skip_other_buckets(
+    last: ScanPosition,
+    buckets: &BTreeMap<BucketId, u32>,
+) -> Option<ScanPosition> {
+    let (next, _) = buckets.range(last.bucket..).next()?;
+    if *next == last.bucket {
+        return Some(last);
+    }
+
+    let greatest = char::MAX.to_string().repeat(ObjectKey::LEN_MAX / char::MAX.len_utf8());
+    match ObjectKey::parse(&greatest) {
+        Ok(key) => Some(ScanPosition { bucket: BucketId(next.0 - 1), key, version: None }),
+        Err(_) => Some(last),
+    }
 }
 
 /// Tells which moves of a shard can still arrive. A drain takes copies out of a tier, while their
@@ -176,7 +196,28 @@ pub fn names_in(inventory: &str) -> impl Iterator<Item = (&str, &str)> {
 
 #[cfg(test)]
 mod tests {
+    use vaultaire_proto::state::key;
+
     use super::*;
+
+    #[test]
+    fn a_scan_skips_to_just_before_the_next_tiered_bucket() {
+        let tiered = BTreeMap::from([(BucketId(3), 0), (BucketId(7), 1)]);
+        let next_row = |bucket| {
+            let last = ScanPosition {
+                bucket: BucketId(bucket),
+                key: ObjectKey::parse("k").unwrap(),
+                version: None,
+            };
+            skip_other_buckets(last, &tiered)
+                .map(|after| key::head(after.bucket, after.key.as_str()))
+        };
+
+        assert_eq!(next_row(3), Some(key::head(BucketId(3), "k")));
+        assert!(next_row(4) > Some(key::head(BucketId(6), "\u{10FFFF}z")));
+        assert!(next_row(4) < Some(key::head(BucketId(7), "\0")));
+        assert_eq!(next_row(8), None);
+    }
 
     #[test]
     fn a_version_comes_back_from_its_handle() {

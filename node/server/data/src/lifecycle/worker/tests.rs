@@ -140,3 +140,32 @@ async fn nothing_expires_while_deletions_are_paused_or_another_node_leads() {
     steps(&world.context).await;
     assert_eq!(keys(&world).await, ["b"]);
 }
+
+#[tokio::test]
+async fn only_prefixes_with_a_rule_for_versions_are_read() {
+    let below = |prefix: &str| {
+        let filter =
+            LifecycleFilter { prefix: Some(prefix.to_owned()), ..LifecycleFilter::default() };
+        LifecycleRule { id: prefix.to_owned(), filter, expire_days: Some(1), ..rule() }
+    };
+    let all = vec![
+        below("tmp/"),
+        below("logs/old/"),
+        below("logs/"),
+        LifecycleRule { is_enabled: false, ..below("a") },
+        LifecycleRule { upload_days: Some(1), ..rule() },
+    ];
+    let world = world(&["a", "logs/b", "logs/old/c", "logs0", "tmp/d", "z"], all).await;
+
+    let rules = rules(&world.context, &row(&world).await).await.unwrap().unwrap();
+    let later = START.plus_ms(3 * DAY_MS);
+    let mut scan =
+        BucketScan::of_affected(world.context.proposer.catalog(), world.bucket.id, &rules, later);
+    let mut expired = Vec::new();
+    while let Some(page) = scan.page().await.unwrap() {
+        expired.extend(page.expired.into_iter().map(|one| one.key.as_str().to_owned()));
+    }
+
+    assert_eq!(expired, ["logs/b", "logs/old/c", "tmp/d"]);
+    assert_eq!(scan.read.versions, 3);
+}
