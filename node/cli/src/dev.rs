@@ -143,6 +143,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         return Err(Error::Usage(why.to_owned()));
     }
     let mut settings = settings(&path, &args);
+    let memory = std::env::var(memory::VARIABLE).ok().filter(|text| !text.is_empty());
+    settings.memory_bytes = memory::settle(None, memory.as_deref())?;
     settings.first.user = credentials_from_args(&args)?.map(first_user);
     args.overrides.clone().apply(&mut settings)?;
     settings.check()?;
