@@ -170,7 +170,8 @@ impl StreamCheck {
 
 async fn list(target: &Target, output: Output) -> Result<(), Error> {
     let client = target.connect().await?;
-    let found = client.call(admin::ListBackupsRequest {}).await?;
+    let listing = client.call(admin::ListBackupsRequest {});
+    let found = output.while_showing("counting the data that backups retain", listing).await?;
     let backups = found.backups.iter().map(|backup| {
         json!({
             "backend": bare(&backup.backend),

@@ -73,7 +73,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let (from, to, speed) = (tier(&args.from), tier(&args.to), args.speed.clone());
     let mut node = Node { target: args.target.clone(), client: None };
     let request = admin::PlanEvacuationRequest { from: from.clone(), to: to.clone(), speed };
-    let plan = node.call(&request).await?;
+    let plan = output.while_showing("reading all versions", node.call(&request)).await?;
     let takes = duration(&plan);
     ensure_within(&args, &plan, takes)?;
     if args.dry_run {

@@ -82,9 +82,13 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             let bucket = bucket.map(|name| format!("{BUCKETS}{name}")).unwrap_or_default();
             let (mut answers, mut written) =
                 (client.call(admin::WriteInventoriesRequest { bucket }).await?, Vec::new());
+
+            let activity = output.activity("writing inventories");
             while let Some(answer) = answers.message().await.map_err(refused)? {
                 written.extend(answer.inventory);
             }
+            drop(activity);
+
             match written.iter().find_map(|one| {
                 Some((&one.id, &one.run.as_ref().filter(|run| !run.problem.is_empty())?.problem))
             }) {

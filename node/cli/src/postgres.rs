@@ -106,7 +106,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                     "{name} follows {bucket}, but receives its existing objects only with the next load: {error}"
                 ))
             };
-            let objects = load(&client, &name, resource).await.map_err(unloaded)?;
+            let objects = load(&client, output, &name, resource).await.map_err(unloaded)?;
             output.print(&json!({ "objects": objects }), || {
                 format!("{name} has the {objects} object(s) of {bucket}, and follows it")
             })
@@ -124,7 +124,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             })
         }
         Command::Load { name } => {
-            let objects = load(&client, &name, String::new()).await?;
+            let objects = load(&client, output, &name, String::new()).await?;
             output
                 .print(&json!({ "objects": objects }), || format!("{name} has {objects} object(s)"))
         }
@@ -137,7 +137,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     }
 }
 
-async fn load(client: &Client, name: &str, bucket: String) -> Result<u64, Error> {
+async fn load(client: &Client, output: Output, name: &str, bucket: String) -> Result<u64, Error> {
+    let _activity = output.activity("loading objects");
     let mut answers =
         client.call(admin::LoadDatabaseRequest { name: name.to_owned(), bucket }).await?;
     Ok(answers.message().await.map_err(refused)?.ok_or_else(cut_short)?.objects)

@@ -74,7 +74,7 @@ pub async fn run(client: Client, args: Args, output: Output) -> Result<(), Error
         restore_removed: args.restore_removed,
     };
     let admin::ReplicateBucketResponse { objects, size_bytes, cost, store } =
-        client.call(request).await?;
+        output.while_showing("reading the bucket", client.call(request)).await?;
 
     // A plain S3 service gets the replicas too.
     let others = if *dry_run || store.is_some() {

@@ -37,7 +37,7 @@ pub async fn change(
     request.validate_only = options.dry_run;
     let to = request.change();
     let client = target.connect().await?;
-    let changed = client.call(request).await?;
+    let changed = output.while_showing("checking the backend", client.call(request)).await?;
     let admin::ChangeBackendResponse { backend, operation } = changed;
     let mut backend = backend.unwrap_or_default();
     if options.wait {

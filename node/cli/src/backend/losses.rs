@@ -147,9 +147,10 @@ pub async fn list(
         check_all,
         with_summary: true,
     };
-    let (mut stream, mut found) = (client.call(request).await?, Losses::default());
-
     let activity = output.activity("checking copies");
+    let mut stream = client.call(request).await?;
+    let mut found = Losses::default();
+
     while let Some(loss) = stream.message().await.map_err(refused)? {
         found.add(loss);
         if !activity.is_hidden() {

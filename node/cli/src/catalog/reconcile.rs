@@ -52,7 +52,7 @@ pub async fn run(target: &Target, args: Args, output: Output) -> Result<(), Erro
             unexamined_max: args.accept_loss.unwrap_or_default(),
             read_clouds: args.read_clouds,
         };
-        client.call(accepted).await?;
+        output.while_showing("checking all backends again", client.call(accepted)).await?;
         let info = client.call(admin::GetInfoRequest {}).await?;
         next = match info.deletions_paused_since_ms {
             Some(_) => Next::Resume,

@@ -52,8 +52,12 @@ pub async fn run(target: &Target, args: Args, output: Output) -> Result<(), Erro
     let mut listed = Vec::new();
 
     // The salvaged objects are reported even if the search was incomplete.
+    let activity = output.activity("searching the backends");
     let outcome = loop {
-        let object = match stream.message().await {
+        let message = stream.message().await;
+        activity.finish_and_clear();
+
+        let object = match message {
             Ok(Some(object)) => object,
             ended => break ended.map(drop).map_err(refused),
         };

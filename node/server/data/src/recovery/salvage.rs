@@ -61,7 +61,8 @@ async fn run(
     answers: mpsc::Sender<Result<admin::TakeBackResponse, Error>>,
 ) -> Result<(), Error> {
     let bucket = names::find_bucket_with_rows(&ctx.proposer, &request.bucket).await?;
-    let mut search = search(ctx, &bucket, &request.prefix).await?;
+    let searching = streams::unless_left(&answers, search(ctx, &bucket, &request.prefix));
+    let Some(mut search) = searching.await.transpose()? else { return Ok(()) };
     let objects = std::mem::take(&mut search.objects);
     let salvage = Salvage {
         ctx,

@@ -34,9 +34,33 @@ where
     Answers(Box::pin(ReceiverStream::new(received).map_err(|error| status::of(&error))))
 }
 
+/// Ends a long search when its caller leaves, instead of at its next answer.
+pub async fn unless_left<T, A>(
+    answers: &mpsc::Sender<A>,
+    search: impl Future<Output = T>,
+) -> Option<T> {
+    tokio::select! {
+        biased;
+        found = search => Some(found),
+        () = answers.closed() => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_search_ends_when_its_caller_leaves() {
+        let (ended, outcome) = tokio::sync::oneshot::channel();
+        let answers = start::<(), _>(&CancellationToken::new(), 1, |answers| async move {
+            ended.send(unless_left(&answers, std::future::pending::<()>()).await).unwrap();
+            Ok(())
+        });
+
+        drop(answers);
+        assert_eq!(outcome.await, Ok(None));
+    }
 
     #[tokio::test]
     async fn a_stream_that_a_stop_cuts_short_ends_with_an_error() {

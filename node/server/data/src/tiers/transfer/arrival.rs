@@ -7,6 +7,7 @@ use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::Transition;
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::{GroupId, ObjectKey, VersionId};
+use vaultaire_runtime::grpc::streams;
 
 use super::{ATTEMPTS_MAX, FRESH, POLL_INTERVAL, ProgressSender, Selection, Tally, TierTransfer};
 use crate::data::parking;
@@ -49,8 +50,9 @@ impl TierTransfer {
                 return Ok(());
             }
 
-            let Redirected { count, example, has_new_moves, existing } =
-                self.find_redirected(selection, tally).await?;
+            let search = streams::unless_left(progress, self.find_redirected(selection, tally));
+            let Some(redirected) = search.await.transpose()? else { return Ok(()) };
+            let Redirected { count, example, has_new_moves, existing } = redirected;
             tally.counts.deleted_objects = tally.selected.len().saturating_sub(existing) as u64;
 
             self.ensure_not_rolled_back().await?;
