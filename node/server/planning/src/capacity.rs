@@ -34,6 +34,10 @@ const REST_MIN: Duration = Duration::from_secs(30);
 /// A round reads all versions, so the pause after it is so many times as long as that took.
 const REST_FACTOR: u32 = 10;
 
+/// A tier can stay blocked for weeks, so its rounds are further apart, within a limit.
+const BLOCKED_REST_FACTOR: u32 = 100;
+const BLOCKED_REST_MAX: Duration = Duration::from_secs(60 * 60);
+
 #[derive(Debug)]
 pub struct WatermarkKeeper {
     planner: Arc<Planner>,
@@ -116,6 +120,7 @@ impl WatermarkKeeper {
         let Watermark { tier, percent, .. } = &watermark;
         let (rest, problem) = match outcome {
             Outcome::Queued => (rest, None),
+            Outcome::QueuedPart => (round.reading, None),
             Outcome::Underway => (rest.max(REST_MIN), None),
             Outcome::Blocked(why) => {
                 let problem = format!(
@@ -128,7 +133,9 @@ impl WatermarkKeeper {
                         "a tier is above its watermark and cannot be relieved"
                     );
                 }
-                (rest.max(REST_MIN), Some(problem))
+
+                let longer = (round.reading * BLOCKED_REST_FACTOR).min(BLOCKED_REST_MAX);
+                (rest.max(longer).max(REST_MIN), Some(problem))
             }
         };
         LastRound { watermark, was_paused, rests_until: Instant::now() + rest, problem }

@@ -34,7 +34,7 @@ const BLOBS_IN_FLIGHT: usize = 8;
 
 /// A pass rests a second for so many restores that it has looked at.
 const ROWS_PER_SECOND: u32 = 5000;
-const REST_MAX: Duration = Duration::from_secs(60);
+const REST_MAX: Duration = Duration::from_secs(10 * 60);
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 

@@ -32,6 +32,9 @@ pub const BACKOFF: Backoff = Backoff::new(REST_MIN, REST_MAX);
 const URGENT_TURN: Duration = Duration::from_millis(250);
 const URGENT_PAGES_MAX: usize = 256;
 
+/// Reading a page delays clients about as much as this many copies of small blobs.
+const STEPS_PER_PAGE: usize = 4;
+
 /// After its first steps, a routine pass reads a page only in one of this many steps.
 const ROUTINE_STEPS_PER_PAGE: u64 = 4;
 const ROUTINE_FIRST_STEPS: u64 = 32;
@@ -146,7 +149,10 @@ impl WalkProgress {
             if !(is_full && self.is_urgent() && may_go_on) {
                 break;
             }
-            repair.throttle.yield_to_clients().await;
+
+            for _ in 0..STEPS_PER_PAGE {
+                repair.throttle.yield_to_clients().await;
+            }
         }
         Ok(false)
     }

@@ -21,9 +21,10 @@ use vaultaire_cluster::peer::command_level::{
 };
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::raft::group::Groups;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::wire::v1 as wire;
-use vaultaire_proto::{GroupId, NodeId, Operation, RequestId};
+use vaultaire_proto::{Consistency, GroupId, NodeId, Operation, RequestId};
 use vaultaire_runtime::metrics::Metrics;
 
 /// How often the worker checks whether a comparison is due; when the first one is due after a start
@@ -32,8 +33,10 @@ pub const PAUSE: Duration = Duration::from_secs(60);
 const FIRST_AFTER: Duration = Duration::from_secs(60 * 60);
 const INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// How long a node may take to digest a group's rows, and how often it is asked for the result.
+/// How long a node may take to digest a small group, how much longer for each copy of a blob, and how
+/// often it is asked for the result.
 const DIGEST_MAX: Duration = Duration::from_secs(5 * 60);
+const DIGEST_MICROS_PER_COPY: u64 = 100;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
@@ -85,14 +88,31 @@ impl Comparer {
         if !leads || Instant::now() < *self.due.lock() {
             return;
         }
-        let next = match self.compare().await {
-            Ok(_) => INTERVAL,
+        let next = match self.compare_routinely().await {
+            Ok(()) => INTERVAL,
             Err(error) => {
                 tracing::warn!(%error, "the replicas are not compared this time");
                 FIRST_AFTER
             }
         };
         *self.due.lock() = Instant::now() + next;
+    }
+
+    async fn compare_routinely(&self) -> Result<(), Error> {
+        let nodes = self.support.nodes().await?;
+        if nodes.iter().filter(|row| row.role != NodeRole::Gateway).count() < 2 {
+            self.metrics.groups_that_differ(0);
+            return Ok(());
+        }
+
+        for GroupComparison { group, replicas } in self.compare().await? {
+            for ReplicaDigest { node, digest, .. } in replicas {
+                if let Err(why) = digest {
+                    tracing::warn!(%group, %node, why, "a replica was not compared; `vaultaire cluster compare` tries again");
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Compares the replicas of every group, one group after the other. Refuses while a node is
@@ -152,11 +172,13 @@ impl Comparer {
         group: GroupId,
         nodes: &[NodeRow],
     ) -> Result<GroupComparison, Error> {
+        let patience = self.digest_time_max(group).await?;
         let request = commands::fresh_request();
         let marked = self.proposer.commit_as(request, group, Operation::CompareRows).await?;
         commands::accepted("the replicas", marked)?;
         let digests =
-            join_all(nodes.iter().map(|row| self.await_digest(row.id, group, request))).await;
+            join_all(nodes.iter().map(|row| self.await_digest(row.id, group, request, patience)))
+                .await;
         let replicas = nodes.iter().zip(digests);
         let replicas =
             replicas.map(|(row, digest)| ReplicaDigest { node: row.id, digest, differs: false });
@@ -172,14 +194,26 @@ impl Comparer {
         Ok(comparison)
     }
 
+    async fn digest_time_max(&self, group: GroupId) -> Result<Duration, Error> {
+        if !group.is_shard() {
+            return Ok(DIGEST_MAX);
+        }
+
+        let backends =
+            queries::shard_backends(self.proposer.catalog(), Consistency::Stale, group).await?;
+        let copies: u64 = backends.iter().map(|(_, row)| row.live_blobs).sum();
+        Ok(DIGEST_MAX + Duration::from_micros(copies.saturating_mul(DIGEST_MICROS_PER_COPY)))
+    }
+
     /// Polls a node for its digest. A node that got a snapshot instead of the entry never has one.
     async fn await_digest(
         &self,
         node: NodeId,
         group: GroupId,
         request: RequestId,
+        patience: Duration,
     ) -> Result<wire::RowsDigest, String> {
-        let deadline = Instant::now() + DIGEST_MAX;
+        let deadline = Instant::now() + patience;
         loop {
             let reply = self.fetch_digest(node, group, request).await;
             match reply {

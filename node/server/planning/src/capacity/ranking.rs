@@ -15,7 +15,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 const WINDOW_S: u64 = 30 * DAY_S;
 
 /// The most versions that one round sends.
-const VERSIONS_MAX: usize = 100_000;
+pub const VERSIONS_MAX: usize = 100_000;
 
 /// The order of the fields is the order in which versions leave.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

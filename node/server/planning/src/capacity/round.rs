@@ -41,6 +41,8 @@ pub struct Round<'step> {
 
 pub enum Outcome {
     Queued,
+    /// The round has sent as many versions as one may, so more must follow.
+    QueuedPart,
     /// Earlier moves and garbage collection will free enough.
     Underway,
     /// Why the tier stays full, and what to do.
@@ -68,7 +70,8 @@ impl Round<'_> {
 
         let sends: Vec<_> = versions.iter().map(|version| self.send(&buckets, version)).collect();
         stream::iter(sends).buffer_unordered(SENDS_IN_FLIGHT).try_collect::<()>().await?;
-        Ok(Outcome::Queued)
+        let is_full = versions.len() >= ranking::VERSIONS_MAX;
+        Ok(if is_full { Outcome::QueuedPart } else { Outcome::Queued })
     }
 
     /// The versions to send, or why there are none.
