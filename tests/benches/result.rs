@@ -1,5 +1,7 @@
 //! The end of a benchmark program: it prints its result as a line of JSON, or the error.
 
+pub mod names;
+
 use std::io::Write;
 use std::process::ExitCode;
 

@@ -1,6 +1,7 @@
 //! The names of keys, and the order in which requests visit them.
 
 use clap::ValueEnum;
+use vaultaire_benches::names::{mix, scattered_name};
 
 /// How many keys share a folder, which a listing with a delimiter shows as one prefix.
 const KEYS_PER_FOLDER: usize = 1_000;
@@ -49,8 +50,7 @@ impl Keys {
             return format!("{prefix}{folder:04}/{:06}", number % KEYS_PER_FOLDER);
         }
 
-        let hash = mix(number as u64);
-        format!("{prefix}{:02x}/{:08x}-{number}.bin", hash % 256, hash >> 32)
+        scattered_name(prefix, number)
     }
 
     fn place(&self, request: usize) -> usize {
@@ -66,14 +66,6 @@ impl Keys {
             }
         }
     }
-}
-
-/// SplitMix64, which needs no state: a request follows from its number alone.
-fn mix(number: u64) -> u64 {
-    let mut bits = number.wrapping_add(0x9E37_79B9_7F4A_7C15);
-    bits = (bits ^ (bits >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-    bits = (bits ^ (bits >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-    bits ^ (bits >> 31)
 }
 
 #[cfg(test)]

@@ -126,6 +126,8 @@ class Deployment:
 class Vaultaire(Deployment):
     name = "vaultaire"
     may_fail = False
+    # The setting `memory`. None: the default.
+    memory: str | None = None
 
     def __init__(self, folder: pathlib.Path, cores: str, binary: str) -> None:
         super().__init__(folder, cores)
@@ -135,7 +137,8 @@ class Vaultaire(Deployment):
     def start(self) -> None:
         ports = [word for surface in ("s3", "admin", "http") for word in (f"--{surface}-addr", f"{LOCALHOST}:0")]
         command = [self.binary, "dev", "--json", "--data-dir", str(self.data_dir), *ports]
-        self.spawn(command, {"VAULTAIRE_LOG": "warn"}, stdout=subprocess.PIPE)
+        variables = {"VAULTAIRE_LOG": "warn"} | ({"VAULTAIRE_MEMORY": self.memory} if self.memory else {})
+        self.spawn(command, variables, stdout=subprocess.PIPE)
 
         output = self.processes[0].stdout
         line = output.readline() if output else b""
@@ -147,6 +150,26 @@ class Vaultaire(Deployment):
         self.access_key = ready["access_key"]
         self.secret_key = ready["secret_key"]
         self.bucket = ready["bucket"]
+
+    def fill_directly(self, program: str, numbers: range, size_bytes: int) -> None:
+        """Adds objects with `vaultaire-fill`, which needs a stopped node."""
+        options = [f"--data-dir={self.data_dir}", f"--bucket={self.bucket}", f"--size={size_bytes}"]
+        options += [f"--first={numbers.start}", f"--keys={len(numbers)}"]
+
+        self.stop()
+        subprocess.run([program, *options], check=True, stdout=subprocess.DEVNULL)
+        self.start()
+
+    def wait_for_census(self) -> None:
+        """Waits until the scan after a start has counted the copies of every shard."""
+        deadline = time.monotonic() + COMMAND_MAX_S
+        while True:
+            redundancy = self.command("info")["redundancy"]
+            if redundancy and redundancy["scanned_shards"] == redundancy["shards"]:
+                return
+            if time.monotonic() > deadline:
+                raise RuntimeError("the node has not counted its copies")
+            time.sleep(2)
 
     def command(self, *line: str) -> Any:
         full = [self.binary, "--json", *line, "--data-dir", str(self.data_dir)]

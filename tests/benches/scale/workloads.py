@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Mapping
 
 import minio_files
-from deployments import Deployment, Minio
+from deployments import Deployment, Minio, Vaultaire
 
 CONNECTIONS = 64
 FILL_CONNECTIONS = 128
@@ -32,9 +32,26 @@ class Load:
     seconds: float
     rounds: int
 
+    def _record(self, server: Deployment) -> pathlib.Path:
+        """The file with the number of objects that the server has."""
+        return server.folder / f"objects-of-{self.size_bytes}"
+
+    def preload(self, node: Vaultaire, program: str) -> None:
+        """Fills an empty node without S3, except for the last objects. `fill` adds those with PUTs."""
+        if self._record(node).exists():
+            return
+
+        numbers = range(max(self.objects - FILL_STEP, 0))
+        node.start()
+        try:
+            node.fill_directly(program, numbers, self.size_bytes)
+        finally:
+            node.stop()
+        self._record(node).write_text(str(numbers.stop))
+
     def fill(self, server: Deployment) -> None:
         """Continues where an earlier run has stopped."""
-        record = server.folder / f"objects-of-{self.size_bytes}"
+        record = self._record(server)
         filled = int(record.read_text()) if record.exists() else 0
         objects = min(self.objects, server.objects_max)
 
