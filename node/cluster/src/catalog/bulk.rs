@@ -4,6 +4,7 @@
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_proto::catalog::{ScanPosition, queries};
 use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::{Blob, Body, Location, VersionEntry};
 use vaultaire_proto::row::BlobRow;
 use vaultaire_proto::row::move_source::MoveSource;
@@ -11,7 +12,9 @@ use vaultaire_proto::state::key::{self, Prefix};
 use vaultaire_proto::state::query::answer;
 use vaultaire_proto::state::{copy, move_source, rows};
 use vaultaire_proto::tables::{Reader, scan};
-use vaultaire_proto::{Answer, BackendId, CatalogError, Consistency, GroupId, Query};
+use vaultaire_proto::{
+    Answer, BackendId, BlobKey, CatalogError, Consistency, EpochId, GroupId, NodeId, Query,
+};
 
 use crate::catalog::commands::Proposer;
 
@@ -118,6 +121,15 @@ impl BulkReader<'_> {
 
         let read = move |reader: &dyn Reader| version_page(reader, shard, after, blobs);
         replicas.read(shard, consistency, read).await
+    }
+}
+
+/// A location below every blob of a backend: epochs are log indexes, which begin at one.
+pub fn first_location(backend: BackendId) -> Location {
+    let (shard, node, epoch) = (GroupId(0), NodeId(0), EpochId(0));
+    Location {
+        backend,
+        key: BlobKey { generation: 0, shard, node, epoch, seq: 0, form: BlobForm::Single },
     }
 }
 

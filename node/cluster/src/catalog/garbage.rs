@@ -8,7 +8,7 @@ use vaultaire_proto::state::{key, rows};
 use vaultaire_proto::tables::Reader;
 use vaultaire_proto::{BackendId, TimeMs};
 
-use super::bulk::BulkReader;
+use super::bulk::{BulkReader, first_location};
 use crate::error::Error;
 
 /// Rows per view, so that a caller who leaves ends the scan.
@@ -39,9 +39,7 @@ impl BulkReader<'_> {
     ) -> Result<GarbageTotals, Error> {
         let mut totals = GarbageTotals::default();
         let Some(replicas) = self.proposer.replicas() else {
-            for (_, size_bytes) in self.queried_garbage(backend, until).await? {
-                totals.add(size_bytes);
-            }
+            self.query_garbage(backend, until, |_, size_bytes| totals.add(size_bytes)).await?;
             return Ok(totals);
         };
 
@@ -57,30 +55,50 @@ impl BulkReader<'_> {
     /// When the newest garbage may be deleted. `None`: there is no garbage.
     pub async fn last_garbage_time(self, backend: BackendId) -> Result<Option<TimeMs>, Error> {
         let Some(replicas) = self.proposer.replicas() else {
-            let all = self.queried_garbage(backend, TimeMs(u64::MAX)).await?;
-            return Ok(all.last().map(|(ready_at, _)| *ready_at));
+            let mut last = None;
+            let keep_later = |ready_at, _| last = last.max(Some(ready_at));
+            self.query_garbage(backend, TimeMs(u64::MAX), keep_later).await?;
+            return Ok(last);
         };
 
         let read = move |reader: &dyn Reader| last_time(reader, backend);
         Ok(replicas.read(self.shard, self.consistency, read).await?)
     }
 
-    async fn queried_garbage(
+    /// Passes the time and size of each blob of garbage. Only a few can be read from the index, and
+    /// more than those from the rows of all blobs.
+    async fn query_garbage(
         self,
         backend: BackendId,
         until: TimeMs,
-    ) -> Result<Vec<(TimeMs, u64)>, Error> {
+        mut visit: impl FnMut(TimeMs, u64) + Send,
+    ) -> Result<(), Error> {
         let Self { proposer, shard, consistency } = self;
-        let all =
-            queries::garbage(proposer.catalog(), consistency, shard, backend, until, QUERIED_MAX)
-                .await?;
-        if all.len() >= QUERIED_MAX {
-            return Err(Error::Unmet(
-                "a gateway cannot read this much garbage: run the command on a voter".to_owned(),
-            ));
+        let catalog = proposer.catalog();
+
+        let indexed =
+            queries::garbage(catalog, consistency, shard, backend, until, QUERIED_MAX).await?;
+        if indexed.len() < QUERIED_MAX {
+            indexed.iter().for_each(|garbage| visit(garbage.ready_at, garbage.size_bytes));
+            return Ok(());
         }
 
-        Ok(all.into_iter().map(|garbage| (garbage.ready_at, garbage.size_bytes)).collect())
+        let mut after = first_location(backend);
+        loop {
+            let mut page =
+                queries::blobs(catalog, consistency, shard, Some(after), queries::PAGE).await?;
+            page.retain(|(location, _)| location.backend == backend);
+            let Some((last, _)) = page.last() else { return Ok(()) };
+            after = *last;
+
+            for (_, row) in page {
+                if let BlobState::Garbage { ready_at, .. } = row.state
+                    && ready_at <= until
+                {
+                    visit(ready_at, row.size_bytes);
+                }
+            }
+        }
     }
 }
 

@@ -34,11 +34,10 @@ use std::time::Duration;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BackendState, ShardBackend};
 use vaultaire_proto::settle::settle_backend;
-use vaultaire_proto::{BackendId, BlobKey, Consistency, EpochId, GroupId, NodeId, Operation};
+use vaultaire_proto::{BackendId, Consistency, GroupId, Operation};
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::encryption::ring::KeyRing;
 
@@ -198,15 +197,6 @@ fn backend_states(rows: &[(BackendId, ShardBackend)]) -> BackendStates {
     BackendStates {
         leaving: of(|state| state != BackendState::Active),
         gone: of(BackendState::is_gone),
-    }
-}
-
-/// A location below every blob of a backend: epochs are log indexes, which begin at one.
-pub fn first_location(backend: BackendId) -> Location {
-    let (shard, node, epoch) = (GroupId(0), NodeId(0), EpochId(0));
-    Location {
-        backend,
-        key: BlobKey { generation: 0, shard, node, epoch, seq: 0, form: BlobForm::Single },
     }
 }
 

@@ -9,6 +9,7 @@ use futures::{StreamExt, stream};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::blobs::client::name_with_node;
+use vaultaire_cluster::catalog::bulk::first_location;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
@@ -27,7 +28,6 @@ use vaultaire_storage::registry::Registry;
 
 use crate::data::DataContext;
 use crate::decommission::losses::{as_live_row, loss};
-use crate::repair::first_location;
 use crate::repair::lost_copies::{LostCopies, Recovery};
 
 const FRESH: Consistency = Consistency::Linearizable;

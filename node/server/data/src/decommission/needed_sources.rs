@@ -1,7 +1,7 @@
 //! The sources of moves on a backend whose new copies are not intact. Garbage collection would
 //! have checked them, but no longer does once the backend is removed.
 
-use vaultaire_cluster::catalog::bulk::BulkReader;
+use vaultaire_cluster::catalog::bulk::{BulkReader, first_location};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
@@ -11,7 +11,6 @@ use vaultaire_proto::{BackendId, Consistency};
 
 use crate::decommission::DecommissionContext;
 use crate::garbage::successors::copies::CopyChecker;
-use crate::repair::first_location;
 
 const FRESH: Consistency = Consistency::Linearizable;
 

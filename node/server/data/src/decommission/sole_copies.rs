@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use vaultaire_cluster::catalog::bulk::BulkReader;
+use vaultaire_cluster::catalog::bulk::{BulkReader, first_location};
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
@@ -15,7 +15,6 @@ use vaultaire_runtime::admin;
 
 use crate::decommission::survivors::SurvivorCheck;
 use crate::region_clients::holders::{Holders, Holding, SharedBlob};
-use crate::repair::first_location;
 
 const FRESH: Consistency = Consistency::Linearizable;
 const STALE: Consistency = Consistency::Stale;

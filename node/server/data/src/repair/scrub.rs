@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use futures::{StreamExt, stream};
+use vaultaire_cluster::catalog::bulk::first_location;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
@@ -27,7 +28,6 @@ use vaultaire_storage::backend::Backend;
 
 use crate::backends::blob_check::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
 use crate::data::DataContext;
-use crate::repair::first_location;
 use crate::repair::scrub::passes::{Pass, PassFile};
 
 pub const PAUSE: Duration = Duration::from_secs(1);

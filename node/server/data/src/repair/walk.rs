@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use tokio::time::Instant;
-use vaultaire_cluster::catalog::bulk::BulkReader;
+use vaultaire_cluster::catalog::bulk::{BulkReader, first_location};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ScanPosition, queries};
 use vaultaire_proto::object::Location;
@@ -17,7 +17,7 @@ use vaultaire_storage::backoff::Backoff;
 
 use super::blob_repair::{Finding, RepairContext, RepairOutcome};
 use super::move_sources::MoveSources;
-use super::{COPIES_IN_FLIGHT, PAGE, census, first_location};
+use super::{COPIES_IN_FLIGHT, PAGE, census};
 use crate::packs::compaction::Compactor;
 
 /// Every change is a compare-and-set, so old rows do no harm.

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use vaultaire_cluster::catalog::bulk::first_location;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
@@ -9,7 +10,7 @@ use vaultaire_proto::row::{BlobOwner, BlobRow, BlobState};
 use vaultaire_proto::{BackendId, Catalog, GroupId};
 
 use super::STALE;
-use crate::repair::{PAGE, first_location};
+use crate::repair::PAGE;
 
 #[derive(Debug)]
 pub struct Cursor {
