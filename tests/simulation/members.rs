@@ -79,12 +79,16 @@ impl Members {
 
     /// Invites an empty node, which joins as a voter.
     pub async fn join(&mut self) {
+        self.join_as(NodeRole::Voter).await;
+    }
+
+    pub async fn join_as(&mut self, role: NodeRole) {
         let id = NodeId(self.latest.0 + 1);
         let hash = [u8::try_from(id.0).expect("a small number"); 16];
         let invite = MemberChange::Invite { hash, expires_at: NOT_AFTER };
         self.commit(GroupId::CONTROL, Operation::ChangeMembers(invite)).await;
         let name = format!("node-{id}");
-        let join = MemberChange::Join { hash, name, address: address(id), role: NodeRole::Voter };
+        let join = MemberChange::Join { hash, name, address: address(id), role };
         let joined = self.commit(GroupId::CONTROL, Operation::ChangeMembers(join)).await;
         assert!(matches!(&joined, Response::Node(row) if row.id == id), "{joined:?}");
         self.add(id).await;

@@ -6,6 +6,8 @@
 mod far;
 #[path = "tests/linear.rs"]
 mod linear;
+#[path = "tests/many_nodes.rs"]
+mod many_nodes;
 #[path = "tests/successions.rs"]
 mod successions;
 
