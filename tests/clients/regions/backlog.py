@@ -1,6 +1,5 @@
 """Cases about changes that must not stay in the backlog, and versions that must not enter it."""
 
-
 from case import each, equal, eventually, fill, keys, put, refused, rules, same_object, set_rules, status_of
 from cluster import BUCKET
 from harness import MIB, check, find, payload, same
