@@ -34,10 +34,6 @@ const REST_MIN: Duration = Duration::from_secs(30);
 /// A round reads all versions, so the pause after it is so many times as long as that took.
 const REST_FACTOR: u32 = 10;
 
-/// A tier can stay blocked for weeks, so its rounds are further apart, within a limit.
-const BLOCKED_REST_FACTOR: u32 = 100;
-const BLOCKED_REST_MAX: Duration = Duration::from_secs(60 * 60);
-
 #[derive(Debug)]
 pub struct WatermarkKeeper {
     planner: Arc<Planner>,
@@ -133,9 +129,7 @@ impl WatermarkKeeper {
                         "a tier is above its watermark and cannot be relieved"
                     );
                 }
-
-                let longer = (round.reading * BLOCKED_REST_FACTOR).min(BLOCKED_REST_MAX);
-                (rest.max(longer).max(REST_MIN), Some(problem))
+                (rest.max(REST_MIN), Some(problem))
             }
         };
         LastRound { watermark, was_paused, rests_until: Instant::now() + rest, problem }
