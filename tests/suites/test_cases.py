@@ -58,7 +58,7 @@ def test_regions(job, case):
 # `lost-changes` is in the soak tier.
 @cases("questions", without=["lost-changes"])
 def test_questions(job, case):
-    for tool in ("postgres", "opentofu", "fault-tools"):
+    for tool in ("postgres", "opentofu", "fault-tools", "node-modules"):
         job.tool(tool)
     run_case(job, "questions-python", "questions", case, "--seed", job.seed)
 
@@ -66,7 +66,7 @@ def test_questions(job, case):
 # `module` needs a checkout that no package registry has.
 @cases("applications", without=["module"])
 def test_applications(job, case):
-    for tool in ("vault", "c-compiler", "chromium", "fault-tools"):
+    for tool in ("vault", "c-compiler", "go", "node-modules", "chromium", "fault-tools"):
         job.tool(tool)
     run_case(job, "clients-python", "applications", case)
 

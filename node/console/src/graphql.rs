@@ -10,6 +10,7 @@ mod buckets;
 
 use std::sync::{Arc, LazyLock};
 
+use apollo_compiler::ast::{Definition, OperationType};
 use apollo_compiler::introspection::check_max_depth;
 use apollo_compiler::parser::Parser;
 use apollo_compiler::request::RequestError;
@@ -24,7 +25,7 @@ use tokio::sync::oneshot;
 use vaultaire_router::reply::Payload;
 
 use crate::graphql::context::QueryContext;
-use crate::pages::ask::{Question, SCHEMA_TEXT};
+use crate::pages::ask::{Answer, AnswerKind, Question, SCHEMA_TEXT};
 use crate::problem::{Outcome, Problem};
 use crate::request::PageRequest;
 use crate::visit::Visit;
@@ -35,8 +36,7 @@ static SCHEMA: LazyLock<Valid<Schema>> =
 const ERRORS_MAX: usize = 20;
 const STACK_BYTES: usize = 16 << 20;
 
-/// The answer as JSON, with its fields in the order of the question.
-pub async fn answer(visit: &Visit<'_>, question: Question) -> Outcome<String> {
+pub async fn answer(visit: &Visit<'_>, question: Question) -> Outcome<Answer> {
     let turn = visit.turn_to_scan().await?;
     let request = PageRequest::new(
         Arc::clone(&visit.console),
@@ -51,10 +51,13 @@ pub async fn answer(visit: &Visit<'_>, question: Question) -> Outcome<String> {
             let (_turn, visit) = (turn, Visit { request: &request, person, s3 });
             limits::yield_to_others();
             let ctx = QueryContext::new(&visit, runtime);
-            let answer = execute(&ctx, &question);
+            let answer = match execute(&ctx, &question) {
+                Ok(body) => Answer { kind: AnswerKind::Executed, body },
+                Err(errors) => request_error(&question, &errors),
+            };
+
             // The client may have left.
-            let _ =
-                tx.send(answer.unwrap_or_else(|errors| json!({ "errors": errors }).to_string()));
+            let _ = tx.send(answer);
             ctx.rest();
         });
     thread.map_err(Problem::internal)?;
@@ -83,8 +86,7 @@ fn execute(ctx: &QueryContext<'_>, question: &Question) -> Result<String, Vec<Gr
 
 /// Weighing comes before validation, which takes longer.
 fn checked(question: &Question) -> Result<Valid<ExecutableDocument>, Vec<GraphQLError>> {
-    let mut parser =
-        Parser::new().recursion_limit(limits::NESTING_MAX).token_limit(limits::TOKENS_MAX);
+    let mut parser = limited_parser();
     let parsed = parser.parse_executable(&SCHEMA, &question.query, "query");
     limits::check_text(&parser).map_err(plain)?;
     let listed = |failed: WithErrors<_>| {
@@ -93,6 +95,27 @@ fn checked(question: &Question) -> Result<Valid<ExecutableDocument>, Vec<GraphQL
     let document = parsed.map_err(listed)?;
     limits::weigh(&document, question).map_err(plain)?;
     document.validate(&SCHEMA).map_err(listed)
+}
+
+fn request_error(question: &Question, errors: &[GraphQLError]) -> Answer {
+    let kind = if is_mutation(question) { AnswerKind::Mutation } else { AnswerKind::Invalid };
+    Answer { kind, body: json!({ "errors": errors }).to_string() }
+}
+
+/// Only the syntax tree shows a mutation: parsing against a schema without mutations drops it.
+fn is_mutation(question: &Question) -> bool {
+    let Ok(document) = limited_parser().parse_ast(&question.query, "query") else { return false };
+    let wanted = question.operation_name.as_deref();
+
+    document.definitions.iter().any(|definition| {
+        let Definition::OperationDefinition(operation) = definition else { return false };
+        let name = operation.name.as_ref().map(|name| name.as_str());
+        operation.operation_type == OperationType::Mutation && (wanted.is_none() || wanted == name)
+    })
+}
+
+fn limited_parser() -> Parser {
+    Parser::new().recursion_limit(limits::NESTING_MAX).token_limit(limits::TOKENS_MAX)
 }
 
 fn plain(message: impl ToString) -> Vec<GraphQLError> {

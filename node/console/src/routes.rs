@@ -54,7 +54,8 @@ macro_rules! routes {
 
 routes! {
     Program {
-        POST "/graphql" ask::for_programs;
+        GET  "/graphql" ask::endpoint::serve;
+        POST "/graphql" ask::endpoint::serve;
     }
     Open {
         GET  "/sign-in" session::show;

@@ -25,7 +25,7 @@ def offered_controls(case):
 
     viewer = Console(region, new_user(region, "viewer", allow(["s3:Get*", "s3:List*", "vaultaire:View"])))
     routes = pathlib.Path(HERE, "../../node/console/src/routes.rs").read_text()
-    paths = re.findall(r'GET +"(?!/sign-in)(.*)"', routes)
+    paths = re.findall(r'GET +"(?!/sign-in|/graphql)(.*)"', routes)
     check(len(paths) > 20, f"only {paths} were found")
     for path in paths:
         page = viewer.open(path, bucket=BUCKET, key="a", name=NAMES.get(path)).says()

@@ -148,6 +148,10 @@ impl<'a> BucketNode<'a> {
                 "This bucket is adopted, so only the source bucket has its object metadata.",
             ));
         }
+        if let Some(tier) = &filter.tier {
+            require_tier(ctx, tier)?;
+        }
+
         let asks_for_tags = filter.tag.is_some();
         let mut search =
             ctx.wait(ObjectSearch::begin(&ctx.visit.console.admin.analytics, &self.row, filter))?;
@@ -301,6 +305,31 @@ fn filter(field: &ResolveInfo<'_>) -> Outcome<ObjectFilter> {
     Ok(given
         .map_err(|_| Problem::input("Sizes and days in `where` must be non-negative integers."))?
         .unwrap_or_default())
+}
+
+/// Refuses a name that no backend has ever had as its tier. Objects can still name the tier of a
+/// draining, lost or removed backend, so these stay searchable.
+fn require_tier(ctx: &QueryContext<'_>, name: &str) -> Outcome<()> {
+    let console = &ctx.visit.console.admin;
+    let mut tiers = console.analytics.targets.tiers();
+    if tiers.iter().any(|tier| tier == name) {
+        return Ok(());
+    }
+
+    let backends =
+        ctx.wait(queries::backends(console.proposer.catalog(), Consistency::Linearizable))?;
+    if backends.iter().any(|backend| backend.tier() == name) {
+        return Ok(());
+    }
+
+    // Listing the tiers requires the same permission as `Query.tiers`.
+    let advice = if ctx.visit.may_view() {
+        tiers.sort();
+        format!("The tiers are: {}.", tiers.join(", "))
+    } else {
+        "Use a name from the `tier` field of an object.".to_owned()
+    };
+    Err(Problem::input(format!("There is no tier {name:?}. {advice}")))
 }
 
 fn position(cursor: &str) -> Outcome<String> {

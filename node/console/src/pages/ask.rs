@@ -1,21 +1,18 @@
-//! Questions in GraphQL: `POST /graphql` for programs, and a text box for people.
+//! Questions in GraphQL: a text box for people, and `endpoint` for programs.
 
-use std::time::Duration;
+pub mod endpoint;
+mod media_type;
 
 use axum::http::StatusCode;
 use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use vaultaire_router::reply::set_header;
 
 #[cfg(feature = "graphql")]
 use crate::graphql::answer;
-use crate::html::frame;
 use crate::html::parts::{editor, form, link, or_why_not, prose};
 use crate::html::words::quoted;
 use crate::problem::{Outcome, Problem};
-use crate::request::PageRequest;
-use crate::session;
 use crate::visit::Visit;
 
 pub const SCHEMA_TEXT: &str = include_str!("../../schema.graphql");
@@ -32,11 +29,9 @@ pub const EXAMPLES: [(&str, &str); 3] = [
     ),
 ];
 
-const NOT_BUILT: &str =
-    "This program was built without GraphQL. Build it with `--features graphql`.";
+const NOT_BUILT: &str = "This program was built without GraphQL. Install a release package, which includes it, or build with `cargo build --release --features graphql`.";
 
 const QUESTION_BYTES_MAX: usize = 64 * 1024;
-const ARRIVAL_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -47,35 +42,21 @@ pub struct Question {
     pub operation_name: Option<String>,
 }
 
-pub async fn for_programs(request: &PageRequest) -> Outcome {
-    let answer = request.console.limits.queries.run(&request.slot, answer_program(request));
-    let (status, text) = match answer.await {
-        Ok(text) => (StatusCode::OK, text),
-        Err(problem) => {
-            (problem.status, json!({ "errors": [{ "message": problem.message }] }).to_string())
-        }
-    };
-    let mut reply = frame::with_status(status, frame::plain(text));
-    set_header(&mut reply, "content-type", "application/json");
-    Ok(reply)
+pub struct Answer {
+    pub kind: AnswerKind,
+    /// JSON, with its fields in the order of the question.
+    pub body: String,
 }
 
-/// No form of another website can send JSON, and its scripts get no leave to.
-async fn answer_program(request: &PageRequest) -> Outcome<String> {
-    const EXPECTED: &str = r#"Send JSON such as {"query": "{ buckets { name } }"}, with Content-Type: application/json"#;
-    if !request.header("content-type").starts_with("application/json") {
-        return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, EXPECTED));
-    }
-    let visit = session::of_program(request).await?;
-    let read = tokio::time::timeout(
-        ARRIVAL_MAX,
-        request.take_body().store_all_limited(QUESTION_BYTES_MAX),
-    )
-    .await;
-    let Ok(Ok(body)) = read else { return Err(too_long()) };
-    let question =
-        serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body));
-    answer(&visit, question.map_err(|error| Problem::input(format!("{EXPECTED} ({error})")))?).await
+#[derive(Clone, Copy)]
+#[cfg_attr(not(feature = "graphql"), allow(dead_code, reason = "this build answers none"))]
+pub enum AnswerKind {
+    /// The body has `data`, and errors for the fields that failed.
+    Executed,
+    /// The question was refused before execution, so the body has no `data`.
+    Invalid,
+    /// Refused like an invalid question. Over GET, it has its own status.
+    Mutation,
 }
 
 pub async fn show(visit: &Visit<'_>) -> Outcome {
@@ -91,10 +72,10 @@ pub async fn send(visit: &Visit<'_>) -> Outcome {
     if query.len() > QUESTION_BYTES_MAX {
         return Err(too_long());
     }
-    let text =
+    let outcome =
         answer(visit, Question { query: query.clone(), variables: None, operation_name: None })
             .await;
-    let shown = text.and_then(|text| serde_json::from_str(&text).map_err(Problem::internal)).map(|answer: Value| html! {
+    let shown = outcome.and_then(|answer| serde_json::from_str(&answer.body).map_err(Problem::internal)).map(|answer: Value| html! {
         @for error in answer["errors"].as_array().into_iter().flatten() {
             p.problem role="alert" {
                 @if let Some(line) = error["locations"][0]["line"].as_u64() { "Line " (line) ": " }
@@ -151,7 +132,11 @@ fn too_long() -> Problem {
     Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "The query is incomplete or larger than 64 KiB.")
 }
 
+fn not_built() -> Problem {
+    Problem::new(StatusCode::NOT_IMPLEMENTED, NOT_BUILT)
+}
+
 #[cfg(not(feature = "graphql"))]
-async fn answer(_: &Visit<'_>, _: Question) -> Outcome<String> {
-    Err(Problem::new(StatusCode::NOT_IMPLEMENTED, NOT_BUILT))
+async fn answer(_: &Visit<'_>, _: Question) -> Outcome<Answer> {
+    Err(not_built())
 }
