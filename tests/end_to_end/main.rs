@@ -21,6 +21,7 @@ mod disk_node;
 mod encryption;
 mod evacuation;
 mod exporting;
+mod failed_commands;
 mod failing_stores;
 mod fixtures;
 mod foreign;

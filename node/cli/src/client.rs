@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod admin_tests;
+pub mod changes;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -22,6 +23,8 @@ use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::conditions::{IDEMPOTENCY_KEY, IF_MATCH};
 use vaultaire_runtime::grpc::method::{Answer, Answers, Method, RawCodec, encode};
+
+use crate::applied;
 
 const CONNECT_MAX: Duration = Duration::from_secs(3);
 
@@ -101,8 +104,24 @@ impl Client {
         self.with(Conditions::default()).try_call(&probe).await.map(drop).map_err(refused)
     }
 
-    /// For callers that look at the code of a refusal.
+    /// For callers that look at the code of a refusal. Every call passes through here, and every
+    /// change is recorded for the case that the command fails later.
     pub async fn try_call<M: Method>(&self, request: &M) -> Result<Response<M::Answer>, Status> {
+        let outcome = self.exchange(request).await;
+
+        if let Some(change) = changes::describe(M::PATH, request) {
+            match &outcome {
+                Ok(response) if !changes::is_refusal(response.get_ref()) => applied::record(change),
+                Err(status) if changes::may_have_applied(status) => {
+                    applied::record_uncertain(change);
+                }
+                Ok(_) | Err(_) => {}
+            }
+        }
+        outcome
+    }
+
+    async fn exchange<M: Method>(&self, request: &M) -> Result<Response<M::Answer>, Status> {
         let (metadata, messages, extensions) =
             self.send(M::PATH, encode(request)).await?.into_parts();
         let answer = M::Answer::from_messages(Answers(Box::pin(messages))).await?;

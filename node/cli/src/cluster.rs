@@ -19,6 +19,7 @@ use vaultaire_runtime::admin;
 use vaultaire_runtime::config::settings::{NodeKind, Peer, Settings};
 use vaultaire_runtime::grpc::names::NODES;
 
+use crate::applied;
 use crate::client::{Client, NodeArgs, Target};
 use crate::offline::StoppedNode;
 use crate::output::{Output, all_bare, bare, table, time};
@@ -229,6 +230,8 @@ pub async fn join_cluster(
     let secrets_path = settings.secrets_path();
     let applicant = Applicant { name: settings.node_name, address: peer.advertise, role };
     let admission = join::request_admission(member, &token, applicant).await?;
+    applied::record(format!("admit this node to the cluster as node {}", admission.node));
+
     admission.authority.save(data_dir.path())?;
     Sealer::save(&secrets_path, &admission.sealing_key)?;
     let gateway = role == NodeRole::Gateway;

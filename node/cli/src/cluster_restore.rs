@@ -7,6 +7,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_data::recovery::restored::{RestoreRequest, Restored, restore};
 use vaultaire_server::start::environment;
 
+use crate::applied;
 use crate::backup::passphrase;
 use crate::client::Target;
 use crate::offline::StoppedNode;
@@ -47,6 +48,8 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
         environment::accept_backend_folder(&settings.data_dir)?;
     }
     let restored = restore(&settings, &request).await?;
+    applied::record(format!("restore the backup into {}", settings.data_dir.display()));
+
     if node.config.is_none() {
         environment::allow_no_config(&settings.data_dir)?;
     }

@@ -17,6 +17,7 @@ use vaultaire_runtime::grpc::method::Method;
 use vaultaire_runtime::grpc::names::TIERS;
 
 use self::manifest::{Manifest, ManifestHeader};
+use crate::applied;
 use crate::client::{Client, Target, refused};
 use crate::output::{Output, bytes, dollars};
 
@@ -69,6 +70,12 @@ fn usd(text: &str) -> Result<i64, String> {
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let step = format!("empty tier {}, and resume its garbage collection", args.from);
+    let advice = "repeat the command with the same manifest, which continues where it stopped";
+    evacuate(args, output).await.inspect_err(|_| applied::stopped_before([step], advice))
+}
+
+async fn evacuate(args: Args, output: Output) -> Result<(), Error> {
     let tier = |name: &str| format!("{TIERS}{name}");
     let (from, to, speed) = (tier(&args.from), tier(&args.to), args.speed.clone());
     let mut node = Node { target: args.target.clone(), client: None };
@@ -119,6 +126,9 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     work.bar.finish_and_clear();
     let total = manifest.finish()?;
     work.node.call(&keep(false)).await?;
+    // The evacuation is complete, so no later error may ask to continue it.
+    applied::clear();
+
     let value = json!({
         "from": args.from,
         "to": args.to,

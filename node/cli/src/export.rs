@@ -17,6 +17,7 @@ use vaultaire_storage::config::{BackendConfig, DiskConfig};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::export::{Destination, PlainObject};
 
+use crate::applied;
 use crate::client::{Client, Target, refused};
 use crate::output::{Output, bytes, line};
 
@@ -56,21 +57,25 @@ pub struct Args {
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let (name, config) = destination(&args)?;
+    let client = args.target.connect().await?;
+    let bucket = format!("{BUCKETS}{}", args.bucket);
+    let list = |page_token: String| {
+        let prefix = args.prefix.clone();
+        client.call(admin::ListObjectsRequest { bucket: bucket.clone(), prefix, page_token })
+    };
+
+    // Opening the destination creates its directory, so an unknown bucket must be refused first.
+    let mut page = list(String::new()).await?;
     let export = Export {
-        bucket: format!("{BUCKETS}{}", args.bucket),
-        client: args.target.connect().await?,
+        bucket: bucket.clone(),
+        client: client.clone(),
         destination: Destination::open(&name, &config).await?,
         written: AtomicU64::new(0),
         written_bytes: AtomicU64::new(0),
         gone: AtomicU64::new(0),
     };
-    let client = export.client.clone();
     let (mut seen, mut folders, mut left_out) = (0_u64, 0_u64, Vec::new());
-    let mut page_token = String::new();
     loop {
-        let (bucket, prefix) = (export.bucket.clone(), args.prefix.clone());
-        let request = admin::ListObjectsRequest { bucket, prefix, page_token };
-        let page = client.call(request).await?;
         seen = seen.saturating_add(page.objects.len() as u64);
         // Consoles keep such empty objects for the folders that they show.
         let is_folder =
@@ -82,10 +87,17 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         while let Some((key, outcome)) = writes.next().await {
             left_out.extend(outcome.err().map(|error| (key, error.to_string())));
         }
-        page_token = page.next_page_token;
-        if page_token.is_empty() {
+        if page.next_page_token.is_empty() {
             break;
         }
+
+        page = list(page.next_page_token).await.inspect_err(|_| {
+            let written = export.written.load(Ordering::Relaxed);
+            applied::record(format!("write {written} object(s) to {name}"));
+
+            let step = "export the remaining objects".to_owned();
+            applied::stopped_before([step], "repeat the command, which skips the written objects");
+        })?;
     }
     let written = export.written.into_inner();
     let written_bytes = export.written_bytes.into_inner();

@@ -3,6 +3,7 @@
 
 mod named;
 
+use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
@@ -25,7 +26,8 @@ use vaultaire_storage::pipeline::expand::expanded;
 use vaultaire_storage::pipeline::frames::MARKER;
 use vaultaire_storage::pipeline::seal::{self, Header, MasterKey};
 
-use crate::client::{Client, NodeArgs, Target};
+use crate::applied;
+use crate::client::{Client, NodeArgs, Target, changes};
 use crate::output::{Output, STDOUT};
 
 pub type Args = NodeArgs<Command>;
@@ -111,6 +113,10 @@ pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     file.write_all(bytes)
         .and_then(|()| file.sync_all())
         .map_err(|source| Error::file("write", path, source))
+        .inspect_err(|_| {
+            // Half an export must not be taken for a whole one, or block the next attempt.
+            let _ = std::fs::remove_file(path);
+        })
 }
 
 async fn export(target: &Target, path: &Path, output: Output) -> Result<(), Error> {
@@ -192,8 +198,13 @@ async fn write_export(client: &Client, path: &Path) -> Result<usize, Error> {
         .map_err(|error| Error::file("write", path, std::io::Error::other(error)))?;
     // Noted only once the file is there for good: from then on, objects depend on it.
     write_new(path, format!("{text}\n").as_bytes())?;
+    applied::record(format!("write the keys to {}", path.display()));
+
     let note = admin::NoteKeyExportRequest { number: newest };
-    client.call(note).await?;
+    client.call(note).await.inspect_err(|_| {
+        let step = "encrypt new objects with the exported key".to_owned();
+        applied::stopped_before([step], "keep this export, and export again to another file");
+    })?;
     Ok(exported.ring.len() + exported.named.len())
 }
 
@@ -236,22 +247,22 @@ async fn import(target: &Target, path: &Path, output: Output) -> Result<(), Erro
     let ring = client.call(admin::GetKeyRingRequest {}).await?;
     ensure_same_cluster(&exported, &ring.cluster_id)?;
     let sealer = Sealer::open(Path::new(&ring.secrets_file))?;
-    let mut added = Vec::new();
-    for key in &keys {
-        if ring.keys.iter().any(|known| known.number == key.number) {
-            continue;
-        }
-        let sealed_key = sealer.seal_ring_key(key.number, key.expose());
-        let request = admin::AddRingKeyRequest { number: key.number, sealed_key };
-        client.call(request).await?;
-        added.push(key.number);
-    }
+
+    let is_missing = |key: &&MasterKey| ring.keys.iter().all(|known| known.number != key.number);
+    let ring_keys = keys.iter().filter(is_missing).map(|key| admin::AddRingKeyRequest {
+        number: key.number,
+        sealed_key: sealer.seal_ring_key(key.number, key.expose()),
+    });
+    let ring_keys = Vec::from_iter(ring_keys);
+    let mut added = Vec::from_iter(ring_keys.iter().map(|key| key.number));
 
     let is_new =
         |key: &admin::NamedKey| ring.named.iter().all(|known| known.sealed_key != key.sealed_key);
-    for key in exported.named.into_iter().map(admin::NamedKey::from).filter(is_new) {
-        client.call(admin::ImportNamedKeyRequest { key: Some(key) }).await?;
-    }
+    let named_keys = exported.named.into_iter().map(admin::NamedKey::from).filter(is_new);
+    let named_keys = Vec::from_iter(named_keys);
+    ensure_decryptable(&sealer, &named_keys)?;
+
+    commit_keys(&client, ring_keys, named_keys).await?;
 
     // The server keeps its own ciphertext of a known key, as long as that opens.
     let imported = client.call(admin::GetKeyRingRequest {}).await?.named;
@@ -261,6 +272,46 @@ async fn import(target: &Target, path: &Path, output: Output) -> Result<(), Erro
         0 => "the cluster already has all of these keys".to_owned(),
         count => format!("{count} key(s) imported"),
     })
+}
+
+/// The node makes the same check, but only when it reaches each key.
+fn ensure_decryptable(sealer: &Sealer, keys: &[admin::NamedKey]) -> Result<(), Error> {
+    for key in keys {
+        if sealer.unseal_named_key(key.number, &key.sealed_key).is_none() {
+            return Err(Error::Unmet(format!(
+                "key {} is not encrypted with this cluster's secrets.key; no key was imported",
+                key.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Each key is a commit of its own, so an error names those that are still missing.
+async fn commit_keys(
+    client: &Client,
+    ring_keys: Vec<admin::AddRingKeyRequest>,
+    named_keys: Vec<admin::NamedKey>,
+) -> Result<(), Error> {
+    let mut remaining = VecDeque::new();
+    remaining.extend(ring_keys.iter().map(|key| changes::ring_key(key.number)));
+    remaining.extend(named_keys.iter().map(changes::named_key));
+
+    let commit_all = async {
+        for request in ring_keys {
+            client.call(request).await?;
+            remaining.pop_front();
+        }
+        for key in named_keys {
+            client.call(admin::ImportNamedKeyRequest { key: Some(key) }).await?;
+            remaining.pop_front();
+        }
+        Ok::<(), Error>(())
+    };
+    let outcome = commit_all.await;
+
+    let advice = "fix the cause and repeat the command, which skips the imported keys";
+    outcome.inspect_err(|_| applied::stopped_before(remaining, advice))
 }
 
 fn ensure_same_cluster(exported: &Export, found: &str) -> Result<(), Error> {
@@ -356,8 +407,16 @@ async fn open(blob: &Path, exported: &Path, to: &Path, output: Output) -> Result
             .await
             .map_err(damaged)?;
     let (mut plain, mut plain_bytes) = (files::create_private(to)?, 0);
-    while let Some(chunk) = content.try_next().await.map_err(damaged)? {
-        plain.write_all(&chunk).map_err(|source| Error::file("write", to, source))?;
+    applied::record(format!("create {}", to.display()));
+
+    // An incomplete file is kept, since it may be all that a corrupt blob still yields.
+    let incomplete = |_: &Error| {
+        let step = "decrypt the rest of the blob".to_owned();
+        applied::stopped_before([step], "delete the incomplete file before you repeat the command");
+    };
+    while let Some(chunk) = content.try_next().await.map_err(damaged).inspect_err(incomplete)? {
+        let written = plain.write_all(&chunk).map_err(|source| Error::file("write", to, source));
+        written.inspect_err(incomplete)?;
         plain_bytes += chunk.len();
     }
     let value = json!({ "file": to, "size_bytes": plain_bytes, "key": header.ring_key });

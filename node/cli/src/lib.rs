@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod alias_tests;
+mod applied;
 pub mod archive;
 pub mod audit;
 pub mod backend;
@@ -227,6 +228,9 @@ pub fn main() -> ExitCode {
         Ok(()) => Exit::Ok,
         Err(error) => {
             output::print_error(&error);
+            if let Some(report) = applied::report() {
+                output::print_note(&report);
+            }
             error.exit()
         }
     };
@@ -319,7 +323,11 @@ fn run_node<F: Future<Output = Result<(), Error>>>(task: impl FnOnce() -> F) -> 
     telemetry::start(Style::for_stderr());
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.max_blocking_threads(BLOCKING_THREADS_MAX);
-    block_on(builder, Box::pin(task()))
+    let ended = block_on(builder, Box::pin(task()));
+
+    // What a node set up when it started is not part of why it stopped.
+    applied::clear();
+    ended
 }
 
 /// Runs a command that asks a node and ends, on one thread.

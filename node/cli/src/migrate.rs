@@ -31,6 +31,7 @@ use self::plan::Plan;
 use self::report::{Outcome, Report};
 use self::session::Session;
 use self::source::{SourceArgs, SourceServer};
+use crate::applied;
 use crate::client::{Client, Target};
 use crate::keys;
 use crate::output::Output;
@@ -110,16 +111,11 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         return report.print(Outcome::Planned, output);
     }
 
-    if let Some(file) = &args.export_keys {
-        session.retry(async |client: Client| keys::export_once(&client, file).await).await?;
-    }
+    prepare_and_serve(&session, &args, &plan, &mut report).await.inspect_err(|_| {
+        let step = "serve all buckets with their identities and settings".to_owned();
+        applied::stopped_before([step], "repeat the command, which continues where it stopped");
+    })?;
 
-    // The import creates the owner of the buckets.
-    if let Some(import) = &plan.import {
-        report.set_identities(import_identities(&session, import).await?);
-    }
-
-    serving::run(&session, &plan).await?;
     if !args.cut_over {
         report.update_stages(&session, &plan).await?;
         return report.print(Outcome::Serving, output);
@@ -132,7 +128,28 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     report.add_problems(plan.new_buckets(&session, &args).await);
 
     let outcome = if report.has_problems() { Outcome::Incomplete } else { Outcome::Complete };
+
+    // The report gives the stage and the next step of each bucket.
+    applied::clear();
     report.print(outcome, output)
+}
+
+async fn prepare_and_serve(
+    session: &Session,
+    args: &Args,
+    plan: &Plan,
+    report: &mut Report,
+) -> Result<(), Error> {
+    if let Some(file) = &args.export_keys {
+        session.retry(async |client: Client| keys::export_once(&client, file).await).await?;
+    }
+
+    // The import creates the owner of the buckets.
+    if let Some(import) = &plan.import {
+        report.set_identities(import_identities(session, import).await?);
+    }
+
+    serving::run(session, plan).await
 }
 
 async fn import_identities(

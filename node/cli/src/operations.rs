@@ -6,6 +6,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::OPERATIONS;
 
+use crate::applied;
 use crate::client::{Client, Target, refused};
 use crate::output::{Output, bare, table};
 
@@ -65,6 +66,14 @@ async fn list(client: Client, output: Output) -> Result<(), Error> {
 
 /// Waits for the end of an operation, and returns its last state.
 pub async fn wait(client: Client, output: Output, name: &str) -> Result<admin::Operation, Error> {
+    watch(client, output, name).await.inspect_err(|_| {
+        let name = bare(name);
+        let advice = format!("the operation continues; run `vaultaire operations wait {name}`");
+        applied::stopped_before([format!("wait for operation {name}")], &advice);
+    })
+}
+
+async fn watch(client: Client, output: Output, name: &str) -> Result<admin::Operation, Error> {
     let bar = output.bar(BAR, 0);
     let request = admin::WatchOperationRequest { name: name.to_owned() };
     let mut updates = client.call(request).await?;

@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use tempfile::{Builder, NamedTempFile};
 use vaultaire_cluster::error::Error;
 
+use crate::applied;
+
 /// What everybody may do with a new file, except for what the umask of the process forbids.
 const NEW_FILE_MODE: u32 = 0o666;
 
@@ -112,6 +114,7 @@ impl OutputFile {
         let written = write(&mut file)?;
         let file = file.into_inner().map_err(|why| self.failed(why.into_error()))?;
         file.persist(&self.target).map_err(|why| self.failed(why.error))?;
+        applied::record(format!("write {}", self.path.display()));
         Ok(written)
     }
 

@@ -8,6 +8,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::BUCKETS;
 
+use crate::applied;
 use crate::client::{Client, NodeArgs, refused};
 use crate::endpoint;
 use crate::inventory::{cut_short, run_in_words, run_to_json};
@@ -102,6 +103,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                 })
                 .await?;
             let unloaded = |error| {
+                let step = format!("load the existing objects of bucket {bucket}");
+                applied::stopped_before([step], &format!("run `vaultaire postgres load {name}`"));
                 Error::Unmet(format!(
                     "{name} follows {bucket}, but receives its existing objects only with the next load: {error}"
                 ))

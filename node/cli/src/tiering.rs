@@ -1,6 +1,8 @@
 //! `vaultaire tier bucket`: whether the objects of a bucket move between tiers by themselves,
 //! and how much that may lose.
 
+mod rule;
+
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
@@ -73,52 +75,52 @@ fn risk(text: &str) -> Result<Risk, String> {
 pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Error> {
     let client = target.connect().await?;
     let bucket = format!("{BUCKETS}{}", args.name);
-    // First, so that no plan moves objects by anything else.
-    if let Some(module) = &args.policy {
-        function::put_rule(&client, &args.name, module).await?;
-    }
-    let changes =
+    let request = admin::GetTieringRequest { bucket: bucket.clone() };
+    let former = client.call(request).await?.tiering.unwrap_or_default();
+
+    // Without options, show the tiering. A bucket without one enters shadow mode.
+    let has_options =
         args.live || args.shadow || args.off || !args.tiers.is_empty() || args.risk.is_some();
-    let tiering = match changes {
-        false => {
-            let tiering = get(client.clone(), &bucket).await?;
-            // Without options, show the tiering. A bucket without one begins to be watched.
-            match tiering.tiers.is_empty() {
-                true => set(client, bucket, &args, false).await?,
-                false => tiering,
-            }
+    let changes_settings = has_options || former.tiers.is_empty();
+    let settings = changes_settings.then(|| requested_settings(bucket, &args, &former));
+
+    let tiering = match (&args.policy, settings) {
+        (None, None) => former,
+        (None, Some(settings)) => set(&client, settings).await?,
+        (Some(module), None) => {
+            function::put_rule(&client, &args.name, module).await?;
+            former
         }
-        true => {
-            let is_live = get(client.clone(), &bucket).await?.live;
-            set(client, bucket, &args, args.live || (is_live && !args.shadow)).await?
+        (Some(module), Some(settings)) => {
+            rule::install_with_settings(&client, module, former, settings).await?
         }
     };
     output.print(&to_json(&tiering), || summary(&args.name, &tiering))
 }
 
-async fn get(client: Client, bucket: &str) -> Result<admin::Tiering, Error> {
-    let request = admin::GetTieringRequest { bucket: bucket.to_owned() };
-    let found = client.call(request).await?;
-    Ok(found.tiering.unwrap_or_default())
-}
-
-async fn set(
-    client: Client,
+fn requested_settings(
     bucket: String,
     args: &Args,
-    live: bool,
-) -> Result<admin::Tiering, Error> {
+    former: &admin::Tiering,
+) -> admin::SetTieringRequest {
     let (risk_millimonths, risk_nano_usd) = match args.risk {
         None => (0, None),
         Some(Risk::Millimonths(months)) => (months, None),
         Some(Risk::NanoUsd(amount)) => (0, Some(amount)),
     };
-    let tiers = args.tiers.iter().map(|tier| format!("{TIERS}{tier}")).collect();
-    let off = args.off;
-    let request =
-        admin::SetTieringRequest { bucket, tiers, live, risk_millimonths, off, risk_nano_usd };
-    let set = client.call(request).await?;
-    Ok(set.tiering.unwrap_or_default())
+
+    admin::SetTieringRequest {
+        bucket,
+        tiers: args.tiers.iter().map(|tier| format!("{TIERS}{tier}")).collect(),
+        live: args.live || (former.live && !args.shadow),
+        risk_millimonths,
+        off: args.off,
+        risk_nano_usd,
+    }
+}
+
+async fn set(client: &Client, request: admin::SetTieringRequest) -> Result<admin::Tiering, Error> {
+    Ok(client.call(request).await?.tiering.unwrap_or_default())
 }
 
 fn to_json(tiering: &admin::Tiering) -> Value {

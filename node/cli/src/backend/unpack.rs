@@ -11,6 +11,7 @@ use vaultaire_storage::backend::BlobDescription;
 use vaultaire_storage::backends::disk::pack::{self, Member};
 use vaultaire_storage::pack::index::{PackIndex, STORED_BYTES_MAX};
 
+use crate::applied;
 use crate::output::{Output, bytes, table};
 
 #[derive(Debug, clap::Args)]
@@ -34,15 +35,21 @@ pub fn run(Args { pack, output: folder }: Args, output: Output) -> Result<(), Er
     }
     if let Some(folder) = &folder {
         fs::create_dir(folder).map_err(|source| Error::file("create", folder, source))?;
+        applied::record(format!("create {}", folder.display()));
+
         for member in &members {
             let path = folder.join(member.number.to_string());
             let written = files::create_private(&path)?.write_all(&member.bytes);
             written.map_err(|source| Error::file("write", &path, source))?;
+            applied::record(format!("write {}", path.display()));
         }
     }
     let value =
         json!({ "blobs": members.iter().map(to_json).collect::<Vec<_>>(), "damaged": damaged });
     output.print(&value, || table(&["FILE", "SIZE", "OBJECT"], members.iter().map(row)))?;
+    // The output lists each file.
+    applied::clear();
+
     match damaged {
         0 => Ok(()),
         _ => Err(Error::Found(format!(

@@ -11,6 +11,7 @@ use vaultaire_runtime::grpc::names::BUCKETS;
 
 use super::comparison::{self, Comparison, Differences};
 use super::{ask, milliseconds, verify, wait};
+use crate::applied;
 use crate::client::Client;
 use crate::output::Output;
 
@@ -53,6 +54,16 @@ pub struct Args {
 
 /// The refusal ends by itself, so a command that is killed does not leave a bucket that nobody can write.
 pub async fn run(client: &Client, args: Args, output: Output) -> Result<(), Error> {
+    let step = args.to.as_ref().filter(|_| !args.cancel).map(|to| format!("switch over to {to}"));
+    let advice = format!(
+        "`vaultaire replication status {0}` shows whether writes are blocked; repeat the command, \
+         or run `vaultaire replication switchover {0} --cancel` to accept writes here",
+        args.bucket
+    );
+    switch_over(client, args, output).await.inspect_err(|_| applied::stopped_before(step, &advice))
+}
+
+async fn switch_over(client: &Client, args: Args, output: Output) -> Result<(), Error> {
     let bucket = &args.bucket;
     let block = async |duration: Duration| {
         let bucket = format!("{BUCKETS}{bucket}");

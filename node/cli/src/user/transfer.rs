@@ -10,6 +10,7 @@ use vaultaire_identity::users::export::{ExportFile, FILE_BYTES_MAX};
 use vaultaire_runtime::admin;
 use vaultaire_runtime::admin::import_users_response::{Difference, Outcome};
 
+use crate::applied;
 use crate::client::Client;
 use crate::key::read_secret;
 use crate::keys::write_new;
@@ -86,6 +87,8 @@ pub async fn import(client: &Client, args: &ImportArgs, output: Output) -> Resul
         "differences": answer.differences.iter().map(to_json).collect::<Vec<_>>(),
     });
     output.print(&value, || text(&answer, args))?;
+    // The output lists each change.
+    applied::clear();
 
     if answer.differences.iter().any(|one| one.needs_action) {
         let verb = if args.dry_run { "would be" } else { "is" };

@@ -81,6 +81,7 @@ handlers! {
     context: PlanningContext;
     GetTieringRequest => get_tiering, reads;
     SetTieringRequest => set_tiering, |request| Effect::on(&request.bucket);
+    ValidateTieringRequest => validate_tiering, reads;
     RunLearnerRequest => run, |_| Effect::on("a plan for all buckets");
     GetSavingsRequest => savings, reads;
     ExplainObjectRequest => explain, reads;
@@ -131,21 +132,49 @@ async fn set_tiering(
     request: admin::SetTieringRequest,
 ) -> Result<admin::SetTieringResponse, Error> {
     let bucket = names::find_any_bucket(&ctx.proposer, &request.bucket).await?;
-    let former = tiering(ctx, &bucket).await?;
+    let set = validated(ctx, &bucket, &request).await?;
+
+    ctx.control.propose(&format!("bucket {}", bucket.name), Operation::SetTiering(set)).await?;
+    let now = tiering(ctx, &bucket).await?;
+    // Shards keep what they have risked so far. The next plans distribute the rest.
+    let mut shares = ctx.planner.shares(bucket.id).await?;
+    shares.values_mut().for_each(|share| share.allowed = share.risked);
+    ctx.planner.configure(bucket.id, &now, &shares).await?;
+    Ok(admin::SetTieringResponse { tiering: Some(to_proto(ctx, &bucket).await?) })
+}
+
+async fn validate_tiering(
+    ctx: &PlanningContext,
+    request: admin::ValidateTieringRequest,
+) -> Result<admin::ValidateTieringResponse, Error> {
+    let settings = request.settings.unwrap_or_default();
+    let bucket = names::find_any_bucket(&ctx.proposer, &settings.bucket).await?;
+
+    validated(ctx, &bucket, &settings).await?;
+    Ok(admin::ValidateTieringResponse {})
+}
+
+/// The command that a request asks for, or the reason to refuse it.
+async fn validated(
+    ctx: &PlanningContext,
+    bucket: &Bucket,
+    request: &admin::SetTieringRequest,
+) -> Result<SetTiering, Error> {
+    let former = tiering(ctx, bucket).await?;
     let (tiers, budget_nano_usd) = match request.off {
         true => (Vec::new(), former.budget_nano_usd),
         false if bucket.rules.adoption.is_some() => {
-            adopted::tiering::wanted(ctx, &bucket, &request, &former).await?
+            adopted::tiering::wanted(ctx, bucket, request, &former).await?
         }
         false => {
             ctx.backend_sync.catch_up(&ctx.proposer).await?;
-            let book = gather::bucket_book(&ctx.planner.objects, &bucket).await?;
+            let book = gather::bucket_book(&ctx.planner.objects, bucket).await?;
             let archives = transfer::archives(&ctx.proposer).await?;
-            let tiers = wanted_tiers(ctx, &bucket, &request, &former, &book, &archives)?;
+            let tiers = wanted_tiers(ctx, bucket, request, &former, &book, &archives)?;
             for tier in &tiers {
-                transfer::ensure_archive_allowed(&ctx.proposer, &bucket, tier).await?;
+                transfer::ensure_archive_allowed(&ctx.proposer, bucket, tier).await?;
             }
-            (tiers, budget(&request, &former, &book, size_bytes(ctx, &bucket).await?)?)
+            (tiers, budget(request, &former, &book, size_bytes(ctx, bucket).await?)?)
         }
     };
     if request.off && AdoptionLedger::read(&ctx.planner, bucket.id).await?.open_tags() > 0 {
@@ -157,16 +186,10 @@ async fn set_tiering(
     }
     let live = request.live && !request.off;
     if live {
-        refuse_transitions(ctx, &bucket).await?;
+        refuse_transitions(ctx, bucket).await?;
     }
-    let set = SetTiering { bucket: bucket.id, live, tiers, budget_nano_usd };
-    ctx.control.propose(&format!("bucket {}", bucket.name), Operation::SetTiering(set)).await?;
-    let now = tiering(ctx, &bucket).await?;
-    // Shards keep what they have risked so far. The next plans distribute the rest.
-    let mut shares = ctx.planner.shares(bucket.id).await?;
-    shares.values_mut().for_each(|share| share.allowed = share.risked);
-    ctx.planner.configure(bucket.id, &now, &shares).await?;
-    Ok(admin::SetTieringResponse { tiering: Some(to_proto(ctx, &bucket).await?) })
+
+    Ok(SetTiering { bucket: bucket.id, live, tiers, budget_nano_usd })
 }
 
 /// Lifecycle rules that send objects to tiers would undo what the planner does, and the other way

@@ -1,0 +1,125 @@
+//! What a command has changed so far, so that an error never hides a change.
+//!
+//! The admin client records every call that changes something, so a command needs no code for that.
+//! A command adds only what the client cannot know: the files that it wrote, and the steps that an
+//! error prevented. `main` prints the report below the error.
+//!
+//! The record is global because a process runs one command, which may open many connections.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+const DEFAULT_ADVICE: &str =
+    "applied changes stay in effect; review them before you repeat the command";
+
+static RECORD: Mutex<Record> = Mutex::new(Record::new());
+
+/// Changes are imperative phrases, such as "import key 3".
+#[derive(Debug)]
+struct Record {
+    applied: Vec<String>,
+    uncertain: Vec<String>,
+    remaining: Vec<String>,
+    advice: Option<String>,
+}
+
+/// Records a change that is in effect.
+pub fn record(change: String) {
+    lock().add(change);
+}
+
+/// Records a change that was sent, but neither confirmed nor refused.
+pub fn record_uncertain(change: String) {
+    lock().add_uncertain(change);
+}
+
+/// Names the steps that an error prevented, and what the operator should do next.
+pub fn stopped_before(steps: impl IntoIterator<Item = String>, advice: &str) {
+    let remaining = Vec::from_iter(steps);
+
+    let mut record = lock();
+    record.remaining = remaining;
+    record.advice = Some(advice.to_owned());
+}
+
+/// Whether a failed call may still take effect.
+pub fn is_uncertain() -> bool {
+    !lock().uncertain.is_empty()
+}
+
+/// For a command that has undone its changes, or has printed its own account of them.
+pub fn clear() {
+    *lock() = Record::new();
+}
+
+/// The lines that follow an error. `None` if nothing was changed.
+pub fn report() -> Option<String> {
+    lock().report()
+}
+
+fn lock() -> MutexGuard<'static, Record> {
+    RECORD.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Record {
+    const fn new() -> Self {
+        Self { applied: Vec::new(), uncertain: Vec::new(), remaining: Vec::new(), advice: None }
+    }
+
+    /// Retries and batches repeat a change. It is listed once, at its latest position.
+    fn add(&mut self, change: String) {
+        self.uncertain.retain(|other| *other != change);
+        self.applied.retain(|other| *other != change);
+        self.applied.push(change);
+    }
+
+    fn add_uncertain(&mut self, change: String) {
+        if !self.uncertain.contains(&change) {
+            self.uncertain.push(change);
+        }
+    }
+
+    fn report(&self) -> Option<String> {
+        if self.applied.is_empty() && self.uncertain.is_empty() {
+            return None;
+        }
+
+        let sections = [
+            ("applied", &self.applied),
+            ("outcome unknown", &self.uncertain),
+            ("not completed", &self.remaining),
+        ];
+        let mut lines = Vec::new();
+        for (label, changes) in sections {
+            lines.extend(changes.iter().map(|change| format!("  {label}: {change}")));
+        }
+
+        lines.push(format!("  next: {}", self.advice.as_deref().unwrap_or(DEFAULT_ADVICE)));
+        Some(lines.join("\n"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_that_changed_nothing_has_no_report() {
+        let record = Record { remaining: vec!["import key 1".to_owned()], ..Record::new() };
+
+        assert_eq!(record.report(), None);
+    }
+
+    #[test]
+    fn a_retry_that_succeeds_settles_an_unknown_outcome() {
+        let mut record = Record::new();
+        record.add_uncertain("import key 1".to_owned());
+        record.add("import key 1".to_owned());
+        record.add("import key 1".to_owned());
+        record.add_uncertain("import key 2".to_owned());
+
+        let expected = format!(
+            "  applied: import key 1\n  outcome unknown: import key 2\n  next: {DEFAULT_ADVICE}"
+        );
+        assert_eq!(record.report(), Some(expected));
+    }
+}
