@@ -29,7 +29,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::principal::Principal;
-use crate::{acl, alias, limits};
+use crate::{acl, alias, functions, limits};
 
 /// What a request needs permission for: actions on its bucket, or on one of the bucket's objects.
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +43,8 @@ pub struct Wanted<'a> {
     /// The value of `s3:prefix`, if it is not that of the request's query.
     pub prefix: Option<&'a str>,
     pub existing: Existing<'a>,
+    /// Whether only the result of the request's function is wanted. Policies then see `vaultaire:Function`.
+    pub runs_function: bool,
 }
 
 /// The object whose ACL and tags a decision uses.
@@ -73,16 +75,23 @@ impl<'a> Wanted<'a> {
             version,
             prefix: None,
             existing: Existing::Unread,
+            runs_function: functions::request::runs_function(call),
         }
     }
 
     /// What it needs to learn whether a key has an object.
     pub fn listing(call: &'a Call, key: Option<&'a str>) -> Self {
-        Self { actions: &["s3:ListBucket"], key: None, prefix: key, ..Self::of(call) }
+        Self {
+            actions: &["s3:ListBucket"],
+            key: None,
+            prefix: key,
+            runs_function: false,
+            ..Self::of(call)
+        }
     }
 
     pub fn with(self, actions: &'static [&'static str], key: &'a ObjectKey) -> Self {
-        Self { actions, key: Some(key), ..self }
+        Self { actions, key: Some(key), runs_function: false, ..self }
     }
 
     pub fn on_version(self, version: Option<&'a Version>) -> Self {

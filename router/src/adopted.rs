@@ -78,7 +78,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         _ if row.rules.adoption.is_none() => s3::serve_own(ctx, call).await,
         Way::Here => s3::serve_own(ctx, call).await,
         // Who asks for a redacted object must not get the original.
-        Way::Read if let Some(name) = call.query.get(functions::FUNCTION) => {
+        Way::Read if let Some(name) = call.query.get(functions::request::FUNCTION) => {
             let refusal = functions::unknown(name);
             access::bucket(ctx, &mut call).await.and(Err(refusal))
         }

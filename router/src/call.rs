@@ -22,15 +22,16 @@ use crate::encryption::ring::KeyRing;
 use crate::epochs::Epochs;
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::functions::memory::FunctionMemory;
 use crate::host::ClientAddress;
 use crate::key_usage::KeyUsage;
+use crate::limits;
 use crate::operation::Operation;
 use crate::promotion::ReadAccount;
 use crate::query::Query;
 use crate::quota::SharingTurn;
 use crate::regions::mending::LostCopies;
 use crate::request_id::{self, FieldHasher};
-use crate::{functions, limits};
 
 /// SDKs send the same value with every retry of a call.
 const INVOCATION: &str = "amz-sdk-invocation-id";
@@ -59,8 +60,7 @@ pub struct Context {
     /// Limits the memory for XML bodies. They are kept whole while they wait for `budget_in`, so
     /// they cannot share it.
     pub xml_budget: Semaphore,
-    /// Limits the memory for the inputs and results of functions.
-    pub function_budget: Arc<Semaphore>,
+    pub(crate) function_memory: Arc<FunctionMemory>,
     pub sharing: SharingTurn,
     /// Limits how many requests wait for archives.
     pub archive_readers: Semaphore,
@@ -101,7 +101,7 @@ impl Context {
             read_shares: ReadShares::new(half / 2),
             frame_tables: FrameTables::default(),
             xml_budget,
-            function_budget: Arc::new(Semaphore::new(functions::IN_FLIGHT_BYTES_MAX)),
+            function_memory: Arc::default(),
             sharing: SharingTurn::default(),
             archive_readers: Semaphore::new(limits::ARCHIVE_READERS_MAX),
             lost_copies: LostCopies::default(),

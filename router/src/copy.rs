@@ -18,7 +18,7 @@ use crate::call::{Call, Context};
 use crate::condition::{self, Validators};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::functions::FUNCTION;
+use crate::functions::request::FUNCTION;
 use crate::lookup::Manifest;
 use crate::operation::Operation;
 use crate::range::{self, RangeSpec};

@@ -1,11 +1,13 @@
-//! GETs and HEADs with `x-function`: the answer is what a function of the bucket makes of the object. Who may
-//! read the object may ask. Nothing is stored, so the result has an ETag of its own for caches, and each
-//! range runs the function again.
+//! GETs and HEADs with `x-function`: the response is the output of one of the bucket's functions. The
+//! request needs permission to read the object, which a policy can limit to one function. Nothing is
+//! stored, so the result has an ETag of its own for caches, and each range runs the function again.
 //!
 //! Clients join ranges from separate runs, and a function may read the clock or randomness. A range is
 //! therefore served only if the request names the ETag of this very output, or if the output is the
 //! one that every node gets with a fixed clock and fixed randomness.
 
+pub(crate) mod memory;
+pub mod request;
 mod decoding;
 mod etag;
 
@@ -22,36 +24,34 @@ use http::header::{
     CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, EXPIRES,
     IF_MODIFIED_SINCE,
 };
-use tokio::sync::OwnedSemaphorePermit;
-use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::row::function::{Function, PLACEMENT};
+use vaultaire_proto::row::function::{Function, FunctionInput, PLACEMENT};
+use vaultaire_proto::{BucketId, BucketName, Consistency, ObjectKey};
 use vaultaire_storage::pipeline::seal::MasterKey;
 
 use crate::access::object::AuthorizedVersion;
+use crate::access::{self, Wanted};
 use crate::accesses::AccessKind;
+use crate::body::outgoing;
 use crate::body::outgoing::excerpt::Excerpt;
-use crate::body::outgoing::{self, BudgetedBytes};
 use crate::call::{Call, Context};
 use crate::condition::{self, Validators};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::functions::decoding::Encoding;
+use crate::functions::memory::Reservation;
+use crate::functions::request::{FUNCTION, FunctionRequest};
 use crate::operation::Operation;
 use crate::ops::get_object;
 use crate::reply::{self, Reply};
 use crate::{archive, encryption, headers, http_date, range};
 
-pub const FUNCTION: &str = "x-function";
-const ARGUMENT: &str = "x-arg";
-
 /// Of one input and of one result, which are in memory whole.
 pub const DATA_BYTES_MAX: usize = 64 << 20;
 
-/// Of all inputs and results together, and how long a request waits for its share.
-pub const IN_FLIGHT_BYTES_MAX: usize = 1 << 30;
+/// How long a request waits for its bucket's share of memory.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Runs functions. The node has their modules, and knows where its runner is.
@@ -61,6 +61,9 @@ pub trait Functions: Send + Sync + Debug {
         function: &'call Function,
         invocation: Invocation,
     ) -> BoxFuture<'call, Result<Output, Failure>>;
+
+    /// Counts a call that did not reach the runner, because its bucket's share of memory was in use.
+    fn count_busy(&self, bucket: &BucketName, function: &Function);
 }
 
 /// The result of a function.
@@ -73,14 +76,7 @@ pub struct Output {
 
 /// Why a function has no result.
 #[derive(Debug)]
-pub struct Failure {
-    pub kind: FailureKind,
-    /// For the log only, since it may quote the object.
-    pub detail: String,
-}
-
-#[derive(Debug)]
-pub enum FailureKind {
+pub enum Failure {
     /// Too many functions are running.
     Busy,
     /// This node cannot run the function.
@@ -90,6 +86,11 @@ pub enum FailureKind {
 }
 
 pub struct Invocation {
+    pub bucket: BucketId,
+    pub bucket_name: BucketName,
+    pub key: ObjectKey,
+    /// Of the object. Empty: it has none.
+    pub content_type: String,
     pub arguments: Vec<String>,
     pub input: Bytes,
     pub checks_repeatability: bool,
@@ -101,11 +102,16 @@ pub async fn answer(
     bucket: &Bucket,
     authorized: AuthorizedVersion,
 ) -> Result<Reply, Error> {
-    let (function, arguments) = requested(ctx, call, bucket).await?;
     let version = authorized.into_version();
+    let (function, arguments) = requested(ctx, call, bucket).await?;
+    guard_original(ctx, call, bucket, &function, &version).await?;
+    let functions =
+        ctx.settings.functions.clone().ok_or_else(|| Error::new(Code::NotImplemented))?;
+
+    let key = call.object_key()?.clone();
     let customer_key = encryption::to_read(ctx, call, &version)?;
     let encodings = decoding::required(&function, &version)?;
-    let inputs = etag::of_inputs(&function, &arguments, &version, &encodings);
+    let inputs = etag::of_inputs(&function, &arguments, &key, &version, &encodings);
 
     // The object's date says nothing of a function that was replaced.
     call.headers.remove(IF_MODIFIED_SINCE);
@@ -117,14 +123,26 @@ pub async fn answer(
     condition::check_read(&call.headers, validators)?;
     let mut answer = describe(call, bucket, &function, &version);
 
-    let (input, mut room) = read_input(ctx, call, bucket, version, customer_key, encodings).await?;
+    let content_type = version.attributes.headers.content_type.clone().unwrap_or_default();
+    let (input, room) =
+        read_input(ctx, call, bucket, &function, version, customer_key, encodings).await?;
     let checks_repeatability = call.header("range").is_some() && !etag::is_pinned(&call.headers);
-    let functions =
-        ctx.settings.functions.as_ref().ok_or_else(|| Error::new(Code::NotImplemented))?;
-    let outcome =
-        functions.run(&function, Invocation { arguments, input, checks_repeatability }).await;
-    let Output { bytes, is_repeatable } =
-        outcome.map_err(|failure| refusal(&function.name, &failure))?;
+    let invocation = Invocation {
+        bucket: bucket.id,
+        bucket_name: bucket.name.clone(),
+        key,
+        content_type,
+        arguments,
+        input,
+        checks_repeatability,
+    };
+
+    // The runner finishes a call whose client has disconnected, so the task keeps the reservation.
+    // Otherwise abandoned calls of one bucket could fill the runner's queue.
+    let name = function.name.clone();
+    let running = tokio::spawn(async move { (functions.run(&function, invocation).await, room) });
+    let (outcome, mut room) = running.await.map_err(|_| Error::new(Code::InternalError))?;
+    let Output { bytes, is_repeatable } = outcome.map_err(|failure| refusal(&name, &failure))?;
 
     let (result, mut output) = blocking(move || (etag::of_result(inputs, &bytes), bytes)).await?;
     validators.etag = result;
@@ -136,14 +154,14 @@ pub async fn answer(
     let output_bytes = output.len() as u64;
     if let Some(range) = range::requested(call, validators, output_bytes)? {
         if checks_repeatability && is_repeatable != Some(true) && range != (0..output_bytes) {
-            return Err(not_repeatable(&function.name));
+            return Err(not_repeatable(&name));
         }
         cut(&mut answer, &mut output, range);
     }
 
     answer.headers_mut().insert(CONTENT_LENGTH, output.len().into());
     if call.operation == Operation::GetObject {
-        *answer.body_mut() = budgeted(output.into(), &mut room).into();
+        *answer.body_mut() = room.attach(output.into()).into();
     }
     Ok(answer)
 }
@@ -153,10 +171,11 @@ async fn read_input(
     ctx: &Arc<Context>,
     call: &mut Call,
     bucket: &Bucket,
+    function: &Function,
     mut version: Version,
     customer_key: Option<MasterKey>,
     encodings: Vec<Encoding>,
-) -> Result<(Bytes, OwnedSemaphorePermit), Error> {
+) -> Result<(Bytes, Reservation), Error> {
     let key = call.object_key()?;
     let size_bytes = version.size_bytes;
     if size_bytes > DATA_BYTES_MAX as u64 {
@@ -176,7 +195,7 @@ async fn read_input(
     encryption::check_key(ctx, &version).await?;
 
     let input_bytes_max = if encodings.is_empty() { size_bytes as usize } else { DATA_BYTES_MAX };
-    let mut room = reserve(ctx, input_bytes_max + DATA_BYTES_MAX).await?;
+    let mut room = reserve(ctx, bucket, function, input_bytes_max + DATA_BYTES_MAX).await?;
     let read = AccessKind::read_of(&version, size_bytes);
     let account = ctx.read_account(bucket, key, &version);
     let excerpt = Excerpt::new(bucket.id, key, version, 0..size_bytes)?.opened_with(customer_key);
@@ -185,7 +204,7 @@ async fn read_input(
 
     // The task owns the reservation, since it continues if the client disconnects.
     blocking(move || {
-        let input = budgeted(decoding::decode(stored, &encodings)?, &mut room);
+        let input = room.attach(decoding::decode(stored, &encodings)?);
         drop(room.split(input_bytes_max.saturating_sub(input.len())));
         Ok((input, room))
     })
@@ -218,6 +237,32 @@ fn not_repeatable(name: &str) -> Error {
     )
 }
 
+/// Where the grant of a result could be exceeded, the function runs only if the signer may also read
+/// the original.
+async fn guard_original(
+    ctx: &Context,
+    call: &Call,
+    bucket: &Bucket,
+    function: &Function,
+    version: &Version,
+) -> Result<(), Error> {
+    let is_encoded = version.attributes.headers.content_encoding.is_some();
+    let message = if call.query.has("Signature") {
+        "Access Denied: a SigV2 presigned URL does not sign x-function; presign with signature_version='s3v4'."
+    } else if is_encoded && function.input == FunctionInput::Unspecified {
+        // A redaction would match nothing in compressed bytes, and nobody has chosen that.
+        "Access Denied: the object has a Content-Encoding; an operator must first run `vaultaire function set-input`."
+    } else {
+        return Ok(());
+    };
+
+    let original = Wanted { runs_function: false, ..Wanted::of(call).on_version(Some(version)) };
+    match access::refusal(ctx, bucket, original).await? {
+        None => Ok(()),
+        Some(_) => Err(Error::with(Code::AccessDenied, message)),
+    }
+}
+
 /// The function that the request names, and its arguments.
 async fn requested(
     ctx: &Context,
@@ -227,20 +272,16 @@ async fn requested(
     if call.query.has("partNumber") {
         return Err(Error::argument("partNumber", "The result of a function has no parts."));
     }
-    let name = call.query.get(FUNCTION).unwrap_or_default();
+
+    let FunctionRequest { name, arguments } = FunctionRequest::parse(&call.query)?;
     let all = queries::bucket_extras(&*ctx.catalog, Consistency::Linearizable, bucket.id)
         .await?
         .functions;
     let function = all
         .into_iter()
         .find(|function| function.name == name && name != PLACEMENT)
-        .ok_or_else(|| unknown(name))?;
-    let arguments: Vec<String> = call
-        .query
-        .iter()
-        .filter(|(name, _)| *name == ARGUMENT)
-        .map(|(_, value)| value.to_owned())
-        .collect();
+        .ok_or_else(|| unknown(&name))?;
+
     // Otherwise anybody could ask for results without end that no cache has.
     if call.identity.user.is_none() && !function.public_arguments.contains(&arguments.join(" ")) {
         return Err(Error::with(
@@ -296,42 +337,36 @@ async fn read_whole(ctx: &Arc<Context>, excerpt: Excerpt) -> Result<Bytes, Error
     Ok(whole.into())
 }
 
-async fn reserve(ctx: &Context, bytes: usize) -> Result<OwnedSemaphorePermit, Error> {
-    let room = tokio::time::timeout(
-        WAIT_MAX,
-        Arc::clone(&ctx.function_budget).acquire_many_owned(bytes as u32),
-    )
-    .await;
-    room.ok().and_then(Result::ok).ok_or_else(busy)
-}
+async fn reserve(
+    ctx: &Context,
+    bucket: &Bucket,
+    function: &Function,
+    bytes: usize,
+) -> Result<Reservation, Error> {
+    let reserved = tokio::time::timeout(WAIT_MAX, ctx.function_memory.reserve(bucket.id, bytes));
 
-/// The bytes keep their share for as long as the runner or a slow reader has them.
-fn budgeted(bytes: Bytes, room: &mut OwnedSemaphorePermit) -> Bytes {
-    match room.split(bytes.len()) {
-        Some(_permit) => Bytes::from_owner(BudgetedBytes { bytes, _permit }),
-        None => bytes,
-    }
+    reserved.await.map_err(|_| {
+        if let Some(functions) = &ctx.settings.functions {
+            functions.count_busy(&bucket.name, function);
+        }
+        busy()
+    })
 }
 
 fn busy() -> Error {
-    Error::slow_down("Too many functions are running; try again.")
+    Error::slow_down("Too many function calls or downloads of results are in progress; try again.")
 }
 
-/// What a function complains of may quote the object, so only the log has it.
 fn refusal(name: &str, failure: &Failure) -> Error {
-    tracing::warn!(function = name, failure = %failure.detail, "a function has no result");
-    let why = match &failure.kind {
-        FailureKind::Busy => return busy(),
-        FailureKind::Unavailable => {
-            return Error::with(
-                Code::ServiceUnavailable,
-                format!("This node cannot run function {name}; its log says why."),
-            );
-        }
-        FailureKind::Failed { reason } => reason,
-    };
-    Error::with(
-        Code::FunctionFailed,
-        format!("Function {name} failed: {why}. The object can be read without it."),
-    )
+    match failure {
+        Failure::Busy => busy(),
+        Failure::Unavailable => Error::with(
+            Code::ServiceUnavailable,
+            format!("This node cannot run function {name}; its log says why."),
+        ),
+        Failure::Failed { reason } => Error::with(
+            Code::FunctionFailed,
+            format!("Function {name} failed: {reason}. The node's log has its standard error."),
+        ),
+    }
 }

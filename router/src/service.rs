@@ -27,6 +27,7 @@ use crate::early_answer::RequestLabels;
 use crate::epochs::Epochs;
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::functions;
 use crate::gate::{self, ParsedRequest};
 use crate::health::HealthCheck;
 use crate::host::BaseDomain;
@@ -324,6 +325,7 @@ impl Inner {
         parties: &mut Parties,
     ) -> Result<Reply, Error> {
         let absent = parsed.absent.clone();
+        let advice = functions::request::signature_advice(&parsed.query);
         let lookup = Arc::new(AuthLookup::new(parsed.bucket.clone()));
         let outcome = if parsed.operation == Operation::PostObject {
             // Boxed, so that other requests do not carry its size.
@@ -337,7 +339,10 @@ impl Inner {
         };
         parties.user = lookup.user().or(parties.user);
         parties.region = lookup.region().map(str::to_owned);
-        outcome.map_err(|error| gate::signature::explain_absent(error, &absent))
+        outcome.map_err(|error| {
+            let advice = advice.filter(|_| error.is(Code::SignatureDoesNotMatch));
+            gate::signature::explain_absent(advice.unwrap_or(error), &absent)
+        })
     }
 
     async fn call_s3s(&self, request: Request<Body>) -> Result<Reply, Error> {

@@ -23,6 +23,7 @@ SEAWEEDFS = "seaweedfs=4.18"
 VAULT, MC = "vault=2.0.1", "minio-client=2025.08.13.08.35.41"
 ACTIONLINT = "actionlint=1.7.12"
 COMPOSE = "docker-compose=5.5.1"
+GO = "go-nocgo=1.26.3"
 
 
 def cache_dir():
@@ -291,6 +292,11 @@ def c_compiler(fallback_dir):
             raise RuntimeError("libstb-dev is not installed, and only root can")
         apt_install("libstb-dev")
     return [python_of(os.path.join(HERE, "zig.txt"), fallback_dir), "-m", "ziglang", "cc", "-O3", "-s", f"-I{headers}"]
+
+
+def go(fallback_dir):
+    """The path of the Go compiler."""
+    return os.path.join(from_conda_forge(fallback_dir, "go", GO), "bin", "go")
 
 
 def fault_tools():

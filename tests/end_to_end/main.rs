@@ -21,7 +21,7 @@ mod disk_node;
 mod encryption;
 mod evacuation;
 mod exporting;
-mod failed_commands;
+mod applied_changes;
 mod failing_stores;
 mod fixtures;
 mod foreign;

@@ -66,6 +66,7 @@ INSTALLERS: dict[str, Callable[[], object]] = {
     "compose": lambda: tools.compose(BUILD_DIR),
     "packaging-tools": tools.packaging_tools,
     "c-compiler": lambda: tools.c_compiler(BUILD_DIR),
+    "go": lambda: tools.go(BUILD_DIR),
     "fault-tools": lambda: _raise_if(tools.fault_tools()),
     "namespaces": lambda: _raise_if(tools.refused_namespaces()),
 }

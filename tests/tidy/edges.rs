@@ -73,7 +73,7 @@ pub const OWNERS: [(&str, &[&str]); 16] = [
     ("object_store", &[STORAGE]),
     ("aws-sigv4", &[STORAGE, JEPSEN]),
     ("candle-*", &[LEARNER]),
-    ("wasmtime", &[FUNCTIONS, FEATURES]),
+    ("wasmtime*", &[FUNCTIONS, FEATURES]),
     ("sled", &[CONSOLE]),
     ("apollo-compiler", &[CONSOLE]),
     ("tokio-postgres*", &[ANALYTICS]),

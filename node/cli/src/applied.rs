@@ -41,12 +41,7 @@ pub fn stopped_before(steps: impl IntoIterator<Item = String>, advice: &str) {
     record.advice = Some(advice.to_owned());
 }
 
-/// Whether a failed call may still take effect.
-pub fn is_uncertain() -> bool {
-    !lock().uncertain.is_empty()
-}
-
-/// For a command that has undone its changes, or has printed its own account of them.
+/// For a command that has printed its own account of its changes.
 pub fn clear() {
     *lock() = Record::new();
 }

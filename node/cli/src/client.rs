@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::{Args, Subcommand};
+use futures::TryStreamExt;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -107,23 +108,37 @@ impl Client {
     /// For callers that look at the code of a refusal. Every call passes through here, and every
     /// change is recorded for the case that the command fails later.
     pub async fn try_call<M: Method>(&self, request: &M) -> Result<Response<M::Answer>, Status> {
-        let outcome = self.exchange(request).await;
+        let Some(change) = changes::describe(M::PATH, request) else {
+            return self.exchange(request, None).await;
+        };
 
-        if let Some(change) = changes::describe(M::PATH, request) {
-            match &outcome {
-                Ok(response) if !changes::is_refusal(response.get_ref()) => applied::record(change),
-                Err(status) if changes::may_have_applied(status) => {
-                    applied::record_uncertain(change);
-                }
-                Ok(_) | Err(_) => {}
+        // A stream can still be refused after it has opened. Its first message confirms the start.
+        let outcome = self.exchange(request, M::Answer::IS_STREAM.then(|| change.clone())).await;
+        match &outcome {
+            Ok(_) if M::Answer::IS_STREAM => applied::record_uncertain(change),
+            Ok(response) if !changes::is_refusal(response.get_ref()) => applied::record(change),
+            Err(status) if changes::may_have_applied(request, status) => {
+                applied::record_uncertain(change);
             }
+            Ok(_) | Err(_) => {}
         }
         outcome
     }
 
-    async fn exchange<M: Method>(&self, request: &M) -> Result<Response<M::Answer>, Status> {
+    /// `change` is recorded when the first message arrives.
+    async fn exchange<M: Method>(
+        &self,
+        request: &M,
+        mut change: Option<String>,
+    ) -> Result<Response<M::Answer>, Status> {
         let (metadata, messages, extensions) =
             self.send(M::PATH, encode(request)).await?.into_parts();
+        let messages = messages.inspect_ok(move |_| {
+            if let Some(change) = change.take() {
+                applied::record(change);
+            }
+        });
+
         let answer = M::Answer::from_messages(Answers(Box::pin(messages))).await?;
         Ok(Response::from_parts(metadata, answer, extensions))
     }

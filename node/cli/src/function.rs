@@ -11,7 +11,9 @@ use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
 use vaultaire_data::functions::calls::PlacementRule;
 use vaultaire_data::functions::raw_input_warning;
-use vaultaire_functions_client::call::{Call, DATA_BYTES_MAX, Limits, MODULE_BYTES_MAX, sha256};
+use vaultaire_functions_client::call::{
+    Call, DATA_BYTES_MAX, Limits, MODULE_BYTES_MAX, Reply, sha256,
+};
 use vaultaire_functions_client::client::Runner;
 use vaultaire_learner::policies::own_rule::RuleProgram;
 use vaultaire_proto::row::function::PLACEMENT;
@@ -19,7 +21,7 @@ use vaultaire_runtime::admin;
 use vaultaire_runtime::config::gc::millis;
 use vaultaire_runtime::grpc::names::BUCKETS;
 
-use crate::client::{Client, NodeArgs};
+use crate::client::NodeArgs;
 use crate::output::{Output, bytes, table};
 
 /// Enough of a hash to tell modules apart.
@@ -32,9 +34,11 @@ pub enum Command {
         module: PathBuf,
         arguments: Vec<String>,
         #[command(flatten)]
+        object: ObjectArgs,
+        #[command(flatten)]
         limits: LimitArgs,
     },
-    /// Create or replace a function. Clients invoke it with ?x-function=NAME&x-arg=ARGUMENT.
+    /// Create or replace a function. Clients invoke it with ?x-function=NAME,ARGUMENT.
     Put {
         /// The function name. A function named `placement` is the bucket's tiering policy.
         name: String,
@@ -97,6 +101,19 @@ impl From<Input> for admin::FunctionInput {
 }
 
 #[derive(Debug, clap::Args)]
+pub struct ObjectArgs {
+    /// The value of VAULTAIRE_BUCKET in the function's environment.
+    #[arg(long)]
+    bucket: Option<String>,
+    /// The value of VAULTAIRE_KEY in the function's environment.
+    #[arg(long)]
+    key: Option<String>,
+    /// The value of VAULTAIRE_CONTENT_TYPE in the function's environment.
+    #[arg(long, value_name = "TYPE")]
+    content_type: Option<String>,
+}
+
+#[derive(Debug, clap::Args)]
 pub struct LimitArgs {
     /// The memory limit per invocation [default: 256MiB].
     #[arg(long)]
@@ -120,7 +137,9 @@ pub async fn run(
     output: Output,
 ) -> Result<(), Error> {
     match command {
-        Command::Test { module, arguments, limits } => test(&module, arguments, limits.into()),
+        Command::Test { module, arguments, object, limits } => {
+            test(&module, arguments, &object, limits.into())
+        }
         Command::Put { name, module, bucket, content_type, public, input, limits } => {
             let function = admin::Function {
                 content_type: content_type.unwrap_or_default(),
@@ -128,7 +147,9 @@ pub async fn run(
                 input: input.map(admin::FunctionInput::from).unwrap_or_default().into(),
                 ..limited(&name, limits.into())
             };
-            let function = put(&target.connect().await?, &bucket, function, &module).await?;
+            let request = put_request(&bucket, function, &module)?;
+            let function =
+                target.connect().await?.call(request).await?.function.unwrap_or_default();
             output.print(&to_json(&function), || match name.as_str() {
                 PLACEMENT => format!(
                     "tiering for {bucket} now uses this policy; see `vaultaire tier bucket {bucket}`"
@@ -175,41 +196,56 @@ pub async fn run(
     }
 }
 
-pub async fn put_rule(client: &Client, bucket: &str, module: &Path) -> Result<(), Error> {
-    put(client, bucket, limited(PLACEMENT, Limits::DEFAULT), module).await.map(drop)
+/// The request that installs a module as a bucket's tiering policy.
+pub fn rule_request(bucket: &str, module: &Path) -> Result<admin::PutFunctionRequest, Error> {
+    put_request(bucket, limited(PLACEMENT, Limits::DEFAULT), module)
 }
 
 /// A rule that runs here. It is tried at once, since a log may take long to read.
 pub fn local_rule(path: &Path) -> Result<Arc<dyn RuleProgram>, Error> {
     let module = read_module(path)?;
     let call = Call::new(sha256(&module), Some(Vec::new()), Limits::DEFAULT);
-    let rule = PlacementRule { runner: Arc::default(), call, module: Ok(module.into()) };
+    let rule =
+        PlacementRule { runner: Arc::default(), call, module: Ok(module.into()), counted_in: None };
     rule.run(&[]).map_err(|why| Error::Unmet(format!("{}: {why}", path.display())))?;
     Ok(Arc::new(rule))
 }
 
-async fn put(
-    client: &Client,
+fn put_request(
     bucket: &str,
     function: admin::Function,
     module: &Path,
-) -> Result<admin::Function, Error> {
-    let request = admin::PutFunctionRequest {
+) -> Result<admin::PutFunctionRequest, Error> {
+    Ok(admin::PutFunctionRequest {
         bucket: format!("{BUCKETS}{bucket}"),
         function: Some(function),
         module: read_module(module)?,
-    };
-    Ok(client.call(request).await?.function.unwrap_or_default())
+    })
 }
 
-fn test(path: &Path, arguments: Vec<String>, limits: Limits) -> Result<(), Error> {
+fn test(
+    path: &Path,
+    arguments: Vec<String>,
+    object: &ObjectArgs,
+    limits: Limits,
+) -> Result<(), Error> {
     let module = read_module(path)?;
     let input = read_up_to(io::stdin(), DATA_BYTES_MAX)
         .map_err(|error| Error::Usage(format!("standard input: {error}")))?;
-    let call = Call::new(sha256(&module), Some(arguments), limits);
-    let result = Runner::default()
-        .call(&call, Some(&module), &input)
-        .map_err(|failure| Error::Unmet(format!("{}: {failure}", path.display())))?;
+    let call = Call::new(sha256(&module), Some(arguments), limits).on_object(
+        object.bucket.as_deref().unwrap_or_default(),
+        object.key.as_deref().unwrap_or_default(),
+        object.content_type.as_deref().unwrap_or_default(),
+    );
+
+    let Reply { outcome, mut stderr } = Runner::default().call(&call, Some(&module), &input);
+    if outcome.is_err() && stderr.last().is_some_and(|last| *last != b'\n') {
+        stderr.push(b'\n');
+    }
+    io::stderr().write_all(&stderr).map_err(|error| Error::engine("stderr", error))?;
+
+    let result =
+        outcome.map_err(|failure| Error::Unmet(format!("{}: {failure}", path.display())))?;
     io::stdout()
         .write_all(&result.bytes)
         .and_then(|()| io::stdout().flush())

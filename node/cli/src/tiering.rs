@@ -88,11 +88,12 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
         (None, None) => former,
         (None, Some(settings)) => set(&client, settings).await?,
         (Some(module), None) => {
-            function::put_rule(&client, &args.name, module).await?;
+            client.call(function::rule_request(&args.name, module)?).await?;
             former
         }
         (Some(module), Some(settings)) => {
-            rule::install_with_settings(&client, module, former, settings).await?
+            let rule = function::rule_request(&args.name, module)?;
+            rule::install_with_settings(&client, rule, former.live, settings).await?
         }
     };
     output.print(&to_json(&tiering), || summary(&args.name, &tiering))

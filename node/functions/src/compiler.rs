@@ -10,7 +10,7 @@ use std::time::Duration;
 use vaultaire_functions_client::call::Failure;
 use wasmtime::{Config, Engine, Error, Module};
 
-/// Callers wait for two minutes.
+/// Callers wait for 200 seconds, of which a compilation may spend 90 in the queue.
 pub const TIME_MS_MAX: u64 = 100_000;
 
 const EXIT_INVALID: i32 = 1;

@@ -6,6 +6,7 @@ mod sandbox;
 mod compiler;
 mod wasi;
 mod environment;
+mod memory;
 mod slots;
 
 #[cfg(test)]
@@ -17,15 +18,18 @@ use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 use std::{fs, thread};
 
 use clap::Parser;
-use vaultaire_functions_client::client::READY;
+use vaultaire_functions_client::call::READY;
 
 use crate::sandbox::{Compile, Sandbox};
 
 /// Requests without functions come first, and leave them a quarter of a busy core.
 const NICENESS: i32 = 5;
+
+const SOCKET_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Run the WebAssembly functions of a Vaultaire node.
 #[derive(Debug, Parser)]
@@ -75,6 +79,8 @@ fn run(Args { socket, at_once, compile_time_ms, compile, child }: Args) -> Resul
     let _ = io::stderr().write_all(format!("{READY} at {}\n", socket.display()).as_bytes());
     if child {
         thread::spawn(move || end_with_parent(&socket));
+    } else {
+        thread::spawn(move || end_without_socket(&socket));
     }
     server::serve(&listener, &sandbox, at_once)
         .map_err(|error| format!("cannot take calls: {error}"))
@@ -95,4 +101,15 @@ fn end_with_parent(socket: &Path) {
     let _ = io::copy(&mut io::stdin(), &mut io::sink());
     let _ = (fs::remove_file(socket), socket.parent().map(fs::remove_dir));
     std::process::exit(0);
+}
+
+/// No node can reach a runner whose socket was deleted. Its service manager starts another.
+fn end_without_socket(socket: &Path) {
+    // An error is not absence.
+    while socket.try_exists().unwrap_or(true) {
+        thread::sleep(SOCKET_CHECK_INTERVAL);
+    }
+
+    let _ = writeln!(io::stderr(), "the socket {} was deleted", socket.display());
+    std::process::exit(1);
 }

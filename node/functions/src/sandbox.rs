@@ -3,17 +3,20 @@
 use std::thread;
 use std::time::Duration;
 
+use bytes::Bytes;
 use quick_cache::sync::{Cache, GuardResult};
 use rustix::time::{ClockId, clock_gettime};
-use vaultaire_functions_client::call::{self, Call, Failure, Limits, Output};
-use wasmtime::{Engine, Error, InstancePre, Module, ResourceLimiter, Store, UpdateDeadline};
+use tokio::runtime::{self, Runtime};
+use vaultaire_functions_client::call::{self, Call, Failure, Output, Reply};
+use wasmtime::{Engine, Error, InstancePre, Module, Store, UpdateDeadline};
 
 use crate::compiler::{self, first_line};
 use crate::environment::Environment;
-use crate::slots::{Slots, WAIT_MAX};
+use crate::slots::{Slots, TOTAL_WAIT_MAX};
 use crate::wasi::{self, Process};
 
 const MODULES_MAX: usize = 128;
+const COMPLAINT_CHARACTERS_MAX: usize = 500;
 
 /// How often running code looks at its deadline.
 const TICK_MS: u64 = 20;
@@ -30,12 +33,8 @@ pub struct Sandbox {
     /// Separate from `runs`, so that a compilation delays no function that is already compiled.
     compilations: Slots,
     runs: Slots,
-}
-
-/// Counts all memories and tables of an instance together.
-pub struct MemoryLimit {
-    bytes_max: u64,
-    used_bytes: u64,
+    /// Without a runtime, the WASI library starts one with a thread for each core. No call waits in it.
+    runtime: Runtime,
 }
 
 impl Sandbox {
@@ -56,60 +55,77 @@ impl Sandbox {
             compile,
             compilations: Slots::new(at_once.div_ceil(2)),
             runs: Slots::new(at_once),
+            runtime: runtime::Builder::new_current_thread().build()?,
         })
     }
 
-    pub fn run(&self, call: &Call, module: &[u8], input: Vec<u8>) -> Result<Output, Failure> {
-        let program = self.program(call, module)?;
+    pub fn run(&self, call: &Call, module: &[u8], input: Bytes) -> Reply {
+        let program = match self.program(call, module) {
+            Ok(program) => program,
+            Err(failure) => return failure.into(),
+        };
         if call.arguments.is_none() {
-            return Ok(Output::default());
+            return Reply { outcome: Ok(Output::default()), stderr: Vec::new() };
         }
 
-        let _slot = self.runs.take().ok_or(Failure::Busy)?;
-        let Process { input, output, environment, .. } =
-            self.execute(&program, call, input, Environment::live())?;
+        let Some(_slot) = self.runs.take(call.bucket) else { return Failure::Busy.into() };
+        let live = Environment::live();
+        let mut reply = self.execute(&program, call, input.clone(), live.clone());
 
         // Runtimes such as Go's always read the clock and randomness, mostly without any effect.
-        let is_repeatable = call.checks_repeatability.then(|| {
-            !environment.has_varied()
-                || self
-                    .execute(&program, call, input.into_inner(), Environment::fixed())
-                    .is_ok_and(|fixed| fixed.output == output)
-        });
-        Ok(Output { bytes: output, is_repeatable })
+        if call.checks_repeatability
+            && let Ok(output) = &mut reply.outcome
+        {
+            let is_same_when_fixed = || {
+                let fixed = self.execute(&program, call, input, Environment::fixed());
+                fixed.outcome.is_ok_and(|fixed| fixed.bytes == output.bytes)
+            };
+            output.is_repeatable = Some(!live.was_read() || is_same_when_fixed());
+        }
+        reply
     }
 
     fn execute(
         &self,
         program: &InstancePre<Process>,
         call: &Call,
-        input: Vec<u8>,
+        input: Bytes,
         environment: Environment,
-    ) -> Result<Process, Failure> {
-        let arguments = call.arguments.as_deref().unwrap_or_default();
-        let Limits { memory_bytes, time_ms } = call.limits;
-        let limit = MemoryLimit { bytes_max: memory_bytes, used_bytes: 0 };
-        let mut store =
-            Store::new(&self.engine, Process::new(arguments, input, limit, environment));
+    ) -> Reply {
+        let mut store = Store::new(&self.engine, Process::new(call, input, environment));
         store.limiter(|process| &mut process.limit);
+
+        // By default, a read into a buffer above 128 MiB fails, which a program may take for the end.
+        store.set_hostcall_fuel(usize::try_from(call.limits.memory_bytes).unwrap_or(usize::MAX));
+
+        let time_ms = call.limits.time_ms;
         let deadline = processor_time() + Duration::from_millis(time_ms);
         store.epoch_deadline_callback(move |_| match processor_time() < deadline {
             true => Ok(UpdateDeadline::Continue(1)),
             false => Err(Failure::Time(time_ms).into()),
         });
+
+        let _runtime = self.runtime.enter();
         let ended = program.instantiate(&mut store).and_then(|instance| {
             instance.get_typed_func::<(), ()>(&mut store, "_start")?.call(&mut store, ())
         });
-        match ended.map_err(|error| {
-            error.downcast().unwrap_or_else(|trap| Failure::Trap(first_line(&trap)))
-        }) {
-            Ok(()) | Err(Failure::Exit { code: 0, .. }) => Ok(store.into_data()),
+
+        let process = store.data();
+        let stderr = process.take_stderr();
+        let outcome = match ended.map_err(failure_of) {
+            Ok(()) | Err(Failure::Exit { code: 0, .. }) => {
+                Ok(Output { bytes: process.take_stdout(), is_repeatable: None })
+            }
+            Err(Failure::Exit { code, .. }) => {
+                Err(Failure::Exit { code, complaint: complaint(&stderr) })
+            }
             Err(failure) => Err(failure),
-        }
+        };
+        Reply { outcome, stderr }
     }
 
     fn program(&self, call: &Call, module: &[u8]) -> Result<InstancePre<Process>, Failure> {
-        let vacancy = match self.programs.get_value_or_guard(&call.sha256, Some(WAIT_MAX)) {
+        let vacancy = match self.programs.get_value_or_guard(&call.sha256, Some(TOTAL_WAIT_MAX)) {
             GuardResult::Value(program) => return Ok(program),
             GuardResult::Timeout => return Err(Failure::Busy),
             GuardResult::Guard(vacancy) => vacancy,
@@ -121,7 +137,7 @@ impl Sandbox {
             return Err(Failure::Invalid("it is not compiled to WebAssembly".to_owned()));
         }
 
-        let _slot = self.compilations.take().ok_or(Failure::Busy)?;
+        let _slot = self.compilations.take(call.bucket).ok_or(Failure::Busy)?;
         let module = (self.compile)(&self.engine, module)?;
         let program = link(&module).map_err(|error| Failure::Invalid(first_line(&error)))?;
 
@@ -140,38 +156,17 @@ fn link(module: &Module) -> Result<InstancePre<Process>, Error> {
     wasi::linker(module)?.instantiate_pre(module)
 }
 
+fn failure_of(error: Error) -> Failure {
+    error.downcast().unwrap_or_else(|trap| Failure::Trap(first_line(&trap)))
+}
+
+fn complaint(stderr: &[u8]) -> String {
+    let text = String::from_utf8_lossy(stderr);
+    let line = text.trim().lines().next().unwrap_or_default();
+    line.chars().take(COMPLAINT_CHARACTERS_MAX).collect()
+}
+
 /// Of this thread. By the clock, a function would fail only because the node is busy.
 fn processor_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
-}
-
-impl MemoryLimit {
-    fn grow(&mut self, bytes: usize) -> Result<bool, Error> {
-        self.used_bytes = self.used_bytes.saturating_add(bytes as u64);
-        if self.used_bytes > self.bytes_max {
-            Err(Failure::Memory(self.bytes_max).into())
-        } else {
-            Ok(true)
-        }
-    }
-}
-
-impl ResourceLimiter for MemoryLimit {
-    fn memory_growing(
-        &mut self,
-        current: usize,
-        desired: usize,
-        _maximum: Option<usize>,
-    ) -> Result<bool, Error> {
-        self.grow(desired.saturating_sub(current))
-    }
-
-    fn table_growing(
-        &mut self,
-        current: usize,
-        desired: usize,
-        _maximum: Option<usize>,
-    ) -> Result<bool, Error> {
-        self.grow(desired.saturating_sub(current).saturating_mul(size_of::<usize>()))
-    }
 }

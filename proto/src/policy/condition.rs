@@ -81,7 +81,7 @@ const SENDER_KEYS: [&str; 5] =
     ["aws:principalaccount", "aws:sourceip", "aws:userid", "aws:username", "aws:principalarn"];
 
 /// The keys that a request can have. A policy with another one would never work as it was meant.
-const KEYS: [&str; 43] = [
+const KEYS: [&str; 44] = [
     "aws:currenttime",
     "aws:epochtime",
     "aws:principalaccount",
@@ -125,11 +125,16 @@ const KEYS: [&str; 43] = [
     "s3:x-amz-storage-class",
     "s3:x-amz-website-redirect-location",
     BUCKET_OWNER_GROUP,
+    FUNCTION,
 ];
 
 /// The key whose values are the groups of the bucket's owner. In a request on no existing bucket, they
 /// are those of the signer, who would own a new one.
 pub const BUCKET_OWNER_GROUP: &str = "vaultaire:bucketownergroup";
+
+/// The key whose value is the function of a GET or HEAD with its arguments, such as `thumb,320`. A request
+/// that could return the original object never has this key.
+pub const FUNCTION: &str = "vaultaire:function";
 
 /// What the key of a tag begins with that the object has already.
 pub const EXISTING_TAG: &str = "s3:existingobjecttag/";

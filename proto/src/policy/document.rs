@@ -7,7 +7,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserialize, Deserializer, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 
 use super::actions::{self, Level, MANAGE_OWN_KEYS, OPERATE, SHARE, VIEW};
-use super::condition::{BUCKET_OWNER_GROUP, Condition};
+use super::condition::{BUCKET_OWNER_GROUP, Condition, FUNCTION};
 use super::pattern::Pattern;
 use super::{Choice, Effect, POLICY_BYTES_MAX, Policy, PrincipalName, Principals, Statement};
 use crate::row::role;
@@ -197,10 +197,12 @@ impl Policy {
         let newer = [SHARE, MANAGE_OWN_KEYS].map(str::to_ascii_lowercase);
         let mut actions = self.statements.iter().flat_map(|statement| &statement.actions.patterns);
         let needs_upgrade = actions.any(|action| newer.iter().any(|name| action.begins_with(name)))
-            || self.keys().any(|key| key.starts_with("jwt:") || key == BUCKET_OWNER_GROUP);
+            || self.keys().any(|key| {
+                key.starts_with("jwt:") || [BUCKET_OWNER_GROUP, FUNCTION].contains(&key)
+            });
         if needs_upgrade && !is_upgraded {
             return Err(PolicyError(format!(
-                "Policy uses {SHARE}, {MANAGE_OWN_KEYS}, vaultaire:BucketOwnerGroup or a jwt: key, which some nodes do not support; upgrade all nodes first"
+                "Policy uses {SHARE}, {MANAGE_OWN_KEYS}, vaultaire:BucketOwnerGroup, vaultaire:Function or a jwt: key, which some nodes do not support; upgrade all nodes first"
             )));
         }
         Ok(())

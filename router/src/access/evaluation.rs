@@ -8,7 +8,7 @@ use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::Permission;
 use vaultaire_proto::policy::actions::{OPERATE, SHARE};
-use vaultaire_proto::policy::condition::EXISTING_TAG;
+use vaultaire_proto::policy::condition::{EXISTING_TAG, FUNCTION};
 use vaultaire_proto::policy::{self, Decision, Facts, Policy, Request};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{ObjectKey, VersionId};
@@ -20,6 +20,7 @@ use crate::access_cache::Rules;
 use crate::acl::{self, Needed};
 use crate::call::Context;
 use crate::error::Error;
+use crate::functions::request::FunctionRequest;
 use crate::lookup::{self, Manifest};
 use crate::principal::Principal;
 use crate::{adopted, query};
@@ -124,6 +125,11 @@ impl<'a> Evaluation<'a> {
         let asker = Asker { principal: principal.as_ref(), owner: Some(bucket.owner) };
         let mut facts = facts::of(ctx, wanted.call, asker, keys);
         facts.extend(wanted.prefix.map(|prefix| ("s3:prefix".to_owned(), vec![prefix.to_owned()])));
+
+        if wanted.runs_function {
+            let value = FunctionRequest::parse(&wanted.call.query)?.policy_value();
+            facts.insert(FUNCTION.to_owned(), vec![value]);
+        }
 
         // DeleteObjects and the source of a copy name their versions outside the query.
         facts.remove(VERSION_ID);

@@ -3,9 +3,9 @@
 
 use http::header::{IF_MATCH, IF_NONE_MATCH, IF_RANGE};
 use http::{HeaderMap, HeaderName};
-use vaultaire_proto::ETag;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::row::function::Function;
+use vaultaire_proto::{ETag, ObjectKey};
 
 use crate::functions::decoding::Encoding;
 use crate::request_id::FieldHasher;
@@ -13,14 +13,22 @@ use crate::request_id::FieldHasher;
 const HALF: usize = 8;
 
 /// It looks like that of a multipart upload, so that no client takes it for an MD5.
+///
+/// Nothing derived from the object's content is hashed. A reader of a redacted result could otherwise
+/// test guesses of the original against the ETag.
 pub fn of_inputs(
     function: &Function,
     arguments: &[String],
+    key: &ObjectKey,
     version: &Version,
     encodings: &[Encoding],
 ) -> ETag {
     let mut fields = FieldHasher::default();
-    fields.bytes(&version.etag.md5);
+    fields.text(key.as_str());
+    fields.bytes(&version.id.to_bytes());
+    fields.number(version.modified.0);
+    fields.text(version.attributes.headers.content_type.as_deref().unwrap_or_default());
+
     fields.bytes(&function.sha256);
     fields.text(&function.content_type);
     arguments.iter().for_each(|argument| fields.text(argument));

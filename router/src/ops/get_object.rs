@@ -59,7 +59,7 @@ async fn absence(ctx: &Context, call: &Call, refusal: &Error) -> Option<Error> {
 pub fn manifest(operation: Operation, query: &Query) -> Manifest {
     match operation == Operation::GetObject
         || query.has("partNumber")
-        || query.has(functions::FUNCTION)
+        || query.has(functions::request::FUNCTION)
     {
         true => Manifest::Include,
         false => Manifest::LeaveOut,
@@ -86,7 +86,7 @@ pub async fn answer(
             // Boxed, so that other requests do not carry its size.
             Err(error) => return Err(Box::pin(absence(ctx, call, &error)).await.unwrap_or(error)),
         };
-        if call.query.has(functions::FUNCTION) {
+        if functions::request::runs_function(call) {
             return Box::pin(functions::answer(ctx, call, &bucket, authorized)).await;
         }
 

@@ -142,7 +142,7 @@ def unknown_names(case):
 
     def refusal(who, tier):
         [error] = ask(who, FIND, where={"tier": tier})["errors"]
-        return error["message"]
+        return error["message"].removeprefix("resolver error: ")
 
     for tier in ("HOT", "STANDARD", ""):
         unknown = f'There is no tier "{tier}".'

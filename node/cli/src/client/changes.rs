@@ -50,7 +50,12 @@ pub fn is_refusal(response: &dyn Any) -> bool {
 }
 
 /// Whether a call that failed in this way may have been committed.
-pub fn may_have_applied(status: &Status) -> bool {
+pub fn may_have_applied(request: &dyn Any, status: &Status) -> bool {
+    // This method relinks blobs before it decides whether to refuse.
+    if request.is::<admin::LetUnknownGoRequest>() {
+        return true;
+    }
+
     matches!(
         status.code(),
         Code::Unavailable
@@ -98,6 +103,14 @@ fn is_dry_run(request: &dyn Any) -> bool {
 /// For calls that a command repeats with different subjects, or whose names would not be understood.
 /// A call that answers with a stream has only started when it returns.
 fn in_detail(request: &dyn Any) -> Option<String> {
+    if request.is::<admin::LetUnknownGoRequest>() {
+        return Some("relink moved blobs, then discard unknown blobs".to_owned());
+    }
+
+    if request.is::<admin::WriteInventoriesRequest>() {
+        return Some("start writing inventories".to_owned());
+    }
+
     let text = by_type!(request {
         AddRingKeyRequest => ring_key(request.number),
         AdoptBucketRequest => adoption(request),
@@ -106,7 +119,6 @@ fn in_detail(request: &dyn Any) -> Option<String> {
         ImportBucketRequest => format!("import the settings of bucket {}", bare(&request.name)),
         ImportNamedKeyRequest => named_key(request.key.as_ref()?),
         KeepBytesRequest => garbage_hold(request),
-        LetUnknownGoRequest => format!("discard up to {} unknown blob(s)", request.unknown_max?),
         LoadDatabaseRequest => format!("start loading database {}", request.name),
         MoveEvacueesRequest => format!("start moving objects to tier {}", bare(&request.to)),
         OrderCustodyRequest => migration_step(request),
@@ -144,7 +156,11 @@ pub fn tiering(request: &admin::SetTieringRequest) -> String {
     }
 
     let mode = if request.live { "live" } else { "shadow" };
-    format!("configure tiering for bucket {bucket} in {mode} mode")
+    let has_values = !request.tiers.is_empty()
+        || request.risk_millimonths > 0
+        || request.risk_nano_usd.is_some();
+    let values = if has_values { ", with the requested tiers and budget" } else { "" };
+    format!("configure tiering for bucket {bucket} in {mode} mode{values}")
 }
 
 fn adoption(request: &admin::AdoptBucketRequest) -> String {

@@ -1,5 +1,6 @@
 //! What goes over the socket, in frames that begin with their size. A connection has one call: a [`Call`],
-//! the module or nothing, and the input. The answer is its outcome, and then the output.
+//! the module or nothing, and the input. The answer is the outcome, the output if the call succeeded, and
+//! standard error. A runner of an earlier release sends no standard error.
 
 use std::io::{self, Read, Write};
 
@@ -13,6 +14,11 @@ pub const DATA_BYTES_MAX: usize = 64 << 20;
 /// A module is one request of the admin API.
 pub const MODULE_BYTES_MAX: usize = 15 << 20;
 
+/// Begins the line that a runner prints on standard error once it serves.
+pub const READY: &str = "ready";
+
+const EXCERPT_BYTES_MAX: usize = 1024;
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Call {
     pub sha256: [u8; 32],
@@ -22,11 +28,65 @@ pub struct Call {
     /// Whether to determine [`Output::is_repeatable`], which can take a second run.
     #[serde(default)]
     pub checks_repeatability: bool,
+    /// The function's environment variables.
+    #[serde(default)]
+    pub variables: Vec<(String, String)>,
+    /// The ID of the bucket whose share of the runner the call uses.
+    #[serde(default)]
+    pub bucket: u64,
 }
 
 impl Call {
     pub fn new(sha256: [u8; 32], arguments: Option<Vec<String>>, limits: Limits) -> Self {
-        Self { sha256, arguments, limits, checks_repeatability: false }
+        Self {
+            sha256,
+            arguments,
+            limits,
+            checks_repeatability: false,
+            variables: Vec::new(),
+            bucket: 0,
+        }
+    }
+
+    /// Tells the function which object is its input.
+    pub fn on_object(self, bucket: &str, key: &str, content_type: &str) -> Self {
+        let variables = [
+            ("VAULTAIRE_BUCKET", bucket),
+            ("VAULTAIRE_KEY", key),
+            ("VAULTAIRE_CONTENT_TYPE", content_type),
+        ];
+
+        // A key may contain NUL, which would end the variable.
+        let variables =
+            variables.map(|(name, value)| (name.to_owned(), value.replace('\0', "\u{fffd}")));
+        Self { variables: variables.into(), ..self }
+    }
+}
+
+#[derive(Debug)]
+pub struct Reply {
+    pub outcome: Result<Output, Failure>,
+    /// May quote the input, so it is not for clients.
+    pub stderr: Vec<u8>,
+}
+
+impl From<Failure> for Reply {
+    fn from(failure: Failure) -> Self {
+        Self { outcome: Err(failure), stderr: Vec::new() }
+    }
+}
+
+impl Reply {
+    /// The start and the end of standard error. A stack trace follows its cause, and a log precedes it.
+    pub fn stderr_excerpt(&self) -> String {
+        let stderr = self.stderr.trim_ascii();
+        if stderr.len() <= EXCERPT_BYTES_MAX {
+            return String::from_utf8_lossy(stderr).into_owned();
+        }
+
+        let start = &stderr[..EXCERPT_BYTES_MAX / 2];
+        let end = &stderr[stderr.len() - EXCERPT_BYTES_MAX / 2..];
+        format!("{} [...] {}", String::from_utf8_lossy(start), String::from_utf8_lossy(end))
     }
 }
 
@@ -70,8 +130,8 @@ pub enum Failure {
     Output,
     #[error("it crashed: {0}")]
     Trap(String),
-    /// With the first line of its standard error.
-    #[error("it ended with code {code}: {complaint:?}")]
+    /// `complaint` is the first line of standard error, which is all that earlier releases exchange.
+    #[error("it ended with code {code}")]
     Exit { code: u32, complaint: String },
 }
 

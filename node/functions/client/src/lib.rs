@@ -6,3 +6,5 @@
 
 pub mod call;
 pub mod client;
+mod child;
+mod connection;

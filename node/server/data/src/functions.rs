@@ -51,6 +51,7 @@ handlers! {
         Effect::on(&format!("{} {name}", request.bucket))
     };
     SetFunctionInputRequest => set_input, |request| Effect::on(&format!("{} {}", request.bucket, request.name));
+    CheckFunctionRequest => dry_run, reads;
     ListFunctionsRequest => list, reads;
     DeleteFunctionRequest => delete, |request| Effect::on(&format!("{} {}", request.bucket, request.name));
 }
@@ -68,6 +69,31 @@ async fn put(
     ctx: &FunctionsContext,
     request: admin::PutFunctionRequest,
 ) -> Result<admin::PutFunctionResponse, Error> {
+    let (bucket, function, module) = validated(ctx, request).await?;
+
+    let objects = &ctx.objects;
+    objects.put(&objects.make_bucket().await?, &function.module, module).await?;
+    commit(ctx, &bucket, installation(&function)).await?;
+    Ok(admin::PutFunctionResponse { function: Some(to_proto(function)) })
+}
+
+async fn dry_run(
+    ctx: &FunctionsContext,
+    request: admin::CheckFunctionRequest,
+) -> Result<admin::CheckFunctionResponse, Error> {
+    validated(ctx, request.put.unwrap_or_default()).await?;
+    Ok(admin::CheckFunctionResponse {})
+}
+
+fn installation(function: &Function) -> BucketChange {
+    BucketChange::SetFunction { name: function.name.clone(), function: Some(function.clone()) }
+}
+
+/// Returns the function and its module, which has been compiled once, or the reason to refuse them.
+async fn validated(
+    ctx: &FunctionsContext,
+    request: admin::PutFunctionRequest,
+) -> Result<(Bucket, Function, Bytes), Error> {
     let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
     let (wanted, module) = (request.function.unwrap_or_default(), Bytes::from(request.module));
     let present = all(ctx.proposer.catalog(), bucket.id).await?;
@@ -88,7 +114,7 @@ async fn put(
     let key =
         format!("{MODULES}{}/{}/{}", bucket.id, ctx.proposer.clock().now().0, hex::encode(sha256));
     let function = Function {
-        name: name.clone(),
+        name,
         module: key,
         sha256,
         content_type,
@@ -97,16 +123,13 @@ async fn put(
         public_arguments,
         input,
     };
-    let change = BucketChange::SetFunction { name, function: Some(function.clone()) };
-    ctx.control
-        .ensure_supported(&Operation::ChangeBucket { bucket: bucket.id, change: change.clone() })
-        .await?;
-    let compiled = ctx.caller.compile(&function, module.clone()).await;
+
+    let change = installation(&function);
+    ctx.control.ensure_supported(&Operation::ChangeBucket { bucket: bucket.id, change }).await?;
+
+    let compiled = ctx.caller.compile(bucket.id, &function, module.clone()).await;
     compiled.map_err(|failure| Error::Unmet(format!("function {}: {failure}", function.name)))?;
-    let objects = &ctx.objects;
-    objects.put(&objects.make_bucket().await?, &function.module, module).await?;
-    commit(ctx, &bucket, change).await?;
-    Ok(admin::PutFunctionResponse { function: Some(to_proto(function)) })
+    Ok((bucket, function, module))
 }
 
 fn chosen_input(number: i32) -> Result<Option<FunctionInput>, Error> {

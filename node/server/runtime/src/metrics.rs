@@ -1,7 +1,9 @@
 //! The node's own metrics. The router has those of requests; both are in one registry, which
 //! `http.rs` serves. Object keys and users are never labels.
 
-use std::collections::BTreeMap;
+mod seconds;
+
+use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
@@ -22,9 +24,13 @@ use vaultaire_storage::outbound::traffic::{self, Usage};
 use vaultaire_storage::space::Space;
 
 use crate::blob_counts::BlobCounts;
+use crate::metrics::seconds::Seconds;
 
 /// The prefix of every name. The router adds it by itself.
 const PREFIX: &str = "vaultaire";
+
+/// Further functions share one series, with empty names.
+const FUNCTION_SERIES_MAX: usize = 1000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct GroupLabel {
@@ -82,6 +88,19 @@ struct OutboundOutcomeLabel {
     outcome: &'static str,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct FunctionLabel {
+    bucket: String,
+    function: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct FunctionOutcomeLabel {
+    bucket: String,
+    function: String,
+    outcome: &'static str,
+}
+
 /// How a bucket is doing with a remote, in the shards that this node leads.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LinkGauges {
@@ -133,6 +152,8 @@ macro_rules! metrics {
             $($field: $kind,)*
             /// The links that have gauges.
             links: Mutex<Vec<LinkLabel>>,
+            /// The functions that have series.
+            functions: Mutex<HashSet<FunctionLabel>>,
             blob_counts: Mutex<BlobCounts>,
             /// Why tiers stay above their watermarks.
             watermark_problems: Mutex<Vec<String>>,
@@ -173,6 +194,10 @@ metrics! {
         "Events dropped because a webhook rejected them while accepting others";
     waiting_events: WebhookNumbers = "events_waiting",
         "Events awaiting delivery, in shards that this node leads";
+    function_calls: Family<FunctionOutcomeLabel, Counter> = "function_calls",
+        "Function calls, by outcome: `ok`, `exit`, `crash`, `time_limit`, `memory_limit`, `output_limit`, `busy` or `unavailable`";
+    function_duration: Family<FunctionLabel, Seconds> = "function_duration_seconds",
+        "Duration of the calls that ran, including compilation and the wait for an execution slot";
     cache_hit_bytes: Counter = "cache_hit_bytes",
         "Bytes that reads took from the read cache, or from the request of a concurrent read";
     cache_fetched_bytes: Counter = "cache_fetched_bytes",
@@ -407,6 +432,36 @@ impl Metrics {
         self.replication_crossed
             .get_or_create(&BucketLabel { bucket: bucket.to_owned() })
             .inc_by(count);
+    }
+
+    /// `duration` is `None` if the function did not run.
+    pub fn function_called(
+        &self,
+        bucket: &str,
+        function: &str,
+        outcome: &'static str,
+        duration: Option<Duration>,
+    ) {
+        let label = self.function_label(bucket, function);
+        if let Some(duration) = duration {
+            self.function_duration.get_or_create(&label).observe(duration);
+        }
+
+        let FunctionLabel { bucket, function } = label;
+        self.function_calls
+            .get_or_create(&FunctionOutcomeLabel { bucket, function, outcome })
+            .inc();
+    }
+
+    fn function_label(&self, bucket: &str, function: &str) -> FunctionLabel {
+        let label = FunctionLabel { bucket: bucket.to_owned(), function: function.to_owned() };
+        let mut known = self.functions.lock();
+        if known.len() >= FUNCTION_SERIES_MAX && !known.contains(&label) {
+            return FunctionLabel { bucket: String::new(), function: String::new() };
+        }
+
+        known.insert(label.clone());
+        label
     }
 
     /// How many quotas are nearly used up.

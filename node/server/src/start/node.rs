@@ -270,7 +270,11 @@ impl Node {
         let planner = Arc::new(Planner {
             node: engine.node,
             meter,
-            functions: Arc::new(FunctionCaller { runner, objects: objects.clone() }),
+            functions: Arc::new(FunctionCaller {
+                runner,
+                objects: objects.clone(),
+                metrics: Arc::clone(&metrics),
+            }),
             objects,
             notes: Arc::clone(&notes),
             digests: Digests {

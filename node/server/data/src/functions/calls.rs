@@ -1,16 +1,19 @@
 //! Sends calls to this node's runner, with their modules if it lacks them.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use vaultaire_cluster::error::Error;
-use vaultaire_functions_client::call::{Call, DATA_BYTES_MAX, Failure, Limits, Output};
+use vaultaire_functions_client::call::{Call, DATA_BYTES_MAX, Failure, Limits, Output, Reply};
 use vaultaire_functions_client::client::Runner;
 use vaultaire_learner::policies::own_rule::RuleProgram;
-use vaultaire_proto::BucketId;
-use vaultaire_proto::row::function::Function;
-use vaultaire_router::functions::{self, FailureKind, Functions, Invocation};
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::function::{Function, PLACEMENT};
+use vaultaire_proto::{BucketId, BucketName};
+use vaultaire_router::functions::{self, Functions, Invocation};
+use vaultaire_runtime::metrics::Metrics;
 
 use crate::accesses::objects::{InternalBucket, parse_key};
 
@@ -20,10 +23,14 @@ const _: () = assert!(functions::DATA_BYTES_MAX == DATA_BYTES_MAX);
 /// A plan can wait for readers. The runner lets each attempt wait for some seconds.
 const RULE_ATTEMPTS_MAX: usize = 24;
 
+const BUSY: &str = "busy";
+const UNAVAILABLE: &str = "unavailable";
+
 #[derive(Debug)]
 pub struct FunctionCaller {
     pub runner: Arc<Runner>,
     pub objects: InternalBucket,
+    pub metrics: Arc<Metrics>,
 }
 
 /// A function as the learner asks it, from threads that may block.
@@ -33,20 +40,33 @@ pub struct PlacementRule {
     pub call: Call,
     /// A module that cannot be read fails only the plan of its bucket.
     pub module: Result<Bytes, Failure>,
+    /// None: the rule runs outside a node.
+    pub counted_in: Option<(Arc<Metrics>, BucketName)>,
 }
 
 impl FunctionCaller {
-    pub async fn compile(&self, function: &Function, module: Bytes) -> Result<(), Failure> {
-        self.send(call_of(function, None), Some(module), Bytes::new()).await.map(drop)
+    pub async fn compile(
+        &self,
+        bucket: BucketId,
+        function: &Function,
+        module: Bytes,
+    ) -> Result<(), Failure> {
+        let call = call_of(bucket, function, None);
+        self.send(call, Some(module), Bytes::new()).await.outcome.map(drop)
     }
 
-    pub async fn rule_of(&self, bucket: BucketId) -> Result<Option<Arc<dyn RuleProgram>>, Error> {
-        let Some(function) = &super::placement(self.objects.proposer.catalog(), bucket).await?
+    pub async fn rule_of(&self, bucket: &Bucket) -> Result<Option<Arc<dyn RuleProgram>>, Error> {
+        let Some(function) = &super::placement(self.objects.proposer.catalog(), bucket.id).await?
         else {
             return Ok(None);
         };
-        let (runner, call) = (Arc::clone(&self.runner), call_of(function, Some(Vec::new())));
-        Ok(Some(Arc::new(PlacementRule { runner, call, module: self.module(function).await })))
+
+        Ok(Some(Arc::new(PlacementRule {
+            runner: Arc::clone(&self.runner),
+            call: call_of(bucket.id, function, Some(Vec::new())),
+            module: self.module(function).await,
+            counted_in: Some((Arc::clone(&self.metrics), bucket.name.clone())),
+        })))
     }
 
     async fn module(&self, function: &Function) -> Result<Bytes, Failure> {
@@ -63,16 +83,24 @@ impl FunctionCaller {
             .map_err(|error| Failure::Unavailable(format!("its module cannot be read: {error}")))
     }
 
-    async fn send(
-        &self,
-        call: Call,
-        module: Option<Bytes>,
-        input: Bytes,
-    ) -> Result<Output, Failure> {
+    /// Reads the module only if the runner lacks it.
+    async fn invoke(&self, function: &Function, call: Call, input: Bytes) -> Reply {
+        let reply = self.send(call.clone(), None, input.clone()).await;
+        if reply.outcome != Err(Failure::UnknownModule) {
+            return reply;
+        }
+
+        match self.module(function).await {
+            Ok(module) => self.send(call, Some(module), input).await,
+            Err(failure) => failure.into(),
+        }
+    }
+
+    async fn send(&self, call: Call, module: Option<Bytes>, input: Bytes) -> Reply {
         let runner = Arc::clone(&self.runner);
         let sent =
             tokio::task::spawn_blocking(move || runner.call(&call, module.as_deref(), &input));
-        sent.await.map_err(|error| Failure::Unavailable(error.to_string()))?
+        sent.await.unwrap_or_else(|error| Failure::Unavailable(error.to_string()).into())
     }
 }
 
@@ -80,56 +108,110 @@ impl Functions for FunctionCaller {
     fn run<'call>(
         &'call self,
         function: &'call Function,
-        Invocation { arguments, input, checks_repeatability }: Invocation,
+        invocation: Invocation,
     ) -> BoxFuture<'call, Result<functions::Output, functions::Failure>> {
-        let call = Call { checks_repeatability, ..call_of(function, Some(arguments)) };
-        Box::pin(async move {
-            let outcome = match self.send(call.clone(), None, input.clone()).await {
-                Err(Failure::UnknownModule) => {
-                    let module = self.module(function).await.map_err(for_router)?;
-                    self.send(call, Some(module), input).await
-                }
-                outcome => outcome,
-            };
+        let Invocation {
+            bucket,
+            bucket_name,
+            key,
+            content_type,
+            arguments,
+            input,
+            checks_repeatability,
+        } = invocation;
+        let call = Call { checks_repeatability, ..call_of(bucket, function, Some(arguments)) };
+        let call = call.on_object(bucket_name.as_str(), key.as_str(), &content_type);
 
-            let Output { bytes, is_repeatable } = outcome.map_err(for_router)?;
+        Box::pin(async move {
+            let began = Instant::now();
+            let reply = self.invoke(function, call, input).await;
+            count(&self.metrics, &bucket_name, &function.name, &reply, began);
+            log(&bucket_name, key.as_str(), &function.name, &reply);
+
+            let Output { bytes, is_repeatable } = reply.outcome.map_err(for_router)?;
             Ok(functions::Output { bytes, is_repeatable })
         })
+    }
+
+    fn count_busy(&self, bucket: &BucketName, function: &Function) {
+        self.metrics.function_called(bucket.as_str(), &function.name, BUSY, None);
+    }
+}
+
+impl PlacementRule {
+    fn attempt(&self, input: &[u8]) -> Reply {
+        let began = Instant::now();
+        let reply = match &self.module {
+            Ok(module) => self.runner.call(&self.call, Some(module), input),
+            Err(failure) => failure.clone().into(),
+        };
+
+        if let Some((metrics, bucket)) = &self.counted_in {
+            count(metrics, bucket, PLACEMENT, &reply, began);
+        }
+        reply
     }
 }
 
 impl RuleProgram for PlacementRule {
     fn run(&self, input: &[u8]) -> Result<Vec<u8>, String> {
-        let attempts = std::iter::repeat_with(|| {
-            self.runner
-                .call(&self.call, Some(&self.module.clone()?), input)
-                .map(|output| output.bytes)
-        });
-        let outcome =
-            attempts.take(RULE_ATTEMPTS_MAX).find(|outcome| *outcome != Err(Failure::Busy));
-        outcome.unwrap_or(Err(Failure::Busy)).map_err(|failure| failure.to_string())
+        let mut attempts = (0..RULE_ATTEMPTS_MAX).map(|_| self.attempt(input));
+        let reply = attempts.find(|reply| reply.outcome != Err(Failure::Busy));
+        let reply = reply.unwrap_or_else(|| Failure::Busy.into());
+
+        let stderr = reply.stderr_excerpt();
+        reply.outcome.map(|output| output.bytes).map_err(|failure| match stderr.as_str() {
+            "" => failure.to_string(),
+            _ => format!("{failure}: {stderr:?}"),
+        })
     }
 }
 
-fn call_of(function: &Function, arguments: Option<Vec<String>>) -> Call {
+fn call_of(bucket: BucketId, function: &Function, arguments: Option<Vec<String>>) -> Call {
     let limits = Limits { memory_bytes: function.memory_bytes_max, time_ms: function.time_ms_max };
-    Call::new(function.sha256, arguments, limits)
+    Call { bucket: bucket.0, ..Call::new(function.sha256, arguments, limits) }
+}
+
+fn count(metrics: &Metrics, bucket: &BucketName, function: &str, reply: &Reply, began: Instant) {
+    let outcome = match &reply.outcome {
+        Ok(_) => "ok",
+        Err(Failure::Exit { .. }) => "exit",
+        Err(Failure::Trap(_) | Failure::Invalid(_)) => "crash",
+        Err(Failure::Time(_)) => "time_limit",
+        Err(Failure::Memory(_)) => "memory_limit",
+        Err(Failure::Output) => "output_limit",
+        Err(Failure::Busy) => BUSY,
+        Err(Failure::Unavailable(_) | Failure::UnknownModule) => UNAVAILABLE,
+    };
+
+    let has_run = ![BUSY, UNAVAILABLE].contains(&outcome);
+    metrics.function_called(bucket.as_str(), function, outcome, has_run.then(|| began.elapsed()));
+}
+
+/// Standard error may quote the object, so only the log has it.
+fn log(bucket: &BucketName, key: &str, function: &str, reply: &Reply) {
+    let stderr = reply.stderr_excerpt();
+
+    match &reply.outcome {
+        Err(failure) => {
+            tracing::warn!(%bucket, key, function, %failure, stderr, "a function call failed");
+        }
+        Ok(_) if stderr.is_empty() => {}
+        Ok(_) => {
+            tracing::debug!(%bucket, key, function, stderr, "a function wrote to standard error")
+        }
+    }
 }
 
 fn for_router(failure: Failure) -> functions::Failure {
-    let detail = failure.to_string();
-    let kind = match failure {
-        Failure::Busy => FailureKind::Busy,
-        Failure::Unavailable(_) | Failure::UnknownModule => FailureKind::Unavailable,
-        // The function's standard error may quote the object, so the client sees only the code.
-        Failure::Exit { code, .. } => {
-            FailureKind::Failed { reason: format!("it ended with code {code}") }
-        }
-        Failure::Invalid(_)
+    match failure {
+        Failure::Busy => functions::Failure::Busy,
+        Failure::Unavailable(_) | Failure::UnknownModule => functions::Failure::Unavailable,
+        Failure::Exit { .. }
+        | Failure::Invalid(_)
         | Failure::Time(_)
         | Failure::Memory(_)
         | Failure::Output
-        | Failure::Trap(_) => FailureKind::Failed { reason: detail.clone() },
-    };
-    functions::Failure { kind, detail }
+        | Failure::Trap(_) => functions::Failure::Failed { reason: failure.to_string() },
+    }
 }

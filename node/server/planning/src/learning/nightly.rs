@@ -189,7 +189,7 @@ impl NightlyPlan<'_> {
                 past_copies,
                 packed_since_s: packed_since.unwrap_or_default().0 / 1000,
                 sharding: Some(Sharding { bucket: bucket.id, shards }),
-                own_rule: self.planner.functions.rule_of(bucket.id).await?,
+                own_rule: self.planner.functions.rule_of(bucket).await?,
                 in_place: None,
             };
             rules.insert(bucket.name.to_string(), of_one);

@@ -20,6 +20,8 @@ pub trait Method: Message + Default + 'static {
 
 /// On the wire, a single message is a stream of one.
 pub trait Answer: Sized + Send {
+    const IS_STREAM: bool;
+
     fn into_messages(self) -> Answers<Bytes>;
     fn from_messages(messages: Answers<Bytes>)
     -> impl Future<Output = Result<Self, Status>> + Send;
@@ -46,6 +48,8 @@ impl<T: 'static> Answers<T> {
 }
 
 impl<T: Message + Default + 'static> Answer for Answers<T> {
+    const IS_STREAM: bool = true;
+
     fn into_messages(self) -> Answers<Bytes> {
         self.map(|message| encode(&message))
     }
@@ -56,6 +60,8 @@ impl<T: Message + Default + 'static> Answer for Answers<T> {
 }
 
 impl<T: Message + Default> Answer for T {
+    const IS_STREAM: bool = false;
+
     fn into_messages(self) -> Answers<Bytes> {
         Answers(stream::iter([Ok(encode(&self))]).boxed())
     }

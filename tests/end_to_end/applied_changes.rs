@@ -127,9 +127,9 @@ fn a_live_bucket_enters_shadow_mode_before_its_rule_changes() {
     let ended = with_full_stdout(&scene.0.node(1).data_dir, &line);
 
     let steps = format!(
-        "  applied: configure tiering for bucket {BUCKET} in shadow mode\n  \
+        "  applied: configure tiering for bucket {BUCKET} in shadow mode, with the requested tiers and budget\n  \
          applied: install function placement\n  \
-         applied: configure tiering for bucket {BUCKET} in live mode\n"
+         applied: configure tiering for bucket {BUCKET} in live mode, with the requested tiers and budget\n"
     );
     ended.refused(1, &[&steps]);
 }
