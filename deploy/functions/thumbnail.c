@@ -12,7 +12,9 @@
 #define STB_IMAGE_WRITE_IMPLEMENTATION
 #include "stb_image_write.h"
 
-enum { CHANNELS = 3, QUALITY = 85, SIDE_MAX = 4096, FIRST_BUFFER_BYTES = 1 << 20 };
+enum { CHANNELS = 3, QUALITY = 85, SIDE_MAX = 4096, WHITE = 255 };
+enum { FIRST_BUFFER_BYTES = 1 << 20, INPUT_BYTES_MAX = 64 << 20 };
+enum { PNG_SIGNATURE_BYTES = 8, CHUNK_FRAME_BYTES = 12 };
 enum { MARKER = 0xff, START_OF_IMAGE = 0xd8, START_OF_SCAN = 0xda, APP1 = 0xe1 };
 enum { ORIENTATION_TAG = 0x0112, ENTRY_BYTES = 12, UPRIGHT = 1, ORIENTATION_MAX = 8 };
 
@@ -32,15 +34,16 @@ static void fail(const char *why) {
 }
 
 // Standard input cannot seek, which stb does to skip metadata.
+// The buffer grows in few steps, because the memory of former buffers counts against the limit.
 static struct bytes read_input(void) {
     struct bytes input = {NULL, 0};
 
-    for (size_t capacity = FIRST_BUFFER_BYTES;; capacity *= 2) {
+    for (size_t capacity = FIRST_BUFFER_BYTES;; capacity *= 8) {
         input.data = realloc(input.data, capacity);
         if (!input.data) fail("out of memory");
 
         input.size += fread(input.data + input.size, 1, capacity - input.size, stdin);
-        if (input.size < capacity) return input;
+        if (input.size < capacity || capacity >= INPUT_BYTES_MAX) return input;
     }
 }
 
@@ -54,11 +57,19 @@ static size_t number_at(struct bytes from, size_t offset, size_t length, bool is
     return number;
 }
 
-// The TIFF structure in a JPEG's EXIF segment. It is empty if the file has none.
-static struct bytes find_exif(struct bytes file) {
-    struct bytes none = {NULL, 0};
-    if (file.size < 2 || file.data[0] != MARKER || file.data[1] != START_OF_IMAGE) return none;
+static struct bytes exif_of_png(struct bytes file) {
+    size_t offset = PNG_SIGNATURE_BYTES;
+    while (offset + CHUNK_FRAME_BYTES <= file.size) {
+        size_t length = number_at(file, offset, 4, true);
+        if (length > file.size - offset - CHUNK_FRAME_BYTES) break;
 
+        if (memcmp(file.data + offset + 4, "eXIf", 4) == 0) return (struct bytes){file.data + offset + 8, length};
+        offset += CHUNK_FRAME_BYTES + length;
+    }
+    return (struct bytes){NULL, 0};
+}
+
+static struct bytes exif_of_jpeg(struct bytes file) {
     size_t offset = 2;
     while (offset + 4 <= file.size && file.data[offset] == MARKER) {
         int kind = file.data[offset + 1];
@@ -74,11 +85,12 @@ static struct bytes find_exif(struct bytes file) {
         if (kind == APP1 && length >= 8 && memcmp(content, "Exif\0", 6) == 0) return (struct bytes){content + 6, length - 8};
         offset += 2 + length;
     }
-    return none;
+    return (struct bytes){NULL, 0};
 }
 
 static int orientation_of(struct bytes file) {
-    struct bytes exif = find_exif(file);
+    bool is_jpeg = number_at(file, 0, 2, true) == (MARKER << 8 | START_OF_IMAGE);
+    struct bytes exif = is_jpeg ? exif_of_jpeg(file) : exif_of_png(file);
     bool is_big_endian = number_at(exif, 0, 1, true) == 'M';
     size_t directory = number_at(exif, 4, 4, is_big_endian);
     size_t entries = number_at(exif, directory, 2, is_big_endian);
@@ -91,6 +103,23 @@ static int orientation_of(struct bytes file) {
         if (orientation >= UPRIGHT && orientation <= ORIENTATION_MAX) return orientation;
     }
     return UPRIGHT;
+}
+
+// JPEG has no transparency, so transparent pixels are blended with white.
+static struct picture decoded(struct bytes file) {
+    struct picture picture;
+    bool is_png = number_at(file, 1, 3, true) == ('P' << 16 | 'N' << 8 | 'G');
+    picture.pixels = stbi_load_from_memory(file.data, file.size, &picture.width, &picture.height, NULL, CHANNELS + is_png);
+    if (!picture.pixels) fail(stbi_failure_reason());
+    if (!is_png) return picture;
+
+    for (size_t index = 0; index < (size_t)picture.width * picture.height; index++) {
+        unsigned char *from = picture.pixels + index * (CHANNELS + 1);
+        int alpha = from[CHANNELS];
+        for (int channel = 0; channel < CHANNELS; channel++)
+            picture.pixels[index * CHANNELS + channel] = (from[channel] * alpha + WHITE * (WHITE - alpha)) / WHITE;
+    }
+    return picture;
 }
 
 static struct picture new_picture(int width, int height) {
@@ -160,10 +189,7 @@ int main(int count, char **arguments) {
     if (side < 1 || side > SIDE_MAX) fail("give the longer side in pixels, up to 4096");
 
     struct bytes file = read_input();
-    struct picture large;
-    large.pixels = stbi_load_from_memory(file.data, file.size, &large.width, &large.height, NULL, CHANNELS);
-    if (!large.pixels) fail(stbi_failure_reason());
-
+    struct picture large = decoded(file);
     struct picture small = shrunk(large, side);
     stbi_image_free(large.pixels);
 

@@ -14,7 +14,7 @@ import tools
 from case import equal, put, refused
 from cluster import REGION
 from functions import compiled, presigned
-from harness import check
+from harness import MIB, check
 from transforms import install, through
 
 MANUAL = (pathlib.Path(__file__).resolve().parents[3] / "deploy/manual/guides/functions.md").read_text()
@@ -88,15 +88,15 @@ def sdk_recipes(case):
     equal(subprocess.check_output(line, input=b""), b"[1] b k t", "the variables of a local test")
 
 
-def photo(size, orientation, endian="<", **options):
-    """A JPEG with a different colour in each corner."""
+def photo(size, orientation, endian="<", kind="JPEG", **options):
+    """A picture with a different colour in each corner."""
     corners = Image.frombytes("RGB", (2, 2), bytes([255, 0, 0, 0, 255, 0, 0, 0, 255, 255, 255, 255]))
     exif = Image.Exif()
     exif.endian = endian
     exif[ORIENTATION_TAG] = orientation
 
     file = io.BytesIO()
-    corners.resize(size, Image.Resampling.NEAREST).save(file, "JPEG", exif=exif, **options)
+    corners.resize(size, Image.Resampling.NEAREST).save(file, kind, exif=exif, **options)
     return file.getvalue()
 
 
@@ -114,8 +114,9 @@ def photos(case):
         return Image.open(io.BytesIO(body))
 
     contents = [photo((640, 480), orientation, endian) for orientation in range(1, 9) for endian in "<>"]
-    # A progressive JPEG without chroma subsampling needs the most memory.
-    contents.append(photo((8064, 6048), 6, progressive=True, subsampling=0))
+    # A progressive JPEG without chroma subsampling needs the most memory, and so does the largest file.
+    contents.append(photo((8064, 6048), 6, progressive=True, subsampling=0).ljust(64 * MIB, b"\0"))
+    contents.append(photo((640, 480), 6, kind="PNG"))
 
     for place, content in enumerate(contents):
         expected = Image.open(io.BytesIO(content))
@@ -129,3 +130,7 @@ def photos(case):
 
     damaged = photo((640, 480), 6).replace(b"II*\0\x08\0\0\0", b"II*\0\xfe\xff\xff\xff")
     equal(thumbnail_of(damaged).size, (320, 240), "a photo with damaged EXIF data")
+
+    transparent = io.BytesIO()
+    Image.new("RGBA", (8, 8), (0, 0, 0, 0)).save(transparent, "PNG")
+    equal(thumbnail_of(transparent.getvalue()).getpixel((0, 0)), (255, 255, 255), "a transparent pixel")
