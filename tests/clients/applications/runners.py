@@ -113,6 +113,8 @@ def runner_replacement(case):
         check(get(here, "a?x-function=redact").content == b"*" * MIB, "the call failed")
         check(not os.path.exists(f"/proc/{former}"), "the former runner still exists")
 
+    check("vaultaire_function_runner_restarts_total 3\n" in metrics(here), "the replacements are not counted")
+
     socket = pathlib.Path(case.folder, "socket")
     program = pathlib.Path(here.binary).with_name("vaultaire-functions")
     service = subprocess.Popen([program, "--socket", socket], stderr=subprocess.DEVNULL)

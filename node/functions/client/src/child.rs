@@ -67,8 +67,12 @@ impl ChildRunner {
         &self.socket
     }
 
-    pub fn has_ended(&mut self) -> bool {
-        !matches!(self.process.try_wait(), Ok(None))
+    /// How the runner has ended. None: it is running.
+    pub fn ending(&mut self) -> Option<String> {
+        match self.process.try_wait() {
+            Ok(status) => status.map(|status| format!("{PROGRAM} ended with {status}")),
+            Err(error) => Some(format!("{PROGRAM} cannot be observed: {error}")),
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Calls a runner: one that somebody else has started, or a child of this process. Everything here blocks.
 
+use std::fmt::Debug;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -9,16 +10,22 @@ use crate::call::{Call, Failure, Reply};
 use crate::child::{ChildRunner, PROGRAM};
 use crate::connection::{self, ExchangeError};
 
+/// Is told why a child runner was replaced.
+pub trait Observer: Debug + Send + Sync {
+    fn runner_replaced(&self, cause: &str);
+}
+
 #[derive(Debug, Default)]
 pub struct Runner {
     /// None: a child is started for the first call, and replaced when it becomes unreachable.
     socket: Option<PathBuf>,
     child: Mutex<Option<ChildRunner>>,
+    observer: Option<Box<dyn Observer>>,
 }
 
 impl Runner {
-    pub fn new(socket: Option<PathBuf>) -> Self {
-        Self { socket, ..Self::default() }
+    pub fn new(socket: Option<PathBuf>, observer: impl Observer + 'static) -> Self {
+        Self { socket, child: Mutex::default(), observer: Some(Box::new(observer)) }
     }
 
     /// A runner keeps the modules that it was sent last.
@@ -42,21 +49,31 @@ impl Runner {
         exchange: impl Fn(&Path) -> Result<Reply, ExchangeError>,
     ) -> Result<Reply, String> {
         let socket = self.child_socket(None)?;
-        match exchange(&socket) {
-            Err(ExchangeError::Unreachable(_)) => {}
+        let error = match exchange(&socket) {
+            Err(error @ ExchangeError::Unreachable(_)) => error,
             answered => return answered.map_err(|error| no_answer(&socket, &error)),
-        }
+        };
 
-        let socket = self.child_socket(Some(&socket))?;
+        let socket = self.child_socket(Some((&socket, &error)))?;
         exchange(&socket).map_err(|error| no_answer(&socket, &error))
     }
 
     /// Concurrent calls may report the same `unreachable` socket. Only the first replaces the child.
-    fn child_socket(&self, unreachable: Option<&Path>) -> Result<PathBuf, String> {
+    fn child_socket(
+        &self,
+        unreachable: Option<(&Path, &ExchangeError)>,
+    ) -> Result<PathBuf, String> {
         let not_started = |error: io::Error| format!("{PROGRAM} cannot be started: {error}");
 
         let mut child = self.child.lock();
-        child.take_if(|child| child.has_ended() || Some(child.socket()) == unreachable);
+        let fault = child.as_mut().and_then(|child| {
+            let own = unreachable.filter(|(socket, _)| *socket == child.socket());
+            child.ending().or(own.map(|(socket, error)| no_answer(socket, error)))
+        });
+        if let Some(cause) = fault {
+            *child = None;
+            self.observer.iter().for_each(|observer| observer.runner_replaced(&cause));
+        }
 
         let running = match child.take() {
             Some(running) => running,

@@ -198,6 +198,8 @@ metrics! {
         "Function calls, by outcome: `ok`, `exit`, `crash`, `time_limit`, `memory_limit`, `output_limit`, `busy` or `unavailable`";
     function_duration: Family<FunctionLabel, Seconds> = "function_duration_seconds",
         "Duration of the calls that ran, including compilation and the wait for an execution slot";
+    function_runner_restarts: Counter = "function_runner_restarts",
+        "Function runners that this node replaced because they ended or did not answer";
     cache_hit_bytes: Counter = "cache_hit_bytes",
         "Bytes that reads took from the read cache, or from the request of a concurrent read";
     cache_fetched_bytes: Counter = "cache_fetched_bytes",
@@ -451,6 +453,10 @@ impl Metrics {
         self.function_calls
             .get_or_create(&FunctionOutcomeLabel { bucket, function, outcome })
             .inc();
+    }
+
+    pub fn function_runner_replaced(&self) {
+        self.function_runner_restarts.inc();
     }
 
     fn function_label(&self, bucket: &str, function: &str) -> FunctionLabel {

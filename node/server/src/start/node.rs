@@ -20,7 +20,7 @@ use vaultaire_cluster::raft::startup;
 use vaultaire_data::accesses::digests::Digests;
 use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_data::accesses::writer::{self, AccessLogWriter, NodeRun};
-use vaultaire_data::functions::calls::FunctionCaller;
+use vaultaire_data::functions::calls::{FunctionCaller, RunnerObserver};
 use vaultaire_data::region_clients::RegionClients;
 use vaultaire_data::verify::compare::Comparer;
 use vaultaire_functions_client::client::Runner;
@@ -261,7 +261,8 @@ impl Node {
         if let Some(every) = settings.access_log {
             self.store_access_log(&engine, &metrics, (&notes, &objects), every);
         }
-        let runner = Arc::new(Runner::new(settings.functions_socket.clone()));
+        let observer = RunnerObserver(Arc::clone(&metrics));
+        let runner = Arc::new(Runner::new(settings.functions_socket.clone(), observer));
         let run = NodeRun { node: engine.node, incarnation: engine.incarnation };
         let meter =
             StoreMeter::new(objects.clone(), Arc::clone(&metrics), run, self.data_dir.path());

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use vaultaire_cluster::error::Error;
 use vaultaire_functions_client::call::{Call, DATA_BYTES_MAX, Failure, Limits, Output, Reply};
-use vaultaire_functions_client::client::Runner;
+use vaultaire_functions_client::client::{Observer, Runner};
 use vaultaire_learner::policies::own_rule::RuleProgram;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::function::{Function, PLACEMENT};
@@ -42,6 +42,17 @@ pub struct PlacementRule {
     pub module: Result<Bytes, Failure>,
     /// None: the rule runs outside a node.
     pub counted_in: Option<(Arc<Metrics>, BucketName)>,
+}
+
+/// Logs and counts the replacements of this node's runner.
+#[derive(Debug)]
+pub struct RunnerObserver(pub Arc<Metrics>);
+
+impl Observer for RunnerObserver {
+    fn runner_replaced(&self, cause: &str) {
+        tracing::warn!(cause, "replacing the function runner");
+        self.0.function_runner_replaced();
+    }
 }
 
 impl FunctionCaller {
