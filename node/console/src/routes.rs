@@ -56,6 +56,10 @@ routes! {
     Program {
         GET  "/graphql" ask::endpoint::serve;
         POST "/graphql" ask::endpoint::serve;
+        PUT "/graphql" ask::endpoint::refuse_method;
+        PATCH "/graphql" ask::endpoint::refuse_method;
+        DELETE "/graphql" ask::endpoint::refuse_method;
+        OPTIONS "/graphql" ask::endpoint::refuse_method;
     }
     Open {
         GET  "/sign-in" session::show;

@@ -125,6 +125,9 @@ def get_requests(case):
     status, _, headers = send(region, "GET", {"query": "mutation { __typename }"})
     equal((status, headers["allow"]), (405, "POST"), "a mutation")
 
+    status, _, headers = send(region, "PUT", VALID)
+    equal((status, headers["allow"]), (405, "GET, POST"), "another method")
+
     for parameters in ({}, {**VALID, "variables": "[]"}, {**VALID, "extensions": "{"}):
         equal(summary(region, "GET", parameters), (400, JSON, ["errors"]), parameters)
 

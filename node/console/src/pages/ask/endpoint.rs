@@ -51,6 +51,15 @@ pub async fn serve(request: &PageRequest) -> Outcome {
     Ok(reply)
 }
 
+pub async fn refuse_method(_: &PageRequest) -> Outcome {
+    let body = json!({ "errors": [{ "message": "Send a query with GET or POST." }] }).to_string();
+
+    let mut reply = frame::with_status(StatusCode::METHOD_NOT_ALLOWED, frame::plain(body));
+    set_header(&mut reply, "content-type", MediaType::Json.content_type());
+    set_header(&mut reply, "allow", "GET, POST");
+    Ok(reply)
+}
+
 async fn execute(request: &PageRequest, media_type: MediaType) -> Outcome<Answer> {
     // This precedes authentication, so that it also reaches somebody who opens the address in a browser.
     if !cfg!(feature = "graphql") {
@@ -58,7 +67,8 @@ async fn execute(request: &PageRequest, media_type: MediaType) -> Outcome<Answer
     }
 
     let is_post = request.head.method == Method::POST;
-    if is_post && !request.header("content-type").starts_with("application/json") {
+    let content_type = request.header("content-type").to_ascii_lowercase();
+    if is_post && !content_type.starts_with("application/json") {
         return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, EXPECTED_BODY));
     }
 
