@@ -1,7 +1,12 @@
 //! A refused command changes nothing, and a command that fails after a change says what it applied.
 
+use std::io::Write;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::process::Stdio;
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use vaultaire_tests::cluster::{BUCKET, Cluster};
 use vaultaire_tests::server::{Options, Server};
@@ -172,4 +177,29 @@ fn a_corrupt_named_key_is_refused_before_any_key_is_imported() {
     let corrupt = scene.file("corrupt.json", export.to_string().as_bytes());
 
     scene.refuses(&["encryption", "import", &corrupt], "no key was imported");
+}
+
+#[test]
+fn an_interrupted_command_names_its_changes() {
+    let scene = Scene::start();
+    let data_dir = &scene.0.node(1).data_dir;
+
+    // A full socket that nobody reads blocks the command when it prints its result.
+    let (stdout, _unread) = UnixStream::pair().expect("a socket pair");
+    stdout.set_nonblocking(true).expect("a socket");
+    while (&stdout).write(&[0; 4096]).is_ok() {}
+    stdout.set_nonblocking(false).expect("a socket");
+
+    let mut command = vaultaire(&["bucket", "create", "interrupted"]);
+    command.arg("--data-dir").arg(data_dir).stdout(OwnedFd::from(stdout)).stderr(Stdio::piped());
+    let child = command.spawn().expect("the program");
+
+    let is_created = || scene.0.run_cli(1, &["bucket", "list"]).to_string().contains("interrupted");
+    assert!((0..1000).any(|_| is_created()));
+    kill_process(Pid::from_child(&child), Signal::INT).expect("the process can be signalled");
+
+    let ended = child.wait_with_output().expect("the program");
+    let stderr = String::from_utf8_lossy(&ended.stderr);
+    assert_eq!(ended.status.code(), Some(130), "{stderr}");
+    assert!(stderr.contains(": create bucket"), "{stderr}");
 }

@@ -2,14 +2,22 @@
 //!
 //! The admin client records every call that changes something, so a command needs no code for that.
 //! A command adds only what the client cannot know: the files that it wrote, and the steps that an
-//! error prevented. `main` prints the report below the error.
+//! error prevented. `main` prints the report below the error, and `interruption` after a signal.
 //!
 //! The record is global because a process runs one command, which may open many connections.
 
+mod interruption;
+
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 const DEFAULT_ADVICE: &str =
     "applied changes stay in effect; review them before you repeat the command";
+
+const UNCERTAIN_ADVICE: &str = "check the current state before you repeat the command";
+
+/// Signals keep their default effect until there is something to report.
+static AWAITS_FIRST_CHANGE: AtomicBool = AtomicBool::new(false);
 
 static RECORD: Mutex<Record> = Mutex::new(Record::new());
 
@@ -25,11 +33,45 @@ struct Record {
 /// Records a change that is in effect.
 pub fn record(change: String) {
     lock().add(change);
+    watch_signals();
 }
 
-/// Records a change that was sent, but neither confirmed nor refused.
-pub fn record_uncertain(change: String) {
-    lock().add_uncertain(change);
+/// A change that has been sent. Its outcome is unknown unless it is confirmed or refused.
+#[derive(Clone)]
+pub struct SentChange {
+    change: String,
+    /// The refusal of a retry says nothing about the attempt before it.
+    is_first_attempt: bool,
+}
+
+impl SentChange {
+    pub fn new(change: String) -> Self {
+        let is_first_attempt = lock().add_uncertain(change.clone());
+        watch_signals();
+        Self { change, is_first_attempt }
+    }
+
+    pub fn confirm(self) {
+        record(self.change);
+    }
+
+    pub fn withdraw(self) {
+        if self.is_first_attempt {
+            lock().uncertain.retain(|other| *other != self.change);
+        }
+    }
+}
+
+/// For a command without signal handlers of its own.
+pub fn report_on_interruption() {
+    AWAITS_FIRST_CHANGE.store(true, Ordering::Relaxed);
+}
+
+fn watch_signals() {
+    if AWAITS_FIRST_CHANGE.swap(false, Ordering::Relaxed) {
+        // Without the handlers, a signal still ends the command.
+        let _ = interruption::watch(report);
+    }
 }
 
 /// Names the steps that an error prevented, and what the operator should do next.
@@ -67,10 +109,13 @@ impl Record {
         self.applied.push(change);
     }
 
-    fn add_uncertain(&mut self, change: String) {
-        if !self.uncertain.contains(&change) {
+    /// Returns whether the change is new.
+    fn add_uncertain(&mut self, change: String) -> bool {
+        let is_new = !self.uncertain.contains(&change);
+        if is_new {
             self.uncertain.push(change);
         }
+        is_new
     }
 
     fn report(&self) -> Option<String> {
@@ -78,17 +123,21 @@ impl Record {
             return None;
         }
 
+        let mut remaining = self.remaining.clone();
+        remaining.retain(|step| !self.uncertain.contains(step));
+
         let sections = [
             ("applied", &self.applied),
             ("outcome unknown", &self.uncertain),
-            ("not completed", &self.remaining),
+            ("not completed", &remaining),
         ];
         let mut lines = Vec::new();
         for (label, changes) in sections {
             lines.extend(changes.iter().map(|change| format!("  {label}: {change}")));
         }
 
-        lines.push(format!("  next: {}", self.advice.as_deref().unwrap_or(DEFAULT_ADVICE)));
+        let default = if self.applied.is_empty() { UNCERTAIN_ADVICE } else { DEFAULT_ADVICE };
+        lines.push(format!("  next: {}", self.advice.as_deref().unwrap_or(default)));
         Some(lines.join("\n"))
     }
 }

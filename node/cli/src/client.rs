@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::{Args, Subcommand};
-use futures::TryStreamExt;
+use futures::StreamExt;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -25,7 +25,7 @@ use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::conditions::{IDEMPOTENCY_KEY, IF_MATCH};
 use vaultaire_runtime::grpc::method::{Answer, Answers, Method, RawCodec, encode};
 
-use crate::applied;
+use crate::applied::SentChange;
 
 const CONNECT_MAX: Duration = Duration::from_secs(3);
 
@@ -112,31 +112,31 @@ impl Client {
             return self.exchange(request, None).await;
         };
 
-        // A stream can still be refused after it has opened. Its first message confirms the start.
-        let outcome = self.exchange(request, M::Answer::IS_STREAM.then(|| change.clone())).await;
+        // A stream can still be refused after it has opened, so its first item settles the change.
+        let sent = SentChange::new(change);
+        let outcome = self.exchange(request, M::Answer::IS_STREAM.then(|| sent.clone())).await;
+
         match &outcome {
-            Ok(_) if M::Answer::IS_STREAM => applied::record_uncertain(change),
-            Ok(response) if !changes::is_refusal(response.get_ref()) => applied::record(change),
-            Err(status) if changes::may_have_applied(request, status) => {
-                applied::record_uncertain(change);
-            }
-            Ok(_) | Err(_) => {}
+            Ok(_) if M::Answer::IS_STREAM => {}
+            Ok(response) if changes::is_refusal(response.get_ref()) => sent.withdraw(),
+            Ok(_) => sent.confirm(),
+            Err(status) if changes::may_have_applied(status) => {}
+            Err(_) => sent.withdraw(),
         }
         outcome
     }
 
-    /// `change` is recorded when the first message arrives.
     async fn exchange<M: Method>(
         &self,
         request: &M,
-        mut change: Option<String>,
+        mut unsettled: Option<SentChange>,
     ) -> Result<Response<M::Answer>, Status> {
         let (metadata, messages, extensions) =
             self.send(M::PATH, encode(request)).await?.into_parts();
-        let messages = messages.inspect_ok(move |_| {
-            if let Some(change) = change.take() {
-                applied::record(change);
-            }
+        let messages = messages.inspect(move |item| match (unsettled.take(), item) {
+            (Some(sent), Ok(_)) => sent.confirm(),
+            (Some(sent), Err(status)) if !changes::may_have_applied(status) => sent.withdraw(),
+            _ => {}
         });
 
         let answer = M::Answer::from_messages(Answers(Box::pin(messages))).await?;

@@ -19,7 +19,7 @@ use vaultaire_runtime::grpc::names::TIERS;
 use self::manifest::{Manifest, ManifestHeader};
 use crate::applied;
 use crate::client::{Client, Target, refused};
-use crate::output::{Output, bytes, dollars};
+use crate::output::{Output, bytes, dollars, print_note};
 
 /// How long a call is repeated while nodes are restarted, and how often.
 const RETRY_FOR: Duration = Duration::from_secs(600);
@@ -259,6 +259,8 @@ impl Work {
         manifest: &mut Manifest,
         mut versions: Vec<admin::Evacuee>,
     ) -> Result<(), Error> {
+        let mut reported = String::new();
+
         while !versions.is_empty() {
             versions.truncate(BATCH);
             // The node needs no parts.
@@ -273,8 +275,10 @@ impl Work {
             manifest.note_arrived(&versions, &moved)?;
             let settled = moved.arrived.len() + moved.gone.len();
             self.bar.inc(u64::try_from(settled).unwrap_or(u64::MAX));
-            if !moved.problem.is_empty() {
-                tracing::info!(problem = moved.problem, "some versions cannot be moved yet");
+            if !moved.problem.is_empty() && moved.problem != reported {
+                let note = format!("some versions cannot be moved yet: {}", moved.problem);
+                self.bar.suspend(|| print_note(&note));
+                reported.clone_from(&moved.problem);
             }
             if settled == 0 && !moved.problem.is_empty() {
                 tokio::time::sleep(RETRY_PAUSE * 10).await;

@@ -332,6 +332,7 @@ fn run_node<F: Future<Output = Result<(), Error>>>(task: impl FnOnce() -> F) -> 
 
 /// Runs a command that asks a node and ends, on one thread.
 fn run_command(task: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {
+    applied::report_on_interruption();
     block_on(tokio::runtime::Builder::new_current_thread(), Box::pin(task))
 }
 

@@ -15,8 +15,9 @@ const QUERY_VERBS: [&str; 11] = [
     "watch",
 ];
 
-/// Queries whose verb does not identify them. Backups and exports leave only an audit record.
-const OTHER_QUERIES: [&str; 3] = ["create backup", "export users", "validate tiering"];
+/// Queries whose verb does not identify them. Backups, exports and unused codes leave only an audit record.
+const OTHER_QUERIES: [&str; 4] =
+    ["create backup", "create sign in code", "export users", "validate tiering"];
 
 /// Evaluates the first arm that has the type of the request.
 macro_rules! by_type {
@@ -50,12 +51,7 @@ pub fn is_refusal(response: &dyn Any) -> bool {
 }
 
 /// Whether a call that failed in this way may have been committed.
-pub fn may_have_applied(request: &dyn Any, status: &Status) -> bool {
-    // This method relinks blobs before it decides whether to refuse.
-    if request.is::<admin::LetUnknownGoRequest>() {
-        return true;
-    }
-
+pub fn may_have_applied(status: &Status) -> bool {
     matches!(
         status.code(),
         Code::Unavailable
@@ -104,7 +100,7 @@ fn is_dry_run(request: &dyn Any) -> bool {
 /// A call that answers with a stream has only started when it returns.
 fn in_detail(request: &dyn Any) -> Option<String> {
     if request.is::<admin::LetUnknownGoRequest>() {
-        return Some("relink moved blobs, then discard unknown blobs".to_owned());
+        return Some("discard unknown blobs".to_owned());
     }
 
     if request.is::<admin::WriteInventoriesRequest>() {
@@ -114,7 +110,8 @@ fn in_detail(request: &dyn Any) -> Option<String> {
     let text = by_type!(request {
         AddRingKeyRequest => ring_key(request.number),
         AdoptBucketRequest => adoption(request),
-        ChangeBackendRequest => format!("change the state of backend {}", bare(&request.name)),
+        ChangeBackendRequest => backend_change(request),
+        FollowBucketRequest => database_change(request),
         HandOverBucketRequest => write_block(request),
         ImportBucketRequest => format!("import the settings of bucket {}", bare(&request.name)),
         ImportNamedKeyRequest => named_key(request.key.as_ref()?),
@@ -181,6 +178,22 @@ fn migration_step(request: &admin::OrderCustodyRequest) -> String {
         admin::CustodyOrder::ReleaseBrake => format!("allow deletions at the source of {bucket}"),
         _ => format!("start finishing the migration of bucket {bucket}"),
     }
+}
+
+fn backend_change(request: &admin::ChangeBackendRequest) -> String {
+    let verb = match request.change() {
+        admin::BackendChange::Drain => "start draining",
+        admin::BackendChange::Activate => "activate",
+        admin::BackendChange::Lose => "give up",
+        admin::BackendChange::Remove => "remove",
+        admin::BackendChange::Unspecified => "change",
+    };
+    format!("{verb} backend {}", bare(&request.name))
+}
+
+fn database_change(request: &admin::FollowBucketRequest) -> String {
+    let verb = if request.ends { "stop" } else { "start" };
+    format!("{verb} following bucket {} in database {}", bare(&request.bucket), request.name)
 }
 
 fn write_block(request: &admin::HandOverBucketRequest) -> String {

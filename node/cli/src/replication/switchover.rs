@@ -101,6 +101,11 @@ async fn switch_over(client: &Client, args: Args, output: Output) -> Result<(), 
     if !was_held {
         let hold = if is_held { Duration::MAX } else { args.hold };
         block(if caught_up.is_ok() { hold } else { Duration::ZERO }).await?;
+
+        // The block has been undone, as the error says.
+        if caught_up.is_err() {
+            applied::clear();
+        }
     }
     let (until_ms, found) = caught_up.map_err(|error| with_state(error, bucket, was_held))?;
 
