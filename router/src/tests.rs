@@ -8,6 +8,7 @@ mod conditions;
 mod credentials;
 mod encryption;
 mod forms;
+mod functions;
 mod lifecycle;
 mod links;
 mod lists;
