@@ -3,8 +3,9 @@
 use std::io::Write;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
+use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -179,27 +180,48 @@ fn a_corrupt_named_key_is_refused_before_any_key_is_imported() {
     scene.refuses(&["encryption", "import", &corrupt], "no key was imported");
 }
 
-#[test]
-fn an_interrupted_command_names_its_changes() {
-    let scene = Scene::start();
-    let data_dir = &scene.0.node(1).data_dir;
-
+/// Sends these signals to a command that has created a bucket, and returns the one that ended it.
+fn interrupt(scene: &Scene, mut program: Command, bucket: &str, signals: &[Signal]) -> Option<i32> {
     // A full socket that nobody reads blocks the command when it prints its result.
     let (stdout, _unread) = UnixStream::pair().expect("a socket pair");
     stdout.set_nonblocking(true).expect("a socket");
     while (&stdout).write(&[0; 4096]).is_ok() {}
     stdout.set_nonblocking(false).expect("a socket");
 
-    let mut command = vaultaire(&["bucket", "create", "interrupted"]);
-    command.arg("--data-dir").arg(data_dir).stdout(OwnedFd::from(stdout)).stderr(Stdio::piped());
-    let child = command.spawn().expect("the program");
+    program.args(["bucket", "create", bucket, "--data-dir"]).arg(&scene.0.node(1).data_dir);
+    program.stdout(OwnedFd::from(stdout)).stderr(Stdio::piped());
+    let child = program.spawn().expect("the program");
 
-    let is_created = || scene.0.run_cli(1, &["bucket", "list"]).to_string().contains("interrupted");
+    let is_created = || scene.0.run_cli(1, &["bucket", "list"]).to_string().contains(bucket);
     assert!((0..1000).any(|_| is_created()));
-    kill_process(Pid::from_child(&child), Signal::INT).expect("the process can be signalled");
+    for signal in signals {
+        kill_process(Pid::from_child(&child), *signal).expect("the process can be signalled");
+    }
 
     let ended = child.wait_with_output().expect("the program");
     let stderr = String::from_utf8_lossy(&ended.stderr);
-    assert_eq!(ended.status.code(), Some(130), "{stderr}");
     assert!(stderr.contains(": create bucket"), "{stderr}");
+    ended.status.signal()
+}
+
+/// The disposition is set explicitly, because the tests may have inherited either.
+fn with_sigint(disposition: &str) -> Command {
+    let mut command = Command::new("env");
+    command
+        .env_clear()
+        .arg(format!("--{disposition}-signal=INT"))
+        .arg(vaultaire(&[]).get_program());
+    command
+}
+
+#[test]
+fn an_interrupted_command_names_its_changes_and_ends_by_the_signal() {
+    let scene = Scene::start();
+
+    let ending = interrupt(&scene, with_sigint("default"), "foreground", &[Signal::INT]);
+    assert_eq!(ending, Some(Signal::INT.as_raw()));
+
+    let ending =
+        interrupt(&scene, with_sigint("ignore"), "background", &[Signal::INT, Signal::TERM]);
+    assert_eq!(ending, Some(Signal::TERM.as_raw()));
 }

@@ -1,41 +1,37 @@
 //! Prints a report when SIGINT or SIGTERM ends a command.
 
-use std::sync::mpsc;
-use std::{io, process, thread};
+use std::{io, mem, ptr, thread};
 
-use tokio::signal::unix::{SignalKind, signal};
+use libc::{SIGINT, SIGTERM, c_int};
+use signal_hook::iterator::Signals;
+use signal_hook::low_level::emulate_default_handler;
 
 use crate::output;
 
-/// Shells give this status, plus the number of the signal, to a process that a signal has ended.
-const EXIT_BY_SIGNAL: i32 = 128;
-
-/// The handlers have a thread of their own, because a command may block its only one.
+/// Waits on a thread of its own, because a command may block its only one.
 pub fn watch(report: fn() -> Option<String>) -> io::Result<()> {
-    let (installed, wait_for_handlers) = mpsc::channel::<()>();
+    let mut signals = Signals::new::<_, c_int>([])?;
+    let handle = signals.handle();
 
-    thread::Builder::new().spawn(move || -> io::Result<()> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
-        let received = runtime.block_on(first_signal(installed))?;
-
+    thread::Builder::new().spawn(move || {
+        let Some(signal) = signals.forever().next() else { return };
         if let Some(report) = report() {
             output::print_note(&format!("interrupted\n{report}"));
         }
-        process::exit(EXIT_BY_SIGNAL + received.as_raw_value())
+
+        // After an ordinary exit, even with status 130, a shell would run the rest of its script.
+        let _ = emulate_default_handler(signal);
     })?;
 
-    // This returns when the sender is dropped, so the change is sent only after that.
-    let _ = wait_for_handlers.recv();
-    Ok(())
+    // Only now, since a handler without the thread would make the command ignore the signal.
+    let mut handled = [SIGINT, SIGTERM].into_iter().filter(|signal| !is_ignored(*signal));
+    handled.try_for_each(|signal| handle.add_signal(signal))
 }
 
-async fn first_signal(installed: mpsc::Sender<()>) -> io::Result<SignalKind> {
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    drop(installed);
-
-    Ok(tokio::select! {
-        _ = interrupt.recv() => SignalKind::interrupt(),
-        _ = terminate.recv() => SignalKind::terminate(),
-    })
+/// A script starts its background commands with SIGINT ignored, so that Ctrl-C spares them.
+#[allow(unsafe_code, reason = "the call only fills a plain struct, for which zeros are valid")]
+fn is_ignored(signal: c_int) -> bool {
+    let mut action: libc::sigaction = unsafe { mem::zeroed() };
+    let is_read = unsafe { libc::sigaction(signal, ptr::null(), &raw mut action) } == 0;
+    is_read && action.sa_sigaction == libc::SIG_IGN
 }

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use vaultaire_cluster::data_dir::files;
@@ -37,12 +37,10 @@ pub fn run(Args { pack, output: folder }: Args, output: Output) -> Result<(), Er
         fs::create_dir(folder).map_err(|source| Error::file("create", folder, source))?;
         applied::record(format!("create {}", folder.display()));
 
-        for member in &members {
-            let path = folder.join(member.number.to_string());
-            let written = files::create_private(&path)?.write_all(&member.bytes);
-            written.map_err(|source| Error::file("write", &path, source))?;
-            applied::record(format!("write {}", path.display()));
-        }
+        write_members(folder, &members).inspect_err(|_| {
+            let step = "write the remaining blobs".to_owned();
+            applied::stopped_before([step], "delete the directory before you repeat the command");
+        })?;
     }
     let value =
         json!({ "blobs": members.iter().map(to_json).collect::<Vec<_>>(), "damaged": damaged });
@@ -56,6 +54,15 @@ pub fn run(Args { pack, output: folder }: Args, output: Output) -> Result<(), Er
             "{damaged} more blob(s) of {pack} are corrupt or truncated; other disks may have copies"
         ))),
     }
+}
+
+fn write_members(folder: &Path, members: &[Member]) -> Result<(), Error> {
+    for member in members {
+        let path = folder.join(member.number.to_string());
+        let written = files::create_private(&path)?.write_all(&member.bytes);
+        written.map_err(|source| Error::file("write", &path, source))?;
+    }
+    Ok(())
 }
 
 /// The members that are whole, and how many are damaged.
