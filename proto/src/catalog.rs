@@ -13,6 +13,7 @@ use crate::id::{
     BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, UploadId, UserId, VersionId,
 };
 use crate::name::{BucketName, ObjectKey};
+use crate::object::parts::{PartRange, PartSelection};
 use crate::object::{Blob, Location, Version, VersionEntry};
 use crate::response::Response;
 use crate::row::audit::AuditRecord;
@@ -179,6 +180,8 @@ pub enum Query {
     /// The current version, or the selected one. `manifest` asks for all parts of a large multipart
     /// object.
     Version { bucket: BucketId, key: ObjectKey, version: Option<VersionSelector>, manifest: bool },
+    /// Some parts of a version. Nodes below `MANIFEST_INDEX_LEVEL` do not know this query.
+    SelectedParts { bucket: BucketId, key: ObjectKey, version: VersionId, selection: PartSelection },
     /// An open upload.
     Upload { bucket: BucketId, key: ObjectKey, upload: UploadId },
     /// An open upload, with its parts after a number.
@@ -374,6 +377,8 @@ pub enum Answer {
     Nodes(Vec<NodeRow>),
     ClusterStatus(ClusterStatus),
     Version(Option<VersionEntry>),
+    /// None: no such version.
+    SelectedParts(Option<PartRange>),
     Upload(Option<Upload>),
     /// None: no such upload.
     Parts(Option<(Upload, Vec<UploadPart>)>),
@@ -487,6 +492,7 @@ impl Query {
             | Self::Tierings => GroupId::CONTROL,
             Self::AuditRecords { group, .. } => *group,
             Self::Version { bucket, key, .. }
+            | Self::SelectedParts { bucket, key, .. }
             | Self::Upload { bucket, key, .. }
             | Self::PlacesOf { bucket, key, .. }
             | Self::Parts { bucket, key, .. } => crate::command::shard_of(*bucket, key, shards),

@@ -10,6 +10,7 @@ pub mod members;
 pub mod packs;
 pub mod profile;
 pub mod replication;
+pub mod retries;
 pub mod tiers;
 
 use crate::command::archives::{FinishRestore, RequestRestore};
@@ -22,6 +23,7 @@ use crate::command::packs::PackBlobs;
 use crate::command::replication::{
     BeginReplica, LinkChange, PutReplica, RemoveReplica, ReplicasSent,
 };
+use crate::command::retries::RetryScope;
 use crate::command::tiers::{FailedMove, RelinkCopy};
 use crate::etag::ETag;
 use crate::id::{
@@ -65,7 +67,7 @@ pub struct Entry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
     pub group: GroupId,
-    /// Stays the same through all retries of one client request (I6).
+    /// Stays the same whenever the command is proposed again (I6).
     pub request: RequestId,
     /// After this time the command changes nothing. Otherwise a DELETE that was delayed until its
     /// request id is forgotten could remove a newer PUT.
@@ -373,6 +375,11 @@ pub enum Operation {
         attribution: Attribution,
         operation: Box<Operation>,
     },
+    /// Another command, with the retries that get its stored response.
+    Deduplicated {
+        scope: RetryScope,
+        operation: Box<Operation>,
+    },
     /// One node goes on as the only member, with what it has.
     BeginGeneration {
         generation: u32,
@@ -457,6 +464,7 @@ pub enum Operation {
     },
     /// Makes new bytes the current version.
     PutVersion(PutVersion),
+    ReplaceMetadata(ReplaceMetadata),
     /// Removes a version, or hides the current one.
     DeleteVersion {
         delete: DeleteVersion,
@@ -722,8 +730,7 @@ pub struct PutVersion {
     pub attributes: Attributes,
     pub blob: Blob,
     pub condition: Preconditions,
-    /// A digest of what the client sent, without what its proposer added. It tells a retry from
-    /// another request with the same id.
+    /// Distinguishes this command from another one with the same request ID.
     pub digest: [u8; 16],
 }
 
@@ -732,6 +739,17 @@ impl PutVersion {
     pub fn is_guarded(&self) -> bool {
         self.attributes.guards != Guards::default() || self.blob.sealing.is_some()
     }
+}
+
+/// Replaces the current version by a new one that takes over its blobs. It is rejected with `Superseded`
+/// unless `source` is current, would be removed by a write, and is neither moving nor archived.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplaceMetadata {
+    pub target: Target,
+    pub source: VersionId,
+    pub owner: UserId,
+    pub attributes: Attributes,
+    pub condition: Preconditions,
 }
 
 /// Removes an object or one of its versions, or adds a delete marker, depending on the bucket's

@@ -5,6 +5,7 @@ pub mod access;
 pub mod archived;
 pub mod guards;
 pub mod lock_history;
+pub mod parts;
 pub mod replication;
 
 use self::archived::Archived;
@@ -142,6 +143,9 @@ pub struct Sealing {
     pub ring_key: u32,
     /// The blob's own key is derived from these random bytes and the other key.
     pub salt: [u8; 32],
+    /// The MD5 of the client's bytes, if the ETag is another value. Other stores need it to verify an
+    /// upload. An SSE-C object is never uploaded to one, and has none.
+    pub content_md5: Option<[u8; 16]>,
 }
 
 impl Blob {
@@ -161,6 +165,11 @@ impl Blob {
         self.compression.as_ref().map_or(unsealed, |content| content.crc64nvme)
     }
 
+    /// The MD5 of the bytes that the client sent. None: the ETag has it, or the client has the key.
+    pub fn content_md5(&self) -> Option<[u8; 16]> {
+        self.sealing.as_ref()?.content_md5
+    }
+
     /// Its size without encryption.
     pub fn unsealed_bytes(&self) -> u64 {
         self.sealing.as_ref().map_or(self.size_bytes, |sealing| sealing.size_bytes)
@@ -177,16 +186,27 @@ impl Blob {
 pub struct Part {
     /// 1 to 10,000; numbers need not be consecutive.
     pub number: u16,
+    /// Its ETag, which is not an MD5 under SSE-C and SSE-KMS.
     pub md5: [u8; 16],
     /// Raw value under the upload's algorithm, if it has one.
     pub checksum: Option<Vec<u8>>,
     pub blob: Blob,
 }
 
+impl Part {
+    /// The MD5 of the bytes that the client sent, unless the client has the key.
+    pub fn content_md5(&self) -> [u8; 16] {
+        self.blob.content_md5().unwrap_or(self.md5)
+    }
+}
+
 /// The most parts in a version's own row. Larger versions have manifest rows.
 pub const INLINE_PARTS_MAX: usize = 16;
 
-/// The number of parts in each row of a split manifest. Moving a part rewrites its row.
+/// The number of parts in each row of a manifest with an index. A ranged read decodes whole rows.
+pub const PARTS_PER_INDEXED_ROW: usize = 32;
+
+/// The same for a split manifest without an index.
 pub const PARTS_PER_ROW: usize = 250;
 
 /// Where the bytes of a version are.
@@ -204,7 +224,7 @@ pub enum Body {
     Original { is_retagged: bool, has_unread_locks: bool },
 }
 
-/// A manifest row: parts of a version that has many. It has all of them until one is moved.
+/// A manifest row: consecutive parts of a version that has many.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest(pub Vec<Part>);
 

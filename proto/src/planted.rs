@@ -77,9 +77,11 @@ pub enum PlantedFault {
     PackCollectedEarly,
     /// The members of a pack are recorded one byte behind their places.
     MemberOffByOne,
+    /// S3 requests with the same `amz-sdk-invocation-id` count as one request.
+    TrustsInvocationId,
 }
 
-pub const ALL: [PlantedFault; 31] = [
+pub const ALL: [PlantedFault; 32] = [
     PlantedFault::AckBeforeSync,
     PlantedFault::VoteUnsynced,
     PlantedFault::ReadWithoutBarrier,
@@ -111,6 +113,7 @@ pub const ALL: [PlantedFault; 31] = [
     PlantedFault::ForwardedUnnoted,
     PlantedFault::PackCollectedEarly,
     PlantedFault::MemberOffByOne,
+    PlantedFault::TrustsInvocationId,
 ];
 
 /// The name in kebab case, such as `ack-before-sync`.

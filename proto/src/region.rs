@@ -293,6 +293,10 @@ pub fn portable(entry: VersionEntry) -> VersionEntry {
     };
     let Guards { retention, legal_hold, encryption, acl: _ } = version.attributes.guards;
     let encryption = encryption.map(|encryption| match encryption {
+        // The destination chooses its own key, and keeps the context.
+        Encryption::Named { context, .. } if !context.is_empty() => {
+            Encryption::Named { id: String::new(), number: 0, context }
+        }
         Encryption::Cluster | Encryption::Named { .. } => Encryption::Cluster,
         customer @ Encryption::Customer(_) => customer,
     });

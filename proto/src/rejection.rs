@@ -40,6 +40,8 @@ macro_rules! with_rejections {
             EpochClosed: Overtaken, Again, "the write epoch is closed";
             /// `not_after` has passed; nothing was changed.
             Expired: Late, Again, "the command came too late and changed nothing";
+            /// The client has already sent a later attempt of the same call.
+            LateAttempt: Late, Final, "the request arrived after its own retry and changed nothing";
             /// The same bytes were proposed before, and the answer is no longer known.
             Unknown: Forgotten, Again, "the outcome of this request is no longer known";
             /// This group does not take such commands, or the fields contradict each other.

@@ -488,6 +488,8 @@ pub struct JoinToken {
     pub used: bool,
     /// Whether it lets any number of nodes in.
     pub many: bool,
+    /// The node that has used a token for one node. None: unused, or used below command level 23.
+    pub admitted: Option<NodeId>,
 }
 
 /// The founding data of the cluster, which every group has a copy of.
@@ -559,7 +561,7 @@ impl Default for ClusterStatus {
 pub struct Settings {
     /// `gc.drain`: how long replaced bytes stay readable.
     pub drain_ms: u64,
-    /// How long a request id is remembered.
+    /// How long the success of a call with an idempotency key, or of a completed upload, is stored.
     pub dedupe_ms: u64,
 }
 

@@ -12,6 +12,7 @@
 
 pub mod access_key;
 mod alias;
+mod attempt;
 pub mod audit;
 pub mod backend;
 pub mod blob;
@@ -36,6 +37,7 @@ pub mod link;
 pub mod lock;
 pub mod manifest;
 pub mod member;
+mod metadata;
 pub mod move_source;
 pub mod object;
 pub mod order;
@@ -101,7 +103,10 @@ pub fn apply_entry(
         let position = LogPosition { index, sub, stamped_at: entry.stamped_at };
         responses.push(apply(tables, group, position, command));
     }
-    dedupe::delete_expired(tables, entry.commands.len());
+
+    // A retry also leaves a row of its own.
+    let retries = entry.commands.iter().filter_map(attempt::of).filter(|one| one.is_retry());
+    dedupe::delete_expired(tables, entry.commands.len().saturating_add(retries.count()));
     responses
 }
 
@@ -115,6 +120,7 @@ pub fn apply(
 ) -> Response {
     let now = dedupe::advance_clock(tables, position.stamped_at);
     let cluster = cluster(tables);
+    let profile = command.operation.profile();
     let mut context = Context {
         group,
         now,
@@ -122,6 +128,7 @@ pub fn apply(
         cluster: cluster.as_ref().map_or(ClusterId([0; 16]), |row| row.cluster),
         shards: cluster.as_ref().map_or(0, |row| row.shards),
         settings: rows::get(tables, &key::settings()).unwrap_or_default(),
+        level: profile.level,
         cause: None,
         origin_time: None,
         touched: std::collections::BTreeSet::new(),
@@ -139,7 +146,7 @@ pub fn apply(
     };
     // A group changes only what it owns. An object in another shard would appear in lists, but
     // reads would not find it.
-    if !command.operation.profile().scope.includes(group, cluster.shards) {
+    if !profile.scope.includes(group, cluster.shards) {
         return Response::Rejected(Rejection::Malformed);
     }
     let response = dedupe::once(&mut context, command, execute);
@@ -153,6 +160,8 @@ pub fn cluster(reader: &(impl Reader + ?Sized)) -> Option<ClusterRow> {
 }
 
 fn execute(context: &mut Context<'_>, command: &Command) -> Outcome {
+    attempt::admit(context, command)?;
+
     if let Operation::Reported(reported) = &command.operation {
         context.cause = Some(Cause::Request(reported.origin.clone()));
         return carry_out(context, &reported.operation);
@@ -167,6 +176,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::Attributed { attribution, operation } => {
             carry_out(context, operation).inspect(|_| audit::record(context, attribution))
         }
+        Operation::Deduplicated { operation, .. } => carry_out(context, operation),
         Operation::IfUnchanged { version, access_digest, operation } => {
             object::check_unchanged(context, operation, *version, access_digest)?;
             carry_out(context, operation)
@@ -331,6 +341,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         }
         Operation::Collected { blobs } => Ok(blob::collected(context, blobs)),
         Operation::PutVersion(put) => object::put(context, put),
+        Operation::ReplaceMetadata(replace) => metadata::replace(context, replace),
         Operation::DeleteVersion { delete, mode } => object::delete(context, delete, *mode),
         Operation::SetGuard(set) => lock::set_guard(context, set),
         Operation::Expire(expire) => expiry::expire(context, expire),

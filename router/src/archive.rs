@@ -21,7 +21,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::lookup::PinnedVersion;
-use crate::{http_date, limits, request_id};
+use crate::{http_date, limits};
 
 const RESTORE: HeaderName = HeaderName::from_static("x-amz-restore");
 
@@ -109,10 +109,8 @@ pub async fn request(
     wish: RestoreWish<'_>,
 ) -> Result<bool, Error> {
     let RestoreWish { version, days, speed, renews } = wish;
-    // Reads that are repeated may come when the former copy has expired.
-    let request = if renews { call.request_id() } else { request_id::fresh() };
     let wanted = to_restore(call, key, version);
-    let command = ObjectCommand { request, wanted, ..ObjectCommand::of(call, bucket, key) };
+    let command = ObjectCommand { wanted, ..ObjectCommand::of(call, bucket, key) };
     let response = commit::on_object(ctx, command, |target| {
         let version = version.id;
         Operation::RequestRestore(RequestRestore {

@@ -7,7 +7,7 @@ use s3s::{Body, TrailingHeaders};
 use tokio::sync::Semaphore;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{BucketName, Catalog, Clock, GroupId, ObjectKey, RequestId};
+use vaultaire_proto::{BucketName, Catalog, Clock, GroupId, ObjectKey};
 use vaultaire_storage::pipeline::decode::FrameTables;
 use vaultaire_storage::registry::Registry;
 
@@ -31,10 +31,7 @@ use crate::promotion::ReadAccount;
 use crate::query::Query;
 use crate::quota::SharingTurn;
 use crate::regions::mending::LostCopies;
-use crate::request_id::{self, FieldHasher};
-
-/// SDKs send the same value with every retry of a call.
-const INVOCATION: &str = "amz-sdk-invocation-id";
+use crate::request_id::ScopedRequestId;
 
 /// The state that all requests share.
 #[derive(Debug)]
@@ -191,73 +188,12 @@ impl Call {
         }
     }
 
-    /// The id of this request. Without an invocation id, every attempt is a request of its own.
-    pub fn request_id(&self) -> RequestId {
-        self.item_request_id(0, "")
-    }
-
-    /// The id of one item of a batch.
-    pub fn item_request_id(&self, ordinal: u32, item: &str) -> RequestId {
-        let Some(invocation) = self.headers.get(INVOCATION) else {
-            return request_id::fresh();
-        };
-        let mut fields = FieldHasher::default();
-        fields.text(&self.identity.access_key);
-        fields.text(self.operation.name());
-        fields.text(self.bucket.as_ref().map_or("", |name| name.as_str()));
-        fields.text(self.key.as_ref().map_or("", |key| key.as_str()));
-        for name in ["versionId", "uploadId", "partNumber"] {
-            fields.text(self.query.get(name).unwrap_or(""));
-        }
-        fields.number(u64::from(ordinal));
-        fields.text(item);
-        fields.bytes(invocation.as_bytes());
-        RequestId(fields.digest())
+    /// A new ID for one of this request's commands.
+    pub fn request_id(&self) -> ScopedRequestId {
+        ScopedRequestId::of(self)
     }
 
     pub fn take_body(&mut self) -> Body {
         std::mem::take(&mut self.body)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use vaultaire_proto::UserId;
-
-    use super::*;
-    use crate::test_support::headers;
-
-    fn call(invocation: Option<&'static str>, key: &str, query: &str) -> Call {
-        let invocation = invocation.map(|id| (INVOCATION, id));
-        Call {
-            id: String::new(),
-            operation: Operation::PutObject,
-            bucket: Some(BucketName::parse("photos").unwrap()),
-            key: Some(ObjectKey::parse(key).unwrap()),
-            query: Query::parse(query).unwrap(),
-            headers: headers(invocation.as_slice()),
-            body: Body::empty(),
-            trailers: None,
-            identity: Identity {
-                access_key: "AK".to_owned(),
-                user: Some(UserId(1)),
-                ..Identity::default()
-            },
-            row: None,
-            address: ClientAddress::default(),
-            inherits_tags: false,
-        }
-    }
-
-    #[test]
-    fn retries_share_an_id_and_nothing_else_does() {
-        let id = call(Some("i1"), "k", "").request_id();
-        assert_eq!(id, call(Some("i1"), "k", "").request_id());
-        assert_ne!(id, call(Some("i2"), "k", "").request_id());
-        assert_ne!(id, call(Some("i1"), "l", "").request_id());
-        assert_ne!(id, call(Some("i1"), "k", "partNumber=1").request_id());
-        assert_ne!(id, call(Some("i1"), "k", "").item_request_id(1, ""));
-        assert_ne!(id, call(Some("i1"), "k", "").item_request_id(0, "x"));
-        assert_ne!(call(None, "k", "").request_id(), call(None, "k", "").request_id());
     }
 }

@@ -5,18 +5,17 @@
 use tokio::time::{Instant, timeout_at};
 use vaultaire_proto::catalog::{WAIT_MAX, queries};
 use vaultaire_proto::command::Target;
-use vaultaire_proto::command::level::BUCKET_RULES_LEVEL;
+use vaultaire_proto::command::level::{BUCKET_RULES_LEVEL, RETRY_SCOPE_LEVEL};
 use vaultaire_proto::response::DeleteOutcome;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{
-    Command, Consistency, GroupId, ObjectKey, Operation, Rejection, RequestId, Response,
-};
+use vaultaire_proto::{Command, Consistency, GroupId, ObjectKey, Operation, Rejection, Response};
 use vaultaire_storage::backoff::Backoff;
 
 use crate::access::{self, Wanted};
 use crate::accesses::AccessKind;
 use crate::call::{Call, Context};
 use crate::error::Error;
+use crate::request_id::ScopedRequestId;
 use crate::{adopted, audit, limits, quota, regions, reports};
 
 /// How long a request may wait for the cluster from now on. Called after the body was received, so
@@ -29,19 +28,23 @@ pub fn deadline() -> Instant {
 pub async fn commit(
     ctx: &Context,
     group: GroupId,
-    request: RequestId,
+    request: impl Into<ScopedRequestId>,
     operation: Operation,
 ) -> Result<Response, Error> {
-    commit_by(ctx, deadline(), group, request, operation).await
+    commit_by(ctx, deadline(), group, request.into(), operation).await
 }
 
 async fn commit_by(
     ctx: &Context,
     deadline: Instant,
     group: GroupId,
-    request: RequestId,
-    operation: Operation,
+    ScopedRequestId { id: request, scope }: ScopedRequestId,
+    mut operation: Operation,
 ) -> Result<Response, Error> {
+    if ctx.catalog.supports(RETRY_SCOPE_LEVEL) {
+        operation = operation.with_retry_scope(scope);
+    }
+
     let not_after = ctx.clock.now().plus_ms(limits::ms(limits::COMMIT_NOT_AFTER));
     let command = Command { group, request, not_after, operation };
     let backoff = Backoff::new(limits::BACKOFF_FIRST, limits::BACKOFF_MAX);
@@ -74,7 +77,7 @@ pub struct ObjectCommand<'a> {
     pub key: &'a ObjectKey,
     /// What is checked again if the bucket changes meanwhile.
     pub wanted: Wanted<'a>,
-    pub request: RequestId,
+    pub request: ScopedRequestId,
     /// The bytes that it adds, which have to fit into quotas.
     pub adds_bytes: u64,
 }
@@ -123,6 +126,8 @@ pub async fn on_object_by(
             timeout_at(deadline, guarded).await.map_err(|_| Rejection::StaleConfig)??;
         let proposed = audit::of_object(ctx, &bucket, command.wanted, proposed).await?;
         let proposed = reports::with_origin(ctx, &bucket, command.wanted, proposed);
+        // Otherwise the planner would take the unchanged data for new data in the hot tier.
+        let is_logged = !matches!(proposed.innermost(), Operation::ReplaceMetadata(_));
         match commit_by(ctx, deadline, shard, command.request, proposed).await? {
             Response::Rejected(Rejection::QuotaExceeded) => {
                 quota::make_room(ctx, deadline, &bucket, command.key, command.adds_bytes).await?;
@@ -145,7 +150,9 @@ pub async fn on_object_by(
                     Response::Replicated { index, .. } => ctx.epochs.acknowledge(shard, *index),
                     _ => {}
                 }
-                log_change(ctx, command.bucket, command.key, &response);
+                if is_logged {
+                    log_change(ctx, command.bucket, command.key, &response);
+                }
                 return Ok(response);
             }
         }
@@ -173,7 +180,7 @@ fn log_change(ctx: &Context, bucket: &Bucket, key: &ObjectKey, response: &Respon
 /// Commits a command to the control group. Rejections become errors.
 pub async fn control(
     ctx: &Context,
-    request: RequestId,
+    request: impl Into<ScopedRequestId>,
     operation: Operation,
 ) -> Result<Response, Error> {
     match commit(ctx, GroupId::CONTROL, request, operation).await? {

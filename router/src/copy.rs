@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use percent_encoding::percent_decode_str;
 use vaultaire_proto::object::Version;
+use vaultaire_proto::object::parts::PartSelection;
 use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::{BucketName, ObjectKey};
 use vaultaire_storage::backend::ByteStream;
@@ -23,7 +24,7 @@ use crate::lookup::Manifest;
 use crate::operation::Operation;
 use crate::range::{self, RangeSpec};
 use crate::reply::{self, Reply};
-use crate::{archive, encryption, gate, limits, query};
+use crate::{archive, encryption, gate, limits, parts, query};
 
 pub const SOURCE: &str = "x-amz-copy-source";
 
@@ -97,7 +98,7 @@ pub async fn find(ctx: &Context, call: &Call, own: &Bucket) -> Result<CopySource
         access::reload(ctx, &named.bucket, wanted).await?
     };
     access::check_source_owner(call, &bucket)?;
-    let found = access::object::find(ctx, &bucket, wanted, Manifest::Include).await;
+    let found = access::object::find(ctx, &bucket, wanted, Manifest::LeaveOut).await;
     let mut version = match found {
         Ok(version) => version.into_version(),
         Err(error) => {
@@ -130,12 +131,19 @@ fn explain_delete_marker(error: Error) -> Error {
 
 impl CopySource {
     /// The bytes as a stream, which verifies every blob that is read whole.
-    pub fn stream(&self, ctx: &Arc<Context>, range: Range<u64>) -> Result<ByteStream, Error> {
-        let read = AccessKind::read_of(&self.version, range.end - range.start);
-        let excerpt = Excerpt::new(self.bucket.id, &self.named.key, self.version.clone(), range)?
+    pub async fn stream(&self, ctx: &Arc<Context>, range: Range<u64>) -> Result<ByteStream, Error> {
+        let Self { bucket, named: SourceName { key, .. }, .. } = self;
+        let mut version = self.version.clone();
+        let selection = PartSelection::of_range(&range);
+        let offset = parts::load(ctx, bucket.id, key, &mut version, selection).await?;
+        let offset = offset.ok_or_else(parts::overwritten)?;
+
+        let read = AccessKind::read_of(&version, range.end - range.start);
+        let account = ctx.read_account(bucket, key, &version);
+        let excerpt = Excerpt::from_offset(bucket.id, key, (version, offset), range)?
             .opened_with(self.key.clone())
-            .charged_to(ctx.read_account(&self.bucket, &self.named.key, &self.version));
-        ctx.log_access(&self.bucket.name, &self.named.key, read);
+            .charged_to(account);
+        ctx.log_access(&bucket.name, key, read);
         Ok(outgoing::stream(ctx, excerpt))
     }
 

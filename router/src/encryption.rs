@@ -2,7 +2,9 @@
 //! (SSE-KMS), or with one that it sends along (SSE-C). This module decides whose key an object gets and
 //! which requests may read it; the bytes are encrypted and decrypted in `body`.
 
+pub mod context;
 pub mod customer;
+pub mod etag;
 pub mod named;
 pub mod ring;
 
@@ -45,6 +47,16 @@ pub struct NewEncryption {
 /// How the request wants its new object to be encrypted. Without a wish, the bucket decides, and
 /// without a rule there the cluster. `None`: not at all.
 pub async fn of_new(
+    ctx: &Context,
+    call: &Call,
+    bucket: &Bucket,
+) -> Result<Option<NewEncryption>, Error> {
+    let mut new = choose_key(ctx, call, bucket).await?;
+    context::apply(ctx, call, new.as_mut().map(|new| &mut new.kind))?;
+    Ok(new)
+}
+
+async fn choose_key(
     ctx: &Context,
     call: &Call,
     bucket: &Bucket,
@@ -111,7 +123,7 @@ pub async fn with_number(ctx: &Context, number: u32) -> Result<NewEncryption, Er
     }
 
     let id = ctx.keys.named.row(number).await?.name;
-    Ok(NewEncryption { key, kind: Encryption::Named { id, number } })
+    Ok(NewEncryption { key, kind: Encryption::Named { id, number, context: String::new() } })
 }
 
 /// Encryption with the key that an id means.
@@ -121,7 +133,10 @@ pub async fn with_named(ctx: &Context, id: &str) -> Result<NewEncryption, Error>
         _ if id.is_empty() => (with_ring(ctx).await?.key, 0),
         name => ctx.keys.named.by_name(name).await.map(|key| (key.clone(), key.number))?,
     };
-    Ok(NewEncryption { key, kind: Encryption::Named { id: id.to_owned(), number } })
+    Ok(NewEncryption {
+        key,
+        kind: Encryption::Named { id: id.to_owned(), number, context: String::new() },
+    })
 }
 
 /// Encryption with the cluster's newest key.
@@ -194,6 +209,13 @@ pub async fn of_part(
     }
 }
 
+/// Checksums are those of the unencrypted data, so under SSE-C only a request with the key may see them.
+pub fn may_see_checksums(ctx: &Context, call: &Call, encryption: Option<&Encryption>) -> bool {
+    let Some(Encryption::Customer(proof)) = encryption else { return true };
+    let sent = customer::key(ctx, call, &OF_OBJECT).ok().flatten();
+    sent.is_some_and(|key| customer::is_proven(proof, &key))
+}
+
 /// The client's key for an object that is read. `None`: the cluster has the key, or it needs none.
 pub fn to_read(ctx: &Context, call: &Call, version: &Version) -> Result<Option<MasterKey>, Error> {
     if call.headers.contains_key(ALGORITHM) {
@@ -260,10 +282,12 @@ pub fn describe(answer: &mut HeaderMap, request: &HeaderMap, encryption: Option<
         Some(Encryption::Cluster) => {
             answer.insert(ALGORITHM, HeaderValue::from_static("AES256"));
         }
-        Some(Encryption::Named { id, .. }) => {
+        Some(Encryption::Named { id, context, .. }) => {
             answer.insert(ALGORITHM, HeaderValue::from_static("aws:kms"));
-            if let Some(id) = HeaderValue::try_from(id).ok().filter(|id| !id.is_empty()) {
-                answer.insert(KMS_KEY, id);
+            for (name, text) in [(KMS_KEY, id), (context::HEADER, context)] {
+                if let Some(value) = HeaderValue::try_from(text).ok().filter(|_| !text.is_empty()) {
+                    answer.insert(name, value);
+                }
             }
         }
         Some(Encryption::Customer(_)) => {

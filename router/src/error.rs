@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use http::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use http::{HeaderMap, Method, Response, StatusCode};
 use s3s::Body;
-use vaultaire_proto::TimeMs;
+use vaultaire_proto::{Rejection, TimeMs};
 
 use self::code::Code;
 use crate::markup::Markup;
@@ -28,8 +28,8 @@ struct Inner {
     /// More elements of the XML, such as `BucketName`.
     details: Vec<(&'static str, String)>,
     headers: HeaderMap,
-    /// The shard refused the blob because its write epoch is closed.
-    closes_epoch: bool,
+    /// The rejection of a command that caused the error.
+    rejection: Option<Rejection>,
 }
 
 impl Error {
@@ -50,7 +50,7 @@ impl Error {
             message,
             details: Vec::new(),
             headers: HeaderMap::new(),
-            closes_epoch: false,
+            rejection: None,
         }))
     }
 
@@ -100,15 +100,14 @@ impl Error {
         self
     }
 
-    /// Marks the write epoch of the request as closed.
-    pub(crate) fn epoch_closed(mut self) -> Self {
-        self.0.closes_epoch = true;
-        self
+    /// Whether a command was rejected for this reason.
+    pub fn is_rejection(&self, rejection: Rejection) -> bool {
+        self.0.rejection == Some(rejection)
     }
 
     /// Whether the write epoch of the request is closed.
     pub fn closes_epoch(&self) -> bool {
-        self.0.closes_epoch
+        self.is_rejection(Rejection::EpochClosed)
     }
 
     pub fn code(&self) -> &str {

@@ -109,7 +109,7 @@ pub const RESOLVE_ATTEMPTS_MAX: usize = 3;
 /// How often a command is repeated because the bucket's configuration changed.
 pub const STALE_CONFIG_ATTEMPTS_MAX: usize = 5;
 /// How long after it was first proposed a command may take effect. It is longer than any election
-/// or slow disk, so that these lose no command, and far shorter than answers are remembered.
+/// or slow disk, so that these lose no command. Its response is stored for at most as long.
 pub const COMMIT_NOT_AFTER: Duration = Duration::from_secs(10 * 60);
 /// The first and the longest pause before a command is repeated that a shard was not ready for.
 pub const BACKOFF_FIRST: Duration = Duration::from_millis(10);
@@ -160,6 +160,9 @@ pub const SESSION_POLICY_BYTES_MAX: usize = 4096;
 
 /// A key id, as at AWS.
 pub const KEY_ID_BYTES_MAX: usize = 2048;
+
+/// An encryption context in base64: half of the 8 KiB that S3 allows for all headers.
+pub const ENCRYPTION_CONTEXT_BYTES_MAX: usize = 4096;
 
 /// The routing rules of a website, as at AWS, and all its texts together.
 pub const ROUTING_RULES_MAX: usize = 50;

@@ -43,6 +43,8 @@ pub struct NewVersion<'a> {
     key: &'a ObjectKey,
     attributes: Attributes,
     sealing_key: Option<MasterKey>,
+    /// Whether the ETag comes from another cluster or store.
+    inherits_etag: bool,
     tier: Option<&'a str>,
     /// None: the version is written now.
     earlier: Option<Envelope>,
@@ -69,7 +71,8 @@ impl<'a> NewVersion<'a> {
 
         source.lock(ctx, bucket, &mut attributes.guards)?;
 
-        Ok(Self { bucket, key, attributes, sealing_key, tier: None, earlier: None })
+        let inherits_etag = source.has_etag();
+        Ok(Self { bucket, key, attributes, sealing_key, inherits_etag, tier: None, earlier: None })
     }
 
     /// The version that was decided when a multipart upload began.
@@ -82,7 +85,15 @@ impl<'a> NewVersion<'a> {
         let sealing_key = encryption::of_part(ctx, call, upload).await?;
         let attributes = upload.attributes.clone();
 
-        Ok(Self { bucket, key, attributes, sealing_key, tier: None, earlier: None })
+        Ok(Self {
+            bucket,
+            key,
+            attributes,
+            sealing_key,
+            inherits_etag: false,
+            tier: None,
+            earlier: None,
+        })
     }
 
     /// The same for the upload of a replica. The parts of an SSE-C object arrive without their key.
@@ -93,13 +104,21 @@ impl<'a> NewVersion<'a> {
         upload: &Upload,
     ) -> Result<Self, Error> {
         let attributes = upload.attributes.clone();
-        let keyless =
-            Self { bucket, key, attributes, sealing_key: None, tier: None, earlier: None };
+        let keyless = Self {
+            bucket,
+            key,
+            attributes,
+            sealing_key: None,
+            inherits_etag: true,
+            tier: None,
+            earlier: None,
+        };
         if keyless.has_customer_key() {
             return Ok(keyless);
         }
 
-        Self::of_upload(ctx, call, (bucket, key), upload).await
+        let sealing_key = encryption::of_part(ctx, call, upload).await?;
+        Ok(Self { sealing_key, ..keyless })
     }
 
     /// Sends the bytes straight to a tier. `None`: where new objects go.
@@ -144,9 +163,20 @@ impl<'a> NewVersion<'a> {
     }
 
     /// Records a copy that a backend made by itself, which stays encrypted even if nobody asked for it.
-    pub fn note_copy(&mut self, copied: &UncommittedBlob) {
+    pub fn note_copy(&mut self, ctx: &Context, copied: &mut UncommittedBlob) {
         if copied.blob.sealing.is_some() {
             self.attributes.guards.encryption.get_or_insert(Encryption::Cluster);
+        }
+        self.conceal_md5(ctx, copied, "");
+    }
+
+    fn conceal_md5(&self, ctx: &Context, written: &mut UncommittedBlob, part_label: &str) {
+        let has_opaque_etag = match self.attributes.guards.encryption {
+            Some(Encryption::Customer(_) | Encryption::Named { .. }) => !self.inherits_etag,
+            Some(Encryption::Cluster) | None => false,
+        };
+        if let Some(key) = self.sealing_key.as_ref().filter(|_| has_opaque_etag) {
+            encryption::etag::conceal(ctx, written, key, part_label);
         }
     }
 
@@ -168,7 +198,11 @@ impl<'a> NewVersion<'a> {
     ) -> Result<UncommittedBlob, Error> {
         let copy = self.describe(ctx, label, bytes.size_bytes);
         let bytes = bytes.sealed_with(self.sealing_key.clone());
-        store::write_in(ctx, (self.bucket, self.key), self.tier, &copy, bytes).await
+
+        let mut written =
+            store::write_in(ctx, (self.bucket, self.key), self.tier, &copy, bytes).await?;
+        self.conceal_md5(ctx, &mut written, &copy.version);
+        Ok(written)
     }
 
     /// Stores a blob of an SSE-C object unchanged, as another region has encrypted and described it.
@@ -211,6 +245,13 @@ impl<'a> NewVersion<'a> {
 }
 
 impl Source<'_> {
+    fn has_etag(self) -> bool {
+        match self {
+            Self::Replica { .. } | Self::Migration { .. } => true,
+            Self::Request(_) | Self::Salvage { .. } => false,
+        }
+    }
+
     fn storage_class(self, inherited: &Attributes) -> Result<String, Error> {
         let class = match self {
             Self::Request(call) => return attributes::storage_class(&call.headers),
@@ -250,7 +291,13 @@ impl Source<'_> {
         match self {
             Self::Request(call) => encryption::of_new(ctx, call, bucket).await,
             Self::Replica { key_id, .. } => {
-                Box::pin(encrypt_replica(ctx, bucket, inherited, key_id)).await
+                let mut new = Box::pin(encrypt_replica(ctx, bucket, inherited, key_id)).await?;
+                if let Some(NewEncryption { kind: Encryption::Named { context, .. }, .. }) =
+                    &mut new
+                {
+                    inherited.encryption_context().clone_into(context);
+                }
+                Ok(new)
             }
             Self::Migration { headers, .. } => {
                 Box::pin(encrypt_migrated(ctx, bucket, headers)).await
@@ -322,7 +369,7 @@ async fn encrypt_migrated(
 
     // The store's key id is kept for clients and for a rollback. The cluster's own key encrypts.
     let id = headers.get(KMS_KEY).and_then(|id| id.to_str().ok()).unwrap_or_default();
-    let kind = Encryption::Named { id: id.to_owned(), number: 0 };
+    let kind = Encryption::Named { id: id.to_owned(), number: 0, context: String::new() };
     Ok(Some(NewEncryption { kind, ..encryption::with_ring(ctx).await? }))
 }
 

@@ -30,6 +30,7 @@ pub fn with_origin(
     let changes_object = matches!(
         command.innermost(),
         Command::PutVersion(_)
+            | Command::ReplaceMetadata(_)
             | Command::DeleteVersion { .. }
             | Command::SetGuard(_)
             | Command::SetTags { .. }

@@ -1,121 +1,81 @@
-//! Ids of requests, and the digest of a request's inputs, which tells a retry from another request
-//! with the same id.
+//! The request IDs of the router's commands.
+//!
+//! Every S3 request gets a new ID and is executed, as at AWS. SDKs repeat `amz-sdk-invocation-id` in
+//! their retries, but the SDKs for C++ and Rust also repeat it in forked processes. A retry whose first
+//! attempt never arrived then looks exactly like a retry of another process's request.
 
-use sha2::{Digest, Sha256};
 use ulid::Ulid;
 use vaultaire_proto::RequestId;
-use vaultaire_proto::command::{ETagCondition, Preconditions};
-use vaultaire_proto::convert::Stored;
-use vaultaire_proto::object::guards::Guards;
-use vaultaire_proto::object::{Attributes, Checksum};
+use vaultaire_proto::command::retries::{Attempt, RetryScope};
+use vaultaire_proto::planted::{self, PlantedFault};
 
-use crate::checksum;
+use crate::access::facts;
+use crate::call::Call;
+use crate::field_hasher::FieldHasher;
 
-/// An id that no other request has.
+const INVOCATION_ID: &str = "amz-sdk-invocation-id";
+
+/// For example `attempt=2; max=3`. The order of the fields varies.
+const RETRY_STATE: &str = "amz-sdk-request";
+
+/// A request ID, and the retries that use it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ScopedRequestId {
+    pub id: RequestId,
+    pub scope: RetryScope,
+}
+
+impl ScopedRequestId {
+    /// For a command that a client's request causes.
+    pub fn of(call: &Call) -> Self {
+        if planted::is(PlantedFault::TrustsInvocationId)
+            && let Some(digest) = call_digest(call)
+        {
+            return Self::of_key(digest);
+        }
+
+        Self { id: fresh(), scope: RetryScope::Proposal { attempt: attempt_of(call) } }
+    }
+
+    /// For a command that takes effect once for each key. No client may choose the key.
+    pub fn of_key(key: [u8; 16]) -> Self {
+        Self { id: RequestId(key), scope: RetryScope::IdempotencyKey }
+    }
+}
+
+/// For a command of the router's own work, with an ID from [`fresh`].
+impl From<RequestId> for ScopedRequestId {
+    fn from(id: RequestId) -> Self {
+        Self { id, scope: RetryScope::Proposal { attempt: None } }
+    }
+}
+
+/// An ID that no other request has.
 pub fn fresh() -> RequestId {
     RequestId(Ulid::new().to_bytes())
 }
 
-/// Hashes a list of fields so that different lists never hash the same bytes.
-#[derive(Default)]
-pub struct FieldHasher(Sha256);
+/// None: the client does not number its attempts.
+fn attempt_of(call: &Call) -> Option<Attempt> {
+    let fields = call.header(RETRY_STATE)?.split(';');
+    let number = fields.map(str::trim).find_map(|field| field.strip_prefix("attempt="))?;
+    let number = number.parse().ok().filter(|number| *number > 0)?;
 
-impl FieldHasher {
-    /// Adds bytes, preceded by their length.
-    pub fn bytes(&mut self, bytes: &[u8]) {
-        self.number(bytes.len() as u64);
-        self.0.update(bytes);
-    }
-
-    pub fn text(&mut self, text: &str) {
-        self.bytes(text.as_bytes());
-    }
-
-    pub fn number(&mut self, number: u64) {
-        self.0.update(number.to_be_bytes());
-    }
-
-    pub fn attributes(&mut self, attributes: &Attributes) {
-        let headers = &attributes.headers;
-        for value in [
-            &headers.content_type,
-            &headers.content_encoding,
-            &headers.content_language,
-            &headers.content_disposition,
-            &headers.cache_control,
-            &headers.expires,
-            &headers.website_redirect,
-        ] {
-            self.number(u64::from(value.is_some()));
-            self.text(value.as_deref().unwrap_or_default());
-        }
-        for pairs in [&attributes.user_metadata, &attributes.tags] {
-            self.number(pairs.len() as u64);
-            for (name, value) in pairs {
-                self.text(name);
-                self.text(value);
-            }
-        }
-        self.text(&attributes.storage_class);
-        // Added only if there is something, so that digests of former releases stay. A default
-        // retention and the proof of a key are new with every attempt.
-        let Guards { acl, legal_hold, .. } = &attributes.guards;
-        if let Some(acl) = acl {
-            self.bytes(&acl.encode());
-        }
-        if *legal_hold {
-            self.text("legal hold");
-        }
-    }
-
-    pub fn checksum(&mut self, checksum: Option<&Checksum>) {
-        match checksum {
-            None => self.number(0),
-            Some(checksum) => {
-                self.text(checksum::name(checksum.algorithm));
-                self.text(checksum::scope_name(checksum.scope));
-                self.bytes(&checksum.value);
-            }
-        }
-    }
-
-    pub fn condition(&mut self, condition: &Preconditions) {
-        for side in [&condition.if_match, &condition.if_none_match] {
-            match side {
-                None => self.number(0),
-                Some(ETagCondition::Any) => self.number(1),
-                Some(ETagCondition::Never) => self.number(2),
-                Some(ETagCondition::ETag(etag)) => {
-                    self.number(3);
-                    self.text(&etag.to_string());
-                }
-            }
-        }
-        self.number(condition.if_modified_at.map_or(u64::MAX, |time| time.0));
-        self.number(condition.if_size_bytes.unwrap_or(u64::MAX));
-    }
-
-    /// The first half of the hash.
-    pub fn digest(self) -> [u8; 16] {
-        let hash = self.0.finalize();
-        let mut digest = [0; 16];
-        digest.iter_mut().zip(hash).for_each(|(to, from)| *to = from);
-        digest
-    }
+    Some(Attempt { call: call_digest(call)?, number, signed_at: facts::signed_at(call)? })
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Includes the signer, so that no user can delay the requests of another.
+fn call_digest(call: &Call) -> Option<[u8; 16]> {
+    let invocation_id = call.headers.get(INVOCATION_ID)?;
 
-    #[test]
-    fn fields_do_not_run_together() {
-        let digest = |one: &str, two: &str| {
-            let mut fields = FieldHasher::default();
-            fields.text(one);
-            fields.text(two);
-            fields.digest()
-        };
-        assert_ne!(digest("ab", "c"), digest("a", "bc"));
+    let mut fields = FieldHasher::default();
+    fields.bytes(invocation_id.as_bytes());
+    fields.text(&call.identity.access_key);
+    fields.text(call.operation.name());
+    fields.text(call.bucket.as_ref().map_or("", |name| name.as_str()));
+    fields.text(call.key.as_ref().map_or("", |key| key.as_str()));
+    for name in ["versionId", "uploadId", "partNumber"] {
+        fields.text(call.query.get(name).unwrap_or(""));
     }
+    Some(fields.digest())
 }

@@ -83,7 +83,7 @@ impl ShortWay {
             let Some(((id, _), key)) = expected.zip(key.as_ref()).filter(|_| reads_ahead) else {
                 return Ok(None);
             };
-            let manifest = get_object::manifest(*operation, query);
+            let manifest = get_object::manifest(*operation, query, &head.headers);
             Ok(Some(lookup::entry(ctx, id, key, None, manifest).await))
         };
         let bucket = async {

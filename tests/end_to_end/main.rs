@@ -30,6 +30,7 @@ mod garbage;
 mod gateways;
 mod healing;
 mod health;
+mod join_tokens;
 mod lifecycle;
 mod mounts;
 mod node;

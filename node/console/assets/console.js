@@ -63,8 +63,7 @@ function attempt(method, url, body, sent) {
 }
 
 async function send(method, path, fields, body, sent = () => {}) {
-  const request = crypto.getRandomValues(new Uint32Array(4)).join("-");
-  const url = `${path}?${new URLSearchParams({ ...fields, request })}`;
+  const url = `${path}?${new URLSearchParams(fields)}`;
   for (let failures = 0, waits = 0; ; ) {
     const { status, responseText } = await attempt(method, url, body, sent);
     if (status === 200) return responseText;
@@ -78,7 +77,7 @@ async function send(method, path, fields, body, sent = () => {}) {
     }
     if (![0, 401, 429, 500, 502, 503, 504].includes(status) || ++failures === ATTEMPTS_MAX) {
       const ofProxy = "A proxy refuses requests this large. Raise its limit, which is client_max_body_size in nginx.";
-      throw Object.assign(new Error(status === 413 ? ofProxy : responseText || "The node does not respond."), { status });
+      throw Object.assign(new Error(status === 413 ? ofProxy : responseText || "The node does not respond."), { status, isRetry: failures > 0 });
     }
     await sleep(250 * 2 ** failures);
   }
@@ -108,6 +107,26 @@ async function checksum(slice) {
     high = Math.imul(high ^ (high >>> 13) ^ low, 0x85ebca77);
   }
   return `${low}:${high}`;
+}
+
+// If only the response to an attempt was lost, its retry finds the file and refuses to overwrite it.
+async function sendWhole(file, fields, counter) {
+  try {
+    await send("PUT", "/upload", fields, file, counter());
+  } catch (error) {
+    if (error.status !== 412 || !error.isRetry) throw error;
+    if (await isStored(file, fields).catch(() => false)) return;
+    throw new Error(`${error.message} An interrupted attempt of this upload may have created it.`);
+  }
+}
+
+async function isStored(file, { bucket, key }) {
+  const answer = await fetch(`/object/bytes?${new URLSearchParams({ bucket, key })}`, { headers: FROM_SCRIPT });
+  if (!answer.ok || answer.headers.get("content-length") !== `${file.size}`) {
+    await answer.body.cancel();
+    return false;
+  }
+  return (await checksum(await answer.blob())) === (await checksum(file));
 }
 
 // The slices that have arrived are remembered, so that the same file goes on where it stopped.
@@ -155,7 +174,7 @@ async function upload(files) {
   };
   const sendFile = ([path, file]) => {
     const fields = { ...shared, key: decodeURIComponent(form.dataset.prefix) + path, type: file.type };
-    const sending = file.size > SLICE_BYTES_MIN ? sendInSlices(file, fields, counter) : send("PUT", "/upload", fields, file, counter());
+    const sending = file.size > SLICE_BYTES_MIN ? sendInSlices(file, fields, counter) : sendWhole(file, fields, counter);
     return sending.then(() => done++, (error) => {
       failures.append(Object.assign(document.createElement("li"), { className: "problem", textContent: `${path}: ${error.message}` }));
     });

@@ -10,7 +10,7 @@ use tokio::sync::OwnedMutexGuard;
 use tonic::Code;
 use vaultaire_proto::policy::actions::{OPERATE, VIEW};
 use vaultaire_proto::row::audit::Attribution;
-use vaultaire_router::request_id::FieldHasher;
+use vaultaire_router::field_hasher::FieldHasher;
 use vaultaire_runtime::grpc::conditions::CallConditions;
 use vaultaire_runtime::grpc::method::{Answer, Answers, Method, encode};
 use vaultaire_runtime::grpc::names::BUCKETS;

@@ -15,6 +15,7 @@ use crate::id::{
     BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, UploadId, UserId, VersionId,
 };
 use crate::name::{BucketName, ObjectKey};
+use crate::object::parts::{PartRange, PartSelection};
 use crate::object::{Blob, Location, VersionEntry};
 use crate::row::audit::AuditRecord;
 use crate::row::custody::{Deviation, OriginTotals, Stray, WritePermit};
@@ -127,6 +128,8 @@ typed_queries! {
     /// The same without the parts of a large multipart object.
     version_without_parts(bucket: BucketId, key: ObjectKey, version: Option<VersionSelector>)
         -> Version(Option<VersionEntry>) = Query::Version { bucket, key, version, manifest: false };
+    selected_parts(bucket: BucketId, key: ObjectKey, version: VersionId, selection: PartSelection)
+        -> SelectedParts(Option<PartRange>) = Query::SelectedParts { bucket, key, version, selection };
     upload(bucket: BucketId, key: ObjectKey, upload: UploadId) -> Upload(Option<Upload>)
         = Query::Upload { bucket, key, upload };
     /// An open upload, with its parts after a number.

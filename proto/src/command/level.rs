@@ -5,7 +5,7 @@ use crate::planted;
 /// The newest kinds of commands that this release can apply. Each release that adds commands raises
 /// it. They are proposed only once every node can apply them, since a replica that cannot apply an
 /// entry must stop.
-pub const COMMAND_LEVEL: u32 = 22;
+pub const COMMAND_LEVEL: u32 = 23;
 
 /// From this level on, commands name the level that they need in the log. So a new field of a command
 /// only needs a level of its own in `profile.rs`, not a new kind of command.
@@ -58,6 +58,18 @@ pub const FENCED_CUTOVER_LEVEL: u32 = 22;
 
 /// From this level on, a version records that a migration has moved it.
 pub const MIGRATED_VERSIONS_LEVEL: u32 = 22;
+
+/// From this level on, a command says which retries get its stored response.
+pub const RETRY_SCOPE_LEVEL: u32 = 23;
+
+/// From this level on, the metadata of an object can be replaced without copying its data.
+pub const REPLACE_METADATA_LEVEL: u32 = 23;
+
+/// From this level on, new manifests have an index, and a query can select parts.
+pub const MANIFEST_INDEX_LEVEL: u32 = 23;
+
+/// From this level on, SSE-KMS objects have an encryption context, and an ETag that is not their MD5.
+pub const KMS_DETAILS_LEVEL: u32 = 23;
 
 /// The kinds that every release can apply.
 pub const COMMAND_LEVEL_MIN: u32 = 1;

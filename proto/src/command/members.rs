@@ -14,6 +14,8 @@ pub enum MemberChange {
     InviteMany { hash: [u8; 16], expires_at: TimeMs },
     /// Gives an invited node its id.
     Join { hash: [u8; 16], name: String, address: String, role: NodeRole },
+    /// The same, and gives the same id to a node that asks again before its first start.
+    Admit { hash: [u8; 16], name: String, address: String, role: NodeRole },
     /// Changes what a member does for the cluster.
     SetRole { node: NodeId, role: NodeRole },
     /// Takes a node out of every group, for ever.

@@ -15,7 +15,7 @@ use super::replication::{
 };
 use super::{
     CompleteUpload, CreateUpload, DeleteMode, DeleteVersion, Expire, NewBucket, Operation, PutPart,
-    PutVersion, Reported, SendToTier, Target, shard_of,
+    PutVersion, ReplaceMetadata, Reported, SendToTier, Target, shard_of,
 };
 use crate::id::GroupId;
 use crate::name::ObjectKey;
@@ -161,6 +161,8 @@ impl Operation {
             Self::ConfirmTime { .. }       => row(11, Control, Harmless),
             Self::RegisterNode { .. }      => row(1, Control, Harmless),
             Self::ChangeMembers(change)    => row(level_of(change), Control, Remembered),
+            // It enables new fields and rows, so a release that cannot read them must stop at it.
+            Self::RaiseKinds { kinds: 23.. } => row(23, Control, Harmless),
             // From here on, `apply` also keeps change records for older commands.
             Self::RaiseKinds { kinds: 22.. } => row(22, Control, Harmless),
             // It enables packs and envelopes, so a release that cannot read them must stop at it.
@@ -201,6 +203,10 @@ impl Operation {
                 CommandProfile { level: inner.level.max(level_of_audit(attribution)), ..inner }
                     .with_bytes(inner.variable_bytes + attribution.text_bytes())
             }
+            Self::Deduplicated { operation, .. } => {
+                let inner = operation.profile();
+                CommandProfile { level: inner.level.max(23), ..inner }
+            }
             Self::BeginGeneration { .. }   => row(10, Everywhere, Harmless),
             Self::PutSettings(_)           => row(1, Everywhere, Harmless),
             Self::CompareRows              => row(2, Everywhere, Harmless),
@@ -233,6 +239,8 @@ impl Operation {
             }
             Self::PutVersion(put)          => row(level_of_put(put), ShardOf(&put.target), ByDigest(&put.digest))
                 .with_blob(&put.blob).with_bytes(object_bytes(&put.target, &put.attributes)),
+            Self::ReplaceMetadata(replace) => row(23, ShardOf(&replace.target), Remembered)
+                .with_bytes(object_bytes(&replace.target, &replace.attributes)),
             Self::DeleteVersion { delete, mode } => row(level_of_delete(*mode), ShardOf(&delete.target), Remembered),
             Self::SetGuard(set)            => row(7, ShardOf(&set.target), Remembered),
             // A repeat finds nothing, and is rejected.
@@ -329,9 +337,9 @@ impl Operation {
     /// What is carried out, whoever has asked for it.
     pub fn innermost(&self) -> &Self {
         match self {
-            Self::IfUnchanged { operation, .. } | Self::IfRevision { operation, .. } => {
-                operation.innermost()
-            }
+            Self::IfUnchanged { operation, .. }
+            | Self::IfRevision { operation, .. }
+            | Self::Deduplicated { operation, .. } => operation.innermost(),
             Self::Attributed { operation, .. } | Self::Reported(Reported { operation, .. }) => {
                 operation.innermost()
             }
@@ -348,12 +356,15 @@ impl Operation {
         if let Self::Attributed { attribution, operation } = self {
             return operation.without_generation().attributed(attribution);
         }
-        if let Self::IfUnchanged { operation, .. } | Self::IfRevision { operation, .. } = &mut self
+        if let Self::IfUnchanged { operation, .. }
+        | Self::IfRevision { operation, .. }
+        | Self::Deduplicated { operation, .. } = &mut self
         {
             **operation = operation.clone().without_generation();
         }
         if let Self::PutVersion(PutVersion { target, .. })
         | Self::DeleteVersion { delete: DeleteVersion { target, .. }, .. }
+        | Self::ReplaceMetadata(ReplaceMetadata { target, .. })
         | Self::SetGuard(SetGuard { target, .. })
         | Self::Expire(Expire { target, .. })
         | Self::SetTags { target, .. }
@@ -381,6 +392,7 @@ impl<'a> CommandProfile<'a> {
     fn with_blob(self, blob: &'a Blob) -> Self {
         let level = if blob.compression.is_some() { self.level.max(19) } else { self.level };
         let level = if blob.block_checksums.is_empty() { level } else { level.max(21) };
+        let level = if blob.content_md5().is_some() { level.max(23) } else { level };
         Self { level, new_blob: Some(blob), ..self }
     }
 
@@ -555,8 +567,12 @@ fn level_of_upload(create: &CreateUpload) -> u32 {
 
 /// Named keys and some checksums came later than all else that an object has.
 fn level_of_object(attributes: &Attributes, algorithm: Option<ChecksumAlgorithm>) -> u32 {
-    let is_named = matches!(attributes.guards.encryption, Some(Encryption::Named { .. }));
-    if is_named || algorithm.is_some_and(ChecksumAlgorithm::is_later) { 14 } else { 1 }
+    match &attributes.guards.encryption {
+        Some(Encryption::Named { context, .. }) if !context.is_empty() => 23,
+        Some(Encryption::Named { .. }) => 14,
+        _ if algorithm.is_some_and(ChecksumAlgorithm::is_later) => 14,
+        _ => 1,
+    }
 }
 
 fn level_of_new(bucket: &NewBucket) -> u32 {
@@ -578,6 +594,7 @@ fn level_of_delete(mode: DeleteMode) -> u32 {
 /// Gateways came later than other members, and invitations for many nodes later still.
 fn level_of(change: &MemberChange) -> u32 {
     match change {
+        MemberChange::Admit { .. } => 23,
         MemberChange::InviteMany { .. } => 10,
         MemberChange::Join { role: NodeRole::Gateway, .. } => 3,
         _ => 1,
@@ -669,8 +686,8 @@ fn object_bytes(target: &Target, attributes: &Attributes) -> usize {
     target.key.as_str().len() + attributes_bytes(attributes)
 }
 
-fn attributes_bytes(Attributes { user_metadata, tags, .. }: &Attributes) -> usize {
-    pairs_bytes(user_metadata) + pairs_bytes(tags)
+fn attributes_bytes(Attributes { user_metadata, tags, guards, .. }: &Attributes) -> usize {
+    pairs_bytes(user_metadata) + pairs_bytes(tags) + guards.encryption_context().len()
 }
 
 fn pairs_bytes(pairs: &[(String, String)]) -> usize {

@@ -10,16 +10,18 @@ use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::command::disks::{MoveCopy, PutDisk};
 use crate::command::level::{COMMAND_LEVEL, NAMED_LEVEL};
 use crate::command::members::MemberChange;
+use crate::command::retries::{Attempt, LatestRetry, RetryScope};
 use crate::command::tiers::{BackendTier, FailedMove, RelinkCopy};
 use crate::command::{
     BucketShare, Command, CompleteUpload, ConfigureBucket, ConfigureTiering, CreateUpload,
     DeleteMode, DeleteVersion, ETagCondition, Entry, Expire, Expiring, InitCluster, ListedPart,
-    MoveBlobs, MovedBlob, Operation, Preconditions, PutCopy, PutPart, PutVersion, SendToTier,
-    SetTiering, ShareQuota, Target, VersionSelector,
+    MoveBlobs, MovedBlob, Operation, Preconditions, PutCopy, PutPart, PutVersion, ReplaceMetadata,
+    SendToTier, SetTiering, ShareQuota, Target, VersionSelector,
 };
 use crate::wire::v1 as wire;
 use crate::wire::v1::change_members::{self, Change as ChangeOneof};
 use crate::wire::v1::command::Operation as Kind;
+use crate::wire::v1::deduplicated::{self, Scope as ScopeOneof};
 use crate::wire::v1::etag_match::{Any, Kind as MatchOneof, Never};
 use crate::wire::v1::expire::What as ExpiringOneof;
 use crate::wire::v1::version_selector::{self, Selector as SelectorOneof};
@@ -36,7 +38,7 @@ choice!(
         Reported, RequestRestore, FinishRestore, EndRestore, AdoptCopy, PutRemote, NoteMarks,
         PutReplica, BeginReplica, ReplicasSent, PutNamedKey, NoteChange, PutShare, PutInventory,
         PackBlobs, RelinkCopy, ChangeIdentity, RemoveReplica, ChangeSites, PutDisk, MoveCopy,
-        SetWatermark,
+        SetWatermark, ReplaceMetadata,
     ],
     records {
         ChangeBucket { bucket, change },
@@ -110,6 +112,7 @@ choice!(
         ReserveLinkNumber { bucket, link },
         SetMoveFailures { moves },
         IfRevision { entity, revision, operation },
+        Deduplicated { scope, operation },
         NoteKeyUses { uses },
         RewrapNamedKey { number, former, sealed_key },
         RecoverBackend { backend, name, kind, node },
@@ -198,9 +201,24 @@ choice!(
     renamed {
         Invite in Invite { hash: hash, expires_at: expires_at_ms },
         InviteMany in InviteMany { hash: hash, expires_at: expires_at_ms },
+        Admit in Join { hash: hash, name: name, address: address, role: role },
     },
 );
 wrapped!(MemberChange in wire::ChangeMembers, change);
+
+choice!(
+    RetryScope => ScopeOneof in deduplicated, "scope of retries",
+    units [IdempotencyKey],
+    records { Proposal { attempt } },
+);
+embedded!(RetryScope);
+record!(Attempt, "attempt", { call, number }, renamed { signed_at: signed_at_ms });
+record!(
+    LatestRetry,
+    "latest retry",
+    { number },
+    renamed { signed_at: signed_at_ms, expires_at: expires_at_ms }
+);
 
 record!(InitCluster, "cluster foundation", { cluster, generation, shards, region, token_key });
 record!(ConfigureBucket, "bucket configuration", { bucket, generation, phase, versioning, adoption });
@@ -215,6 +233,9 @@ record!(
 record!(
     PutVersion, "put of a version",
     { target, owner, etag, checksum, attributes, blob, condition, digest }
+);
+record!(
+    ReplaceMetadata, "replacement of metadata", { target, source, owner, attributes, condition }
 );
 record!(DeleteVersion, "delete of a version", { target, owner, version, condition });
 choice!(

@@ -37,7 +37,7 @@ choice!(
     Encryption => EncryptionOneof in encryption, "encryption",
     units [Cluster],
     messages [Customer],
-    records { Named { id, number } },
+    records { Named { id, number, context } },
 );
 wrapped!(Encryption in wire::Encryption, key);
 record!(

@@ -3,6 +3,7 @@
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::etag::ETag;
 use crate::object::archived::{Archived, Restore};
+use crate::object::parts::ManifestIndex;
 use crate::object::{
     Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, Compression,
     ContentHeaders, DeleteMarker, Location, Manifest, Part, Sealing, TierAssignment, Version,
@@ -16,7 +17,7 @@ record!(ETag, "ETag", { md5, parts });
 record!(Location, "location", { backend, key });
 record!(Blob, "blob", { size_bytes, crc64nvme, copies, sealing, compression, block_checksums });
 record!(Compression, "compression", { size_bytes, crc64nvme, frame_sizes });
-record!(Sealing, "sealing", { size_bytes, crc64nvme, ring_key, salt });
+record!(Sealing, "sealing", { size_bytes, crc64nvme, ring_key, salt, content_md5 });
 record!(Checksum, "checksum", { algorithm, scope, value });
 record!(
     ContentHeaders, "content headers",
@@ -41,6 +42,7 @@ record!(
 );
 record!(Archived, "archived version", { storage_class, restore });
 record!(Manifest => wire::PartList, "manifest", {}, renamed { 0: parts });
+record!(ManifestIndex, "index of a manifest", { end_offsets, last_numbers });
 record!(
     Version, "version",
     {

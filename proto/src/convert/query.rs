@@ -13,6 +13,7 @@ use crate::catalog::{
     ListedVersion, Query, ScanPosition,
 };
 use crate::id::{BackendId, BucketId, EpochId, NodeId};
+use crate::object::parts::{PartRange, PartSelection};
 use crate::object::{Location, VersionEntry};
 use crate::row::events::{Outbox, PendingEvent};
 use crate::row::{BlobRow, Garbage, ShardBackend, Tiering, Transition, Upload, UploadPart};
@@ -20,6 +21,7 @@ use crate::wire::v1 as wire;
 use crate::wire::v1::answer::Answer as AnswerOneof;
 use crate::wire::v1::list_item::Item as ItemOneof;
 use crate::wire::v1::query::Query as QueryOneof;
+use crate::wire::v1::query::selected_parts::{self, Selection as SelectionOneof};
 use crate::wire::v1::{answer, query};
 
 choice!(
@@ -47,6 +49,7 @@ choice!(
         ChangeRecords { after, limit },
         SsoBindings { after, limit },
         Version { bucket, key, version, manifest },
+        SelectedParts { bucket, key, version, selection },
         Upload { bucket, key, upload },
         Parts { bucket, key, upload, after, limit },
         Epochs { shard },
@@ -104,6 +107,7 @@ choice!(
         Nodes in OfNodes { rows },
         ClusterStatus in OfClusterStatus { row },
         Version in OfVersion { row },
+        SelectedParts in OfSelectedParts { parts },
         Upload in OfUpload { row },
         Parts in OfParts { row },
         Epochs in OfEpochs { rows },
@@ -154,6 +158,13 @@ choice!(
     },
 );
 wrapped!(Answer in wire::Answer, answer);
+
+choice!(
+    PartSelection => SelectionOneof in selected_parts, "selection of parts",
+    records { Bytes { start, end }, Number { number } },
+);
+embedded!(PartSelection);
+record!(PartRange, "range of parts", { offset, parts });
 
 record!(ListObjects => query::List, "list", { bucket, prefix, delimiter, after, limit });
 record!(

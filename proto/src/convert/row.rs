@@ -73,7 +73,7 @@ record!(
     NodeRow => wire::Node, "node row", { id, name, incarnation, address, role, phase, zone, region }
 );
 record!(CopyPolicy => wire::Copies, "copies of a bucket", { count, spread });
-record!(JoinToken, "join token", { used, many }, renamed { expires_at: expires_at_ms });
+record!(JoinToken, "join token", { used, many, admitted }, renamed { expires_at: expires_at_ms });
 record!(
     ClusterRow => wire::Cluster, "cluster row", { cluster, generation, shards, region, token_key, survivor }
 );

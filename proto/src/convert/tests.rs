@@ -16,6 +16,7 @@ mod tiers;
 mod people;
 mod refusals;
 mod regions;
+mod retries;
 mod roles;
 mod samples;
 mod sites;
@@ -103,6 +104,8 @@ codecs! {
     version_entries: VersionEntry,
     delete_markers: DeleteMarker,
     manifests: Manifest,
+    manifest_indexes: crate::object::parts::ManifestIndex,
+    latest_retries: crate::command::retries::LatestRetry,
     buckets: Bucket,
     shard_buckets: ShardBucket,
     backends: BackendRow,

@@ -83,8 +83,9 @@ pub enum Encryption {
     Cluster,
     /// With one that clients send with every request. The cluster keeps only this.
     Customer(KeyProof),
-    /// With one that the client has named by this id. A number of 0: that is the ring's.
-    Named { id: String, number: u32 },
+    /// With one that the client has named by this id. A number of 0: that is the ring's. `context` is
+    /// the encryption context in base64, or empty.
+    Named { id: String, number: u32, context: String },
 }
 
 /// Tells whether a request has the key that an object was encrypted with.
@@ -103,4 +104,14 @@ pub struct Guards {
     pub retention: Option<Retention>,
     pub legal_hold: bool,
     pub encryption: Option<Encryption>,
+}
+
+impl Guards {
+    /// Empty: the object has none.
+    pub fn encryption_context(&self) -> &str {
+        match &self.encryption {
+            Some(Encryption::Named { context, .. }) => context,
+            Some(Encryption::Cluster | Encryption::Customer(_)) | None => "",
+        }
+    }
 }

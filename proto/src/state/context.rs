@@ -38,6 +38,8 @@ pub(crate) struct Context<'a> {
     pub cluster: ClusterId,
     pub shards: u16,
     pub settings: Settings,
+    /// The level that the command requires. Every replica that applies it knows the rows of this level.
+    pub level: u32,
     /// None: changes are not reported.
     pub cause: Option<Cause>,
     /// When an imported change was made in its own region.

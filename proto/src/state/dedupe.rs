@@ -1,10 +1,11 @@
-//! Makes each request take effect once (I6). The answer to a request id is remembered and given
-//! again; a command past its deadline changes nothing. Expired answers are deleted, a bounded
-//! number per log entry.
+//! Makes each command take effect once (I6). The response to a request ID is stored for as long as a
+//! retry can use it, and a command past its deadline changes nothing. Expired responses are deleted, a
+//! bounded number per log entry.
 
 use std::ops::Bound;
 
 use crate::command::profile::RepeatRule;
+use crate::command::retries::RetryScope;
 use crate::command::{Command, Operation};
 use crate::convert::Stored;
 use crate::planted::{self, PlantedFault};
@@ -18,6 +19,9 @@ use crate::time::TimeMs;
 /// Expired rows that are deleted per command of an entry: as many as a command can add at most
 /// (`CompleteUpload` adds two), so the backlog does not grow.
 const EXPIRED_PER_COMMAND: usize = 2;
+
+/// How long the proposer of a new blob may still be waiting. A later duplicate finds the blob's row.
+const PROPOSER_WAIT_MS: u64 = 60 * 1000;
 
 /// Moves the group's clock forward to `stamped_at`, never backward, and returns the time.
 pub fn advance_clock(tables: &mut dyn Tables, stamped_at: TimeMs) -> TimeMs {
@@ -49,7 +53,7 @@ fn put_clock(tables: &mut dyn Tables, now: TimeMs, expired_until: TimeMs) {
 ///
 /// Step 5a: if the command brings bytes that have a row already, the same proposal was applied
 /// before, and this one must neither change nor collect anything. Step 5b: if the bytes are new but
-/// the request was answered, the client has retried its upload, and the new bytes become garbage.
+/// the request was answered, the sender has repeated its upload, and the new bytes become garbage.
 pub(crate) fn once(
     context: &mut Context<'_>,
     command: &Command,
@@ -62,7 +66,7 @@ pub(crate) fn once(
     let answered: Option<RememberedAnswer> =
         digest.and_then(|_| rows::get(context.tables, &key::answered(command.request)));
     // The digest must match, since another request may have used the same id.
-    let repeated = answered.filter(|row| Some(row.digest) == digest);
+    let repeated = answered.filter(|row| Some(row.digest) == digest && applies_to(row, command));
     let new_blob = command.operation.profile().new_blob;
     if let Some(new_blob) = new_blob
         && blob::is_known(context.tables, new_blob)
@@ -93,9 +97,32 @@ pub(crate) fn once(
     response
 }
 
+/// A call with an idempotency key had no effect if it was rejected, so only the same proposal gets the
+/// stored rejection. The deadline identifies that proposal.
+fn applies_to(row: &RememberedAnswer, command: &Command) -> bool {
+    let has_key = command.operation.retry_scope() == Some(RetryScope::IdempotencyKey);
+    let is_rejection = matches!(row.response, Response::Rejected(_));
+
+    !(has_key && is_rejection) || row.expires_at == command.not_after
+}
+
+/// When no retry can use the response any more.
+fn expiry_of(context: &Context<'_>, command: &Command, response: &Response) -> TimeMs {
+    let latest = context.now.plus_ms(context.settings.dedupe_ms);
+    let has_blob = command.operation.profile().new_blob.is_some();
+    let is_rejection = matches!(response, Response::Rejected(_));
+
+    match command.operation.retry_scope() {
+        Some(RetryScope::Proposal { .. }) if has_blob => context.now.plus_ms(PROPOSER_WAIT_MS),
+        Some(RetryScope::Proposal { .. }) => command.not_after.min(latest),
+        Some(RetryScope::IdempotencyKey) if is_rejection => command.not_after,
+        Some(RetryScope::IdempotencyKey) | None => latest,
+    }
+}
+
 fn remember(context: &mut Context<'_>, command: &Command, digest: [u8; 16], response: &Response) {
     let row_key = key::answered(command.request);
-    let expires_at = context.now.plus_ms(context.settings.dedupe_ms);
+    let expires_at = expiry_of(context, command, response);
     if let Some(former) = rows::get::<RememberedAnswer>(context.tables, &row_key) {
         context.tables.delete(&key::expiry(former.expires_at, &row_key));
     }

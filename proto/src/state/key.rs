@@ -30,6 +30,8 @@ pub enum Prefix {
     Answered = 0x04,
     /// (expiry time, row key): an index of the rows that expire.
     Expiry = 0x05,
+    /// Digest of a client's call -> its latest retry.
+    LatestRetry = 0x06,
 
     // Control group.
     Bucket = 0x10,
@@ -174,6 +176,8 @@ pub enum Prefix {
     VersionAlias = 0x90,
     /// (bucket, key, id of an alias) -> a version that the source still has, and that was removed here.
     RemovedImport = 0x91,
+    /// Version id -> the offsets and part numbers of its manifest rows.
+    ManifestIndex = 0x92,
 }
 
 /// Ends an escaped object key inside a longer row key. Sorts below every continuation.
@@ -510,6 +514,10 @@ pub fn answered(request: RequestId) -> Vec<u8> {
     joined(Prefix::Answered, &[&request.0])
 }
 
+pub fn latest_retry(call: [u8; 16]) -> Vec<u8> {
+    joined(Prefix::LatestRetry, &[&call])
+}
+
 /// The index row that makes the row `target` expire at a time.
 pub fn expiry(at: TimeMs, target: &[u8]) -> Vec<u8> {
     joined(Prefix::Expiry, &[&at.0.to_be_bytes(), target])
@@ -648,6 +656,10 @@ pub fn manifest_row(id: VersionId, number: u16) -> Vec<u8> {
     joined(Prefix::Manifest, &[&id.to_bytes(), &number.to_be_bytes()])
 }
 
+pub fn manifest_index(id: VersionId) -> Vec<u8> {
+    joined(Prefix::ManifestIndex, &[&id.to_bytes()])
+}
+
 pub fn blob(location: Location) -> Vec<u8> {
     location.key.append_to(joined(Prefix::Blob, &[&location.backend.0.to_be_bytes()]))
 }
@@ -708,6 +720,11 @@ pub fn move_source(location: Location) -> Vec<u8> {
 /// The prefix of the sources in a stored blob: the blob itself, or the former members of a pack.
 pub fn move_sources_in(stored: Location) -> Vec<u8> {
     move_source(stored.with_form(BlobForm::Single))
+}
+
+/// The prefix of the index rows of the sources of all blobs of a version.
+pub fn move_sources_of_version(bucket: BucketId, version: VersionId) -> Vec<u8> {
+    joined(Prefix::MoveSourceByBlob, &[&bucket.0.to_be_bytes(), &version.to_bytes()])
 }
 
 /// The prefix of the index rows of one blob's sources.

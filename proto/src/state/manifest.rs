@@ -1,15 +1,39 @@
-//! The parts of large multipart versions, in rows beside the version's own. A new version has one
-//! such row. The first move of a part splits it, so that later moves rewrite only the rows of their
-//! parts.
+//! The parts of large multipart versions, in rows beside the version's own.
+//!
+//! A manifest has small rows and an index, so a read or a move touches only the rows of its parts.
+//! One from before `MANIFEST_INDEX_LEVEL` has no index, and a single row until its first move splits it.
 
+use crate::command::level::MANIFEST_INDEX_LEVEL;
 use crate::id::VersionId;
-use crate::object::{Manifest, PARTS_PER_ROW, Part};
+use crate::object::parts::{ManifestIndex, PartRange, PartSelection};
+use crate::object::{Manifest, PARTS_PER_INDEXED_ROW, PARTS_PER_ROW, Part};
+use crate::state::context::Context;
 use crate::state::{key, rows};
 use crate::tables::{Reader, Tables, scan};
 
 /// All parts, in order.
 pub fn parts(reader: &dyn Reader, version: VersionId) -> Vec<Part> {
     rows_of(reader, version).into_iter().flat_map(|(_, Manifest(parts))| parts).collect()
+}
+
+/// Without an index, all rows are read.
+pub(crate) fn select(
+    reader: &dyn Reader,
+    version: VersionId,
+    selection: PartSelection,
+) -> PartRange {
+    let Some(index) = rows::get::<ManifestIndex>(reader, &key::manifest_index(version)) else {
+        return PartRange { offset: 0, parts: parts(reader, version) }.select(selection);
+    };
+
+    let numbers = index.rows_of(selection);
+    let offset = index.offset_of(numbers.start);
+    let parts = numbers.flat_map(|number| {
+        let row_key = row_key(version, number);
+        let row: Option<Manifest> = rows::get(reader, &row_key);
+        row.unwrap_or_else(|| rows::damaged(&row_key, "the index of its manifest names it")).0
+    });
+    PartRange { offset, parts: parts.collect() }.select(selection)
 }
 
 /// Every manifest row of a version, in the order of its parts.
@@ -19,17 +43,27 @@ pub(crate) fn rows_of(reader: &dyn Reader, version: VersionId) -> Vec<(Vec<u8>, 
         .collect()
 }
 
-pub(crate) fn put(tables: &mut dyn Tables, version: VersionId, parts: Vec<Part>) {
-    rows::put(tables, key::manifest(version), &Manifest(parts));
+pub(crate) fn put(context: &mut Context<'_>, version: VersionId, parts: Vec<Part>) {
+    if context.level < MANIFEST_INDEX_LEVEL {
+        return rows::put(context.tables, key::manifest(version), &Manifest(parts));
+    }
+
+    let mut index = ManifestIndex::default();
+    for (number, row) in parts.chunks(PARTS_PER_INDEXED_ROW).enumerate() {
+        index.push(row);
+        rows::put(context.tables, row_key(version, number), &Manifest(row.to_vec()));
+    }
+    rows::put(context.tables, key::manifest_index(version), &index);
 }
 
 pub(crate) fn delete(tables: &mut dyn Tables, version: VersionId) {
     for (row_key, _) in rows_of(tables, version) {
         tables.delete(&row_key);
     }
+    tables.delete(&key::manifest_index(version));
 }
 
-/// Splits the one row of a new version. Does nothing if that was done before.
+/// Splits a manifest that has a single row. Does nothing to others.
 pub(crate) fn split(tables: &mut dyn Tables, version: VersionId) {
     let whole = key::manifest(version);
     let Some(Manifest(parts)) = rows::get::<Manifest>(tables, &whole) else {
@@ -42,8 +76,18 @@ pub(crate) fn split(tables: &mut dyn Tables, version: VersionId) {
 }
 
 /// The key of the row of a split manifest that has a part, and the part's place in that row.
-pub(crate) fn locate(version: VersionId, part_index: usize) -> (Vec<u8>, usize) {
-    let number = part_index.checked_div(PARTS_PER_ROW).and_then(|row| u16::try_from(row).ok());
-    let row_key = key::manifest_row(version, number.unwrap_or(u16::MAX));
-    (row_key, part_index.checked_rem(PARTS_PER_ROW).unwrap_or_default())
+pub(crate) fn locate(
+    reader: &dyn Reader,
+    version: VersionId,
+    part_index: usize,
+) -> (Vec<u8>, usize) {
+    let has_index = reader.get(&key::manifest_index(version)).is_some();
+    let per_row = if has_index { PARTS_PER_INDEXED_ROW } else { PARTS_PER_ROW };
+
+    let number = part_index.checked_div(per_row).unwrap_or_default();
+    (row_key(version, number), part_index.checked_rem(per_row).unwrap_or_default())
+}
+
+fn row_key(version: VersionId, number: usize) -> Vec<u8> {
+    key::manifest_row(version, u16::try_from(number).unwrap_or(u16::MAX))
 }

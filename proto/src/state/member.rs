@@ -73,17 +73,22 @@ pub(crate) fn register(
 pub(crate) fn change(context: &mut Context<'_>, change: &MemberChange) -> Outcome {
     let changed = match change {
         MemberChange::Invite { hash, expires_at } => {
-            let token = JoinToken { expires_at: *expires_at, used: false, many: false };
+            let token =
+                JoinToken { expires_at: *expires_at, used: false, many: false, admitted: None };
             invite(context, *hash, token);
             return Ok(Response::Done);
         }
         MemberChange::InviteMany { hash, expires_at } => {
-            let token = JoinToken { expires_at: *expires_at, used: false, many: true };
+            let token =
+                JoinToken { expires_at: *expires_at, used: false, many: true, admitted: None };
             invite(context, *hash, token);
             return Ok(Response::Done);
         }
         MemberChange::Join { hash, name, address, role } => {
             join(context, *hash, name, address, *role)
+        }
+        MemberChange::Admit { hash, name, address, role } => {
+            admit(context, *hash, name, address, *role)
         }
         MemberChange::SetRole { node, role } => set_role(context, *node, *role),
         MemberChange::Remove { node } => remove(context, *node),
@@ -119,6 +124,40 @@ pub(crate) fn keep_only(context: &mut Context<'_>, survivor: NodeId) -> Result<(
     put(context, NodeRow { role: NodeRole::Voter, phase: NodePhase::Member, ..survivor });
     withdraw(context, |_| true);
     Ok(())
+}
+
+/// Like [`join`], but a node that has lost the response may ask again. The answer comes from the rows,
+/// so it always needs a token that is valid now.
+fn admit(
+    context: &mut Context<'_>,
+    hash: [u8; 16],
+    name: &str,
+    address: &str,
+    role: NodeRole,
+) -> Result<NodeRow, Rejection> {
+    let token_key = key::join_token(hash);
+    let token: Option<JoinToken> = rows::get(context.tables, &token_key);
+    let token = token.filter(|token| context.now <= token.expires_at);
+    let token = token.ok_or(Rejection::InvalidToken)?;
+
+    let is_applicant = |row: &NodeRow| {
+        let is_present = !matches!(row.phase, NodePhase::Leaving | NodePhase::Removed);
+        let is_invited = token.many || token.admitted == Some(row.id);
+        is_present && is_invited && row.name == name && row.address == address && row.role == role
+    };
+    if let Some(row) = all(context.tables).into_iter().find(is_applicant) {
+        // A node that has run could vote twice in a term under its former ID. A gateway never votes.
+        let is_replaceable = role == NodeRole::Gateway && token.many;
+        let may_repeat = row.incarnation == 0 || is_replaceable;
+        return if may_repeat { Ok(row) } else { Err(Rejection::AlreadyExists) };
+    }
+
+    let row = join(context, hash, name, address, role)?;
+    if !token.many {
+        let used = JoinToken { used: true, admitted: Some(row.id), ..token };
+        rows::put(context.tables, token_key, &used);
+    }
+    Ok(row)
 }
 
 fn join(

@@ -4,6 +4,8 @@
 //! Sources are recorded from `TrackMoveSources` on, so replicas of all releases apply the entries
 //! before it alike.
 
+use crate::command::Target;
+use crate::id::VersionId;
 use crate::object::{Blob, Location};
 use crate::response::Response;
 use crate::row::move_source::{MoveSource, Successor};
@@ -53,6 +55,24 @@ pub(super) fn record(context: &mut Context<'_>, former: &Blob, owner: &BlobOwner
         };
         context.tables.put(key::move_source_by_blob(&source), Vec::new());
         rows::put(context.tables, key::move_source(location), &source);
+    }
+}
+
+/// Gives the sources of a version to the version that takes over its blobs.
+pub(super) fn transfer(context: &mut Context<'_>, target: &Target, from: VersionId, to: VersionId) {
+    let prefix = key::move_sources_of_version(target.bucket, from);
+    let source_key_start = key::move_sources_of(target.bucket, from, 0).len();
+    let sources: Vec<MoveSource> = scan(&*context.tables, &prefix)
+        .filter_map(|(index_key, _)| rows::get(context.tables, index_key.get(source_key_start..)?))
+        .filter(|source: &MoveSource| source.key == target.key)
+        .collect();
+
+    for source in sources {
+        context.tables.delete(&key::move_source_by_blob(&source));
+
+        let source = MoveSource { version: to, ..source };
+        context.tables.put(key::move_source_by_blob(&source), Vec::new());
+        rows::put(context.tables, key::move_source(source.location), &source);
     }
 }
 

@@ -78,6 +78,12 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         Query::Version { bucket, key, version, manifest } => {
             Answer::Version(one_version(reader, *bucket, key, *version, *manifest))
         }
+        Query::SelectedParts { bucket, key, version, selection } => {
+            let found = version::by_id(reader, *bucket, key, *version);
+            Answer::SelectedParts(
+                found.map(|found| version::select_parts(reader, &found, *selection)),
+            )
+        }
         Query::Upload { bucket, key, upload } => {
             Answer::Upload(rows::get(reader, &key::upload(*bucket, key, *upload)))
         }

@@ -171,7 +171,8 @@ fn replace_copies(
             manifest::split(context.tables, version.manifest_id());
             let mut changed: BTreeMap<Vec<u8>, Manifest> = BTreeMap::new();
             for one in moved {
-                let (row_key, place) = manifest::locate(version.manifest_id(), place(one));
+                let (row_key, place) =
+                    manifest::locate(context.tables, version.manifest_id(), place(one));
                 if !changed.contains_key(&row_key) {
                     let row = rows::get(context.tables, &row_key).ok_or(Rejection::Malformed)?;
                     changed.insert(row_key.clone(), row);

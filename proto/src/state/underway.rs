@@ -24,6 +24,11 @@ pub fn totals(reader: &(impl Reader + ?Sized)) -> TransitionTotals {
     rows::get(reader, &key::underway()).unwrap_or_default()
 }
 
+pub(crate) fn is_moving(reader: &dyn Reader, version: &Version) -> bool {
+    let transition = version.tiered.as_ref().map(|tiered| tiered.transition);
+    transition.is_some_and(|number| reader.get(&key::transition(number)).is_some())
+}
+
 /// Records a transition that starts.
 pub(crate) fn begin(context: &mut Context<'_>, transition: u64, row: &Transition) {
     rows::put(context.tables, key::transition(transition), row);

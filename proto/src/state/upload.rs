@@ -7,7 +7,7 @@ use crate::command::{CompleteUpload, CreateUpload, ListedPart, PutPart, Target};
 use crate::etag::ETag;
 use crate::id::UploadId;
 use crate::object::replication::ReplicationState;
-use crate::object::{Part, Version};
+use crate::object::{Body, Part, Version};
 use crate::rejection::Rejection;
 use crate::response::{CompletedUpload, Response};
 use crate::row::{BlobOwner, ShardBucket, Upload, UploadPart, Versioning};
@@ -222,6 +222,19 @@ pub fn etag_of(parts: &[Part]) -> ETag {
         hasher.update(part.md5);
     }
     ETag { md5: hasher.finalize().into(), parts: u16::try_from(parts.len()).unwrap_or(u16::MAX) }
+}
+
+/// The ETag that a store without SSE-KMS gives the same data in the same parts. The version must have
+/// been read with its parts.
+pub fn unencrypted_etag(version: &Version) -> ETag {
+    match &version.body {
+        Body::Whole(blob) => blob.content_md5().map_or(version.etag, ETag::whole),
+        Body::Parts(parts) if parts.iter().any(|part| part.blob.content_md5().is_some()) => {
+            let plain = |part: &Part| Part { md5: part.content_md5(), ..part.clone() };
+            etag_of(&parts.iter().map(plain).collect::<Vec<_>>())
+        }
+        Body::Parts(_) | Body::Manifest { .. } | Body::Original { .. } => version.etag,
+    }
 }
 
 /// Ends the upload of a version that comes from elsewhere, if it has all parts.

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use crate::command::{Target, VersionSelector};
 use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
+use crate::object::parts::{PartRange, PartSelection};
 use crate::object::replication::ReplicationStatus;
 use crate::object::{Blob, Body, INLINE_PARTS_MAX, Manifest, Part, Version, VersionEntry};
 use crate::row::{ShardBucket, Versioning};
@@ -156,7 +157,7 @@ pub fn blobs(reader: &dyn Reader, version: &Version) -> Vec<Blob> {
 /// One of [`blobs`]. Of a split manifest, only one row is read.
 pub fn blob_at(reader: &dyn Reader, version: &Version, place: usize) -> Option<Blob> {
     if matches!(version.body, Body::Manifest { .. }) {
-        let (row_key, index) = manifest::locate(version.manifest_id(), place);
+        let (row_key, index) = manifest::locate(reader, version.manifest_id(), place);
         if let Some(Manifest(parts)) = rows::get(reader, &row_key) {
             return parts.into_iter().nth(index).map(|part| part.blob);
         }
@@ -170,6 +171,16 @@ pub fn parts(reader: &dyn Reader, version: &Version) -> Vec<Part> {
         Body::Whole(_) | Body::Original { .. } => Vec::new(),
         Body::Parts(parts) => parts.clone(),
         Body::Manifest { .. } => manifest::parts(reader, version.manifest_id()),
+    }
+}
+
+/// Some of [`parts`].
+pub fn select_parts(reader: &dyn Reader, version: &Version, selection: PartSelection) -> PartRange {
+    match version.body {
+        Body::Manifest { .. } => manifest::select(reader, version.manifest_id(), selection),
+        Body::Whole(_) | Body::Parts(_) | Body::Original { .. } => {
+            PartRange { offset: 0, parts: parts(reader, version) }.select(selection)
+        }
     }
 }
 
@@ -191,7 +202,7 @@ pub(crate) fn body_of_parts(context: &mut Context<'_>, parts: Vec<Part>) -> Body
     }
     let count = u16::try_from(parts.len()).unwrap_or(u16::MAX);
     let version = context.version_id();
-    manifest::put(context.tables, version, parts);
+    manifest::put(context, version, parts);
     Body::Manifest { parts: count }
 }
 

@@ -197,7 +197,7 @@ fn value(ctx: &Context, call: &Call, asker: Asker<'_>, key: &str) -> Option<Stri
 }
 
 /// The time in a signature of SigV4, where the signature covers it.
-fn signed_at(call: &Call) -> Option<TimeMs> {
+pub(crate) fn signed_at(call: &Call) -> Option<TimeMs> {
     if let Some(link) = links::guarded(&call.identity) {
         return Some(link.created);
     }

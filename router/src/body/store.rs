@@ -38,6 +38,7 @@ pub struct UncommittedBlob {
     /// Keeps the write epoch open until the commit has an outcome.
     pub lease: KeyLease,
     pub blob: Blob,
+    /// The ETag. It is the MD5 of the content, unless `encryption::etag` has replaced it.
     pub md5: [u8; 16],
     /// Under the algorithm that the client chose, or CRC-64/NVME.
     pub checksum: Checksum,
@@ -400,7 +401,13 @@ fn describe(
     }
     if let Some(((master, salt), slot)) = sealed {
         let out = slot.get()?;
-        sealing = Some(Sealing { size_bytes, crc64nvme, ring_key: master.number, salt });
+        sealing = Some(Sealing {
+            size_bytes,
+            crc64nvme,
+            ring_key: master.number,
+            salt,
+            content_md5: None,
+        });
         (size_bytes, crc64nvme) = (out.size_bytes, out.crc64nvme?);
     }
     Some(Blob { size_bytes, crc64nvme, sealing, compression, ..Blob::default() })

@@ -143,8 +143,13 @@ async fn run_slowly_on_object(
     let (before, key) = (bucket(1, 1, 1), ObjectKey::parse("k").unwrap());
     let call = call();
     let wanted = Wanted::of(&call);
-    let command =
-        ObjectCommand { bucket: &before, key: &key, wanted, request: REQUEST, adds_bytes: 0 };
+    let command = ObjectCommand {
+        bucket: &before,
+        key: &key,
+        wanted,
+        request: REQUEST.into(),
+        adds_bytes: 0,
+    };
     let outcome = on_object(&ctx, command, |target| Operation::SetTags {
         target,
         version: None,

@@ -14,6 +14,7 @@ use vaultaire_proto::object::{Body, Checksum, ChecksumAlgorithm, Version};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::custody::{CustodyTerms, Fingerprint};
 use vaultaire_proto::row::named_key;
+use vaultaire_proto::state::upload::unencrypted_etag;
 use vaultaire_proto::{ETag, ObjectKey};
 use vaultaire_storage::origin::listing;
 use vaultaire_storage::origin::tags::Original;
@@ -78,7 +79,8 @@ impl OwnedBucket {
                 return Err(unfit(why));
             }
 
-            let Some(claim) = self.claim(&seen, terms, Some(head.etag)).await? else {
+            let Some(returning) = self.etag_at_origin(key, head).await? else { return Ok(false) };
+            let Some(claim) = self.claim(&seen, terms, Some(returning)).await? else {
                 return Ok(false);
             };
             let is_moved = seen.deviation.as_ref().is_some_and(|row| row.is_moved);
@@ -88,6 +90,16 @@ impl OwnedBucket {
             };
             claim.release(outcome, Some(head)).await
         })
+    }
+
+    /// The ETag that the origin will give the object. None: the object was replaced meanwhile.
+    async fn etag_at_origin(&self, key: &ObjectKey, head: &Version) -> Result<Option<ETag>, Error> {
+        if !matches!(head.body, Body::Manifest { .. }) {
+            return Ok(Some(unencrypted_etag(head)));
+        }
+
+        let with_parts = PinnedVersion::new(self.row.id, key, head).find(&self.ctx).await?;
+        Ok(with_parts.as_ref().map(unencrypted_etag))
     }
 
     /// A HEAD costs a twelfth of a list, and will do if it shows what is expected.
@@ -259,9 +271,10 @@ impl Claim<'_> {
             let value = part.map_or(Some(&sum.value), |part| part.checksum.as_ref())?;
             Some((checksum::name(sum.algorithm), checksum::encode_part(value)))
         });
-        let (size_bytes, md5) = part.map_or((version.size_bytes, version.etag.md5), |part| {
-            (part.blob.content_bytes(), part.md5)
-        });
+        let (size_bytes, md5) = match part {
+            Some(part) => (part.blob.content_bytes(), part.content_md5()),
+            None => (version.size_bytes, unencrypted_etag(version).md5),
+        };
         Ok(Content { bytes: bytes.boxed(), size_bytes, md5, checksum })
     }
 
@@ -325,7 +338,7 @@ fn chosen_checksum(version: &Version) -> Option<&Checksum> {
 /// The bucket's default encrypts it, unless it has come from the origin with a key of KMS.
 fn describe(version: &Version) -> Result<HeaderMap, Error> {
     let key_id = match &version.attributes.guards.encryption {
-        Some(Encryption::Named { id, number: 0 })
+        Some(Encryption::Named { id, number: 0, .. })
             if !id.is_empty() && named_key::name_of(id) != named_key::OF_RING =>
         {
             Some(id.clone())

@@ -11,6 +11,14 @@ use crate::encryption::named;
 
 impl From<Rejection> for Error {
     fn from(rejection: Rejection) -> Self {
+        let mut error = Self::of_rejection(rejection);
+        error.0.rejection = Some(rejection);
+        error
+    }
+}
+
+impl Error {
+    fn of_rejection(rejection: Rejection) -> Self {
         match rejection {
             Rejection::BucketAlreadyExists => Self::new(Code::BucketAlreadyExists),
             Rejection::BucketAlreadyOwnedByYou => Self::new(Code::BucketAlreadyOwnedByYou),
@@ -105,11 +113,14 @@ impl From<Rejection> for Error {
             ),
             Rejection::EpochClosed => {
                 Self::slow_down("The upload took too long to be committed; send it again.")
-                    .epoch_closed()
             }
             Rejection::Expired => {
                 Self::slow_down("The request waited too long and changed nothing; send it again.")
             }
+            Rejection::LateAttempt => Self::slow_down(
+                "A later attempt of this request has already arrived, so this one changed nothing; \
+                 send it again if it is a new request.",
+            ),
             Rejection::Unknown => Self::new(Code::ServiceUnavailable).retry_later(),
             Rejection::NotInitialised => {
                 Self::slow_down("The cluster is being set up; try again in a second.")

@@ -7,8 +7,8 @@ use vaultaire_proto::object::Version;
 use vaultaire_proto::row::function::Function;
 use vaultaire_proto::{ETag, ObjectKey};
 
+use crate::field_hasher::FieldHasher;
 use crate::functions::decoding::Encoding;
-use crate::request_id::FieldHasher;
 
 const HALF: usize = 8;
 

@@ -47,8 +47,10 @@ async fn world() -> World {
 
 fn encryption_of(number: u32) -> Encryption {
     match number {
-        PAYROLL => Encryption::Named { id: "payroll".to_owned(), number },
-        BUCKET_KEY => Encryption::Named { id: "bucket-key".to_owned(), number },
+        PAYROLL => Encryption::Named { id: "payroll".to_owned(), number, context: String::new() },
+        BUCKET_KEY => {
+            Encryption::Named { id: "bucket-key".to_owned(), number, context: String::new() }
+        }
         _ => Encryption::Cluster,
     }
 }

@@ -12,7 +12,7 @@ use vaultaire_proto::object::guards::Acl;
 use vaultaire_proto::policy::{Policy, account_text};
 use vaultaire_proto::row::{Bucket, BucketExtras, role};
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{Consistency, Operation as Command, RequestId, Response};
+use vaultaire_proto::{Consistency, Operation as Command, Response};
 
 use crate::access::{self, rules};
 use crate::body::xml;
@@ -23,6 +23,7 @@ use crate::error::map::unexpected;
 use crate::markup::Markup;
 use crate::operation::Operation;
 use crate::reply::{self, Reply};
+use crate::request_id::ScopedRequestId;
 use crate::{acl, audit, commit, limits};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
@@ -55,7 +56,11 @@ pub fn is_redundant(bucket: &Bucket, is_unchanged: bool) -> bool {
 }
 
 /// Commits a change of a bucket, and returns once every shard knows it.
-pub async fn change_bucket(ctx: &Context, request: RequestId, set: Command) -> Result<(), Error> {
+pub async fn change_bucket(
+    ctx: &Context,
+    request: ScopedRequestId,
+    set: Command,
+) -> Result<(), Error> {
     let Response::Bucket(row) = commit::control(ctx, request, set).await? else {
         return Err(unexpected("change of a bucket"));
     };

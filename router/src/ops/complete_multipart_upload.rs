@@ -2,11 +2,11 @@
 //! repeatable.
 
 use s3s::dto;
-use vaultaire_proto::command::{CompleteUpload, ListedPart};
-use vaultaire_proto::object::{Checksum, ChecksumAlgorithm, ChecksumScope};
+use vaultaire_proto::command::{CompleteUpload, ListedPart, VersionSelector};
+use vaultaire_proto::object::{Attributes, Checksum, ChecksumAlgorithm, ChecksumScope};
 use vaultaire_proto::response::PutOutcome;
-use vaultaire_proto::row::{Upload, UploadPart};
-use vaultaire_proto::{ETag, Operation, Response};
+use vaultaire_proto::row::{Bucket, Upload, UploadPart};
+use vaultaire_proto::{ETag, ObjectKey, Operation, Response};
 
 use crate::body::xml;
 use crate::call::{Call, Context};
@@ -15,6 +15,7 @@ use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
+use crate::lookup::Manifest;
 use crate::ops::put_object::describe_version;
 use crate::reply::Reply;
 use crate::{access, checksum, condition, encryption, limits, lookup};
@@ -65,17 +66,39 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             size_bytes,
         })
     });
-    let Response::Put(put) = response.await? else {
+    let Response::Put(mut put) = response.await? else {
         return Err(unexpected("complete upload"));
     };
+
+    let attributes = match stored {
+        Some((upload, _)) => Some(upload.attributes),
+        None => attributes_of_completed(ctx, &bucket, &key, &put).await?,
+    };
+    let encryption = attributes.as_ref().and_then(|found| found.guards.encryption.as_ref());
+    if attributes.is_none() || !encryption::may_see_checksums(ctx, &call, encryption) {
+        put.checksum = None;
+    }
+
     let mut answer = checksum::named_in_xml(
         &describe(&call, &put)?,
         put.checksum.as_ref().map(|sum| sum.algorithm),
     )?;
     describe_version(&mut answer, &put);
-    let encryption = stored.and_then(|(upload, _)| upload.attributes.guards.encryption);
-    encryption::describe(answer.headers_mut(), &call.headers, encryption.as_ref());
+    encryption::describe(answer.headers_mut(), &call.headers, encryption);
     Ok(answer)
+}
+
+/// For a repeated request. None: the version was overwritten or deleted since.
+async fn attributes_of_completed(
+    ctx: &Context,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    put: &PutOutcome,
+) -> Result<Option<Attributes>, Error> {
+    let selector = VersionSelector::of(put.version, put.null);
+    let entry = lookup::entry(ctx, bucket.id, key, Some(selector), Manifest::LeaveOut).await?;
+    let version = entry.and_then(|entry| entry.object()).filter(|found| found.id == put.version);
+    Ok(version.map(|version| version.attributes))
 }
 
 fn object_size(call: &Call) -> Result<Option<u64>, Error> {

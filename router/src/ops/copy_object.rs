@@ -1,15 +1,17 @@
 //! CopyObject: creates a version from the bytes of another one. Backends copy the bytes themselves
-//! if they hold them as one blob.
+//! if they hold them as one blob. A copy that only replaces metadata copies no bytes.
+
+mod in_place;
 
 use std::sync::Arc;
 
 use futures::future::try_join_all;
 use s3s::dto;
 use vaultaire_proto::object::{
-    Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, Version,
+    Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, Sealing, Version,
 };
 use vaultaire_proto::response::PutOutcome;
-use vaultaire_proto::row::{Bucket, named_key};
+use vaultaire_proto::row::named_key;
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::pipeline::compress::CONTENT_BYTES_MIN;
 
@@ -19,9 +21,8 @@ use crate::call::{Call, Context};
 use crate::checksum::ChecksumFields;
 use crate::copy::{self, CopySource};
 use crate::error::Error;
-use crate::error::code::Code;
 use crate::new_version::{NewVersion, Source};
-use crate::ops::put_object::{self, WrittenVersion, describe_version};
+use crate::ops::put_object::{self, StoredObject, WrittenVersion, describe_version};
 use crate::reply::Reply;
 use crate::{access, acl, attributes, checksum, condition, encryption, http_date};
 
@@ -32,16 +33,22 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     let source = copy::find(ctx, &call, &bucket).await?;
     copy::check_size(source.version.size_bytes)?;
     let mut attributes = new_attributes(&call, &source.version)?;
-    refuse_no_change(&call, &bucket, &source)?;
     let NewOwner { owner, acl } = acl::of_new(ctx, &call, &bucket).await?;
     attributes.guards.acl = acl;
     let mut version =
         NewVersion::decide(ctx, (&bucket, &key), attributes, Source::Request(&call)).await?;
+    in_place::refuse_no_change(&call, &source, &version)?;
 
-    let written = write(ctx, &call, &source, &mut version).await?;
-    let encryption = version.attributes().guards.encryption.clone();
-    let written = WrittenVersion { version, owner, written, condition };
-    let put = put_object::commit_version(ctx, &call, written).await?;
+    let replaced = in_place::replace_metadata(ctx, &call, &source, (&version, owner), &condition);
+    let StoredObject { put, encryption } = match replaced.await? {
+        Some(stored) => stored,
+        None => {
+            let written = write(ctx, &call, &source, &mut version).await?;
+            let encryption = version.attributes().guards.encryption.clone();
+            let written = WrittenVersion { version, owner, written, condition };
+            StoredObject { put: put_object::commit_version(ctx, &call, written).await?, encryption }
+        }
+    };
 
     let mut answer =
         checksum::named_in_xml(&describe(&put), put.checksum.as_ref().map(|sum| sum.algorithm))?;
@@ -74,31 +81,6 @@ fn new_attributes(call: &Call, source: &Version) -> Result<Attributes, Error> {
     Ok(given)
 }
 
-fn refuse_no_change(call: &Call, bucket: &Bucket, source: &CopySource) -> Result<(), Error> {
-    let itself = source.bucket.id == bucket.id
-        && Some(&source.named.key) == call.key.as_ref()
-        && source.named.version.is_none();
-    let changes = replaces(call, "x-amz-metadata-directive")?
-        || replaces(call, "x-amz-tagging-directive")?
-        || [
-            "x-amz-storage-class",
-            "x-amz-website-redirect-location",
-            "x-amz-checksum-algorithm",
-            "x-amz-server-side-encryption",
-            "x-amz-server-side-encryption-customer-key",
-        ]
-        .iter()
-        .any(|name| call.headers.contains_key(*name));
-    if itself && !changes {
-        return Err(Error::with(
-            Code::InvalidRequest,
-            "This copy request is illegal because it is trying to copy an object to itself without changing the \
-             object's metadata, storage class, website redirect location or encryption attributes.",
-        ));
-    }
-    Ok(())
-}
-
 async fn write(
     ctx: &Arc<Context>,
     call: &Call,
@@ -114,13 +96,13 @@ async fn write(
             .map_or(ChecksumAlgorithm::Crc64Nvme, |sum| sum.algorithm),
     };
     if can_stay_sealed(&source.version, version.key_number())
-        && let Some(written) = inside_backend(ctx, call, version, source, algorithm).await?
+        && let Some(mut written) = inside_backend(ctx, call, version, source, algorithm).await?
     {
-        version.note_copy(&written);
+        version.note_copy(ctx, &mut written);
         return Ok(written);
     }
     let size = source.version.size_bytes;
-    let bytes = BlobSource::of_stored(source.stream(ctx, 0..size)?, size, algorithm);
+    let bytes = BlobSource::of_stored(source.stream(ctx, 0..size).await?, size, algorithm);
     version.write(ctx, bytes).await
 }
 
@@ -185,12 +167,10 @@ async fn inside_backend(
         }
     }
     let copies = store::copies(&backends, &lease);
-    Ok(Some(UncommittedBlob {
-        blob: Blob { copies, ..blob.clone() },
-        lease,
-        md5: source.version.etag.md5,
-        checksum: sum,
-    }))
+    let md5 = blob.content_md5().unwrap_or(source.version.etag.md5);
+    let sealing = blob.sealing.clone().map(|sealing| Sealing { content_md5: None, ..sealing });
+    let blob = Blob { copies, sealing, ..blob.clone() };
+    Ok(Some(UncommittedBlob { blob, lease, md5, checksum: sum }))
 }
 
 fn known_checksum(

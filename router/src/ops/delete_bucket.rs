@@ -5,9 +5,9 @@ use http::StatusCode;
 use vaultaire_proto::catalog::{ListItem, ListUploads, ListVersions};
 use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{Operation, RequestId, Response};
+use vaultaire_proto::{Operation, Response};
 
-use crate::access::{self, Wanted};
+use crate::access;
 use crate::call::{Call, Context};
 use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
@@ -15,25 +15,23 @@ use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::ops::{list_multipart_uploads, list_object_versions};
 use crate::reply::{self, Reply};
-use crate::{audit, limits, request_id};
+use crate::{audit, limits};
 
 /// How often an empty bucket is deleted. If it is open again each time, clients write to it.
 const ATTEMPTS_MAX: usize = 3;
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
-    let mut request = call.request_id();
     for _ in 0..ATTEMPTS_MAX {
         // Most deletions that must fail do so here, without blocking writes to the bucket.
         if has_versions(ctx, &bucket).await? {
             return Err(Error::new(Code::BucketNotEmpty).detail("BucketName", bucket.name.as_str()));
         }
         abort_uploads(ctx, &bucket, &call).await?;
-        match attempt(ctx, &call, &bucket, request).await? {
+        match attempt(ctx, &call, &bucket).await? {
             BucketPhase::Deleted => return Ok(reply::empty(StatusCode::NO_CONTENT)),
-            // A retried request gets the answer to its first attempt, which may have found objects.
-            // Look again, and use a new request id.
-            BucketPhase::Open => request = request_id::fresh(),
+            // An object or an upload has arrived since the check.
+            BucketPhase::Open => {}
             BucketPhase::Deleting => break,
         }
     }
@@ -41,14 +39,9 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
 }
 
 /// Runs one deletion to its end, and returns what became of the bucket.
-async fn attempt(
-    ctx: &Context,
-    call: &Call,
-    bucket: &Bucket,
-    request: RequestId,
-) -> Result<BucketPhase, Error> {
+async fn attempt(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<BucketPhase, Error> {
     let delete = audit::of_bucket(ctx, call, Operation::DeleteBucket { bucket: bucket.id }).await?;
-    match commit::control(ctx, request, delete).await? {
+    match commit::control(ctx, call.request_id(), delete).await? {
         Response::Bucket(row) => Ok(settle_bucket(&*ctx.catalog, row).await?.phase),
         _ => Err(unexpected("delete bucket")),
     }
@@ -83,14 +76,7 @@ async fn abort_uploads(ctx: &Context, bucket: &Bucket, call: &Call) -> Result<()
         let page = list_multipart_uploads::page(ctx, first).await?;
         for item in &page.items {
             let ListItem::Entry(listed) = item else { continue };
-            let request = request_id::fresh();
-            let command = ObjectCommand {
-                bucket,
-                key: &listed.key,
-                wanted: Wanted::of(call),
-                request,
-                adds_bytes: 0,
-            };
+            let command = ObjectCommand::of(call, bucket, &listed.key);
             let abort = |target| Operation::AbortUpload { target, upload: listed.id };
             match commit::on_object(ctx, command, abort).await {
                 Ok(_) => {}

@@ -32,11 +32,10 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     let deletions: Vec<_> = request
         .objects
         .into_iter()
-        .enumerate()
-        .map(|(ordinal, object)| {
+        .map(|object| {
             let (bucket, call) = (&bucket, &call);
             async move {
-                let outcome = delete(ctx, call, (bucket, given_up), ordinal, &object).await;
+                let outcome = delete(ctx, call, (bucket, given_up), &object).await;
                 (object, outcome)
             }
         })
@@ -75,15 +74,12 @@ async fn delete(
     ctx: &Arc<Context>,
     call: &Call,
     (bucket, given_up): (&Bucket, &Mutex<BTreeSet<GroupId>>),
-    ordinal: usize,
     object: &dto::ObjectIdentifier,
 ) -> Result<dto::DeletedObject, Error> {
     let sent = gate::object_key(&object.key)?;
     let key = adopted::keys::normalized(&sent, bucket.rules.keys)?;
     let version = query::version(object.version_id.as_deref())?;
     let condition = condition_of(object)?;
-    let ordinal = u32::try_from(ordinal).unwrap_or(u32::MAX);
-    let request = call.item_request_id(ordinal, &object.key);
     let actions = actions::of(Operation::DeleteObject, version.is_some());
     let wanted =
         Wanted { version: object.version_id.as_deref(), ..Wanted::of(call).with(actions, &key) };
@@ -95,7 +91,7 @@ async fn delete(
 
     let bypasses_governance = bypasses_governance(ctx, bucket, wanted).await?;
     let deletion = Deletion { version, condition, bypasses_governance };
-    let command = ObjectCommand { bucket, key: &key, wanted, request, adds_bytes: 0 };
+    let command = ObjectCommand { wanted, ..ObjectCommand::of(call, bucket, &key) };
     let shard = ctx.shard(bucket, &key);
     let waits = !given_up.lock().contains(&shard);
     let until = if waits { commit::deadline() } else { Instant::now() };

@@ -34,8 +34,7 @@ pub async fn switch_off(ctx: &Context, bucket: &Bucket, feature: &str) -> Result
     }
     let change = BucketChange::SwitchedOff(feature.to_owned());
     let set = Command::ChangeBucket { bucket: bucket.id, change };
-    // The request may commit another command under its own id.
-    change_bucket(ctx, request_id::fresh(), set).await
+    change_bucket(ctx, request_id::fresh().into(), set).await
 }
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {

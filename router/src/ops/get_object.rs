@@ -3,11 +3,13 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use http::header::{CONTENT_LENGTH, CONTENT_RANGE, HeaderValue};
+use http::header::{CONTENT_LENGTH, CONTENT_RANGE, HeaderValue, RANGE};
 use http::{HeaderMap, StatusCode};
+use vaultaire_proto::object::parts::PartSelection;
 use vaultaire_proto::object::{Body as VersionBody, Version};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::Versioning;
+use vaultaire_proto::{BucketId, ObjectKey};
 
 use crate::access::{Existing, Wanted};
 use crate::accesses::AccessKind;
@@ -25,7 +27,7 @@ use crate::query::Query;
 use crate::reply::{self, Reply};
 use crate::{
     access, archive, checksum, encryption, functions, headers, lifecycle, limits, object_lock,
-    range, regions,
+    parts, range, regions,
 };
 
 /// The bytes to send, and how the response describes them.
@@ -35,11 +37,13 @@ struct ReadPlan {
     parts: Option<u16>,
     /// The checksum of the requested part.
     part_checksum: Option<Vec<u8>>,
+    /// Where in the object the loaded parts of the version begin.
+    body_offset: u64,
 }
 
 impl ReadPlan {
     fn of(range: Range<u64>, status: StatusCode) -> Self {
-        Self { range, status, parts: None, part_checksum: None }
+        Self { range, status, parts: None, part_checksum: None, body_offset: 0 }
     }
 }
 
@@ -55,12 +59,12 @@ async fn absence(ctx: &Context, call: &Call, refusal: &Error) -> Option<Error> {
     found.err().filter(|error| error.is(Code::NoSuchKey))
 }
 
-/// Whether a request needs the parts of its version.
-pub fn manifest(operation: Operation, query: &Query) -> Manifest {
-    match operation == Operation::GetObject
-        || query.has("partNumber")
-        || query.has(functions::request::FUNCTION)
-    {
+/// Whether a request needs all parts of its version. A read of a range or a part loads its own later.
+pub fn manifest(operation: Operation, query: &Query, headers: &HeaderMap) -> Manifest {
+    let is_partial = query.has("partNumber") || headers.contains_key(RANGE);
+    let reads_all = operation == Operation::GetObject && !is_partial;
+
+    match reads_all || query.has(functions::request::FUNCTION) {
         true => Manifest::Include,
         false => Manifest::LeaveOut,
     }
@@ -78,7 +82,7 @@ pub async fn answer(
 ) -> Result<Reply, Error> {
     let part = part_number(call)?;
     let reads = call.operation == Operation::GetObject;
-    let manifest = manifest(call.operation, &call.query);
+    let manifest = manifest(call.operation, &call.query, &call.headers);
     for attempt in 1.. {
         let found = access::object::with_bucket(ctx, call, manifest, entry.take()).await;
         let (bucket, authorized) = match found {
@@ -96,12 +100,17 @@ pub async fn answer(
         let validators = Validators { etag: version.etag, modified: version.modified };
         condition::check_read(&call.headers, validators)
             .map_err(|error| describe_unchanged(error, &version, bucket.versioning))?;
-        let plan = plan(call, &version, part)?;
+        let mut plan = match plan(ctx, call, (bucket.id, key), &mut version, part).await? {
+            Some(plan) => plan,
+            None if attempt < limits::RESOLVE_ATTEMPTS_MAX => continue,
+            None => return Err(parts::overwritten()),
+        };
         if reads
             && version.archived.is_some()
             && let Some(body) = Box::pin(archive::open(ctx, call, &bucket, key, &version)).await?
         {
             version.body = body;
+            plan.body_offset = 0;
         }
         let mut answer = reply::empty(plan.status);
         headers::describe(answer.headers_mut(), &version, bucket.versioning);
@@ -125,8 +134,10 @@ pub async fn answer(
         encryption::check_key(ctx, &version).await?;
         let read = AccessKind::read_of(&version, plan.range.end - plan.range.start);
         let account = ctx.read_account(&bucket, key, &version);
-        let excerpt = Excerpt::new(bucket.id, key, version, plan.range)?.opened_with(customer_key);
-        let excerpt = excerpt.with_caching(Caching::of(call)).charged_to(account);
+        let excerpt =
+            Excerpt::from_offset(bucket.id, key, (version, plan.body_offset), plan.range)?;
+        let excerpt =
+            excerpt.opened_with(customer_key).with_caching(Caching::of(call)).charged_to(account);
         match outgoing::body(ctx, excerpt).await {
             Ok(body) => {
                 ctx.log_access(&bucket.name, key, read);
@@ -172,16 +183,34 @@ pub fn parse_part_number(text: &str) -> Result<u16, Error> {
     })
 }
 
-fn plan(call: &Call, version: &Version, part: Option<u16>) -> Result<ReadPlan, Error> {
-    let size = version.size_bytes;
+/// Also loads the parts that the read needs. None: the version was overwritten meanwhile.
+async fn plan(
+    ctx: &Context,
+    call: &Call,
+    (bucket, key): (BucketId, &ObjectKey),
+    version: &mut Version,
+    part: Option<u16>,
+) -> Result<Option<ReadPlan>, Error> {
     if let Some(number) = part {
-        return plan_part(version, number);
+        let count = headers::parts(version);
+        let offset =
+            parts::load(ctx, bucket, key, version, PartSelection::Number { number }).await?;
+        return offset.map(|offset| plan_part(version, offset, number, count)).transpose();
     }
+
+    let size = version.size_bytes;
     let validators = Validators { etag: version.etag, modified: version.modified };
-    match range::requested(call, validators, size)? {
-        Some(range) => Ok(ReadPlan::of(range, StatusCode::PARTIAL_CONTENT)),
-        None => Ok(ReadPlan::of(0..size, StatusCode::OK)),
+    let plan = match range::requested(call, validators, size)? {
+        Some(range) => ReadPlan::of(range, StatusCode::PARTIAL_CONTENT),
+        None => ReadPlan::of(0..size, StatusCode::OK),
+    };
+    if call.operation != Operation::GetObject {
+        return Ok(Some(plan));
     }
+
+    let offset =
+        parts::load(ctx, bucket, key, version, PartSelection::of_range(&plan.range)).await?;
+    Ok(offset.map(|body_offset| ReadPlan { body_offset, ..plan }))
 }
 
 /// Adds the headers to a 304 that a cache may have to update (RFC 9110).
@@ -198,11 +227,16 @@ fn describe_unchanged(error: Error, version: &Version, versioning: Versioning) -
     })
 }
 
-fn plan_part(version: &Version, number: u16) -> Result<ReadPlan, Error> {
+fn plan_part(
+    version: &Version,
+    body_offset: u64,
+    number: u16,
+    count: Option<u16>,
+) -> Result<ReadPlan, Error> {
     let status = StatusCode::PARTIAL_CONTENT;
     let absent = || {
         Error::new(Code::InvalidPartNumber)
-            .detail("ActualPartCount", headers::parts(version).unwrap_or(1).to_string())
+            .detail("ActualPartCount", count.unwrap_or(1).to_string())
             .detail("PartNumberRequested", number.to_string())
     };
     match &version.body {
@@ -210,13 +244,15 @@ fn plan_part(version: &Version, number: u16) -> Result<ReadPlan, Error> {
         VersionBody::Whole(_) => Err(absent()),
         VersionBody::Parts(parts) => {
             let place = parts.iter().position(|part| part.number == number).ok_or_else(absent)?;
-            let start: u64 = parts.iter().take(place).map(|part| part.blob.content_bytes()).sum();
+            let before: u64 = parts.iter().take(place).map(|part| part.blob.content_bytes()).sum();
+            let start = body_offset + before;
             let part = parts.get(place).ok_or_else(absent)?;
             Ok(ReadPlan {
                 range: start..start + part.blob.content_bytes(),
                 status,
-                parts: headers::parts(version),
+                parts: count,
                 part_checksum: part.checksum.clone(),
+                body_offset,
             })
         }
         VersionBody::Manifest { .. } | VersionBody::Original { .. } => {

@@ -9,7 +9,7 @@ use crate::call::{Call, Context};
 use crate::checksum::ChecksumFields;
 use crate::error::Error;
 use crate::reply::Reply;
-use crate::{access, checksum, headers, http_date, limits, listing, lookup};
+use crate::{access, checksum, encryption, headers, http_date, limits, listing, lookup};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -28,6 +28,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let owner = listing::owner(ctx, upload.owner).await?;
     let next = parts.last().filter(|_| truncated).map(|last| i32::from(last.part.number));
     let algorithm = upload.checksum.map(|(algorithm, _)| algorithm);
+    let encryption = upload.attributes.guards.encryption.as_ref();
+    let shown = algorithm.filter(|_| encryption::may_see_checksums(ctx, &call, encryption));
     let class = headers::shown_class(&upload.attributes.storage_class).to_owned();
     let output = dto::ListPartsOutput {
         abort_date: None,
@@ -48,7 +50,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         next_part_number_marker: next,
         owner: Some(owner),
         part_number_marker: Some(i32::from(after)),
-        parts: Some(parts.iter().map(|part| line(part, algorithm)).collect()),
+        parts: Some(parts.iter().map(|part| line(part, shown)).collect()),
         request_charged: None,
         storage_class: Some(dto::StorageClass::from(class)),
         upload_id: Some(id.to_string()),

@@ -19,7 +19,6 @@ use crate::error::Error;
 use crate::error::map::unexpected;
 use crate::new_version::{NewVersion, Source};
 use crate::reply::{self, Reply};
-use crate::request_id::FieldHasher;
 use crate::{access, attributes, checksum, condition, encryption, extraction, headers};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
@@ -87,13 +86,6 @@ pub async fn commit_version(
     let etag = ETag::whole(written.md5);
 
     access::confirm(ctx, call, bucket, written.lease.began).await?;
-    let mut fields = FieldHasher::default();
-    fields.text(&etag.to_string());
-    fields.number(written.blob.content_bytes());
-    fields.checksum(Some(&written.checksum));
-    fields.attributes(attributes);
-    fields.condition(&condition);
-    let digest = fields.digest();
     let command = ObjectCommand::of(call, bucket, key).adding(written.blob.content_bytes());
     let committed = commit::on_object(ctx, command, |target| {
         let put = PutVersion {
@@ -104,7 +96,7 @@ pub async fn commit_version(
             attributes: attributes.clone(),
             blob: written.blob.clone(),
             condition: condition.clone(),
-            digest,
+            digest: written.md5,
         };
         Operation::PutVersion(put)
     });

@@ -17,7 +17,6 @@ use crate::new_version::NewVersion;
 use crate::ops::get_object::parse_part_number;
 use crate::ops::put_object::forget_closed;
 use crate::reply::{self, Reply};
-use crate::request_id::FieldHasher;
 use crate::{access, encryption, headers, lookup};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
@@ -74,11 +73,6 @@ pub async fn commit_part(ctx: &Context, call: &Call, part: NewPart<'_>) -> Resul
     access::confirm(ctx, call, bucket, written.lease.began).await?;
     // Kept only if the upload chose an algorithm. CompleteMultipartUpload combines these values.
     let kept = upload.checksum.map(|_| written.checksum.value.clone());
-    let mut fields = FieldHasher::default();
-    fields.bytes(&written.md5);
-    fields.number(written.blob.content_bytes());
-    fields.checksum(Some(&written.checksum));
-    let digest = fields.digest();
     let command = ObjectCommand::of(call, bucket, key).adding(written.blob.content_bytes());
     let committed = commit::on_object(ctx, command, |target| {
         let part = PutPart {
@@ -88,7 +82,7 @@ pub async fn commit_part(ctx: &Context, call: &Call, part: NewPart<'_>) -> Resul
             md5: written.md5,
             checksum: kept.clone(),
             blob: written.blob.clone(),
-            digest,
+            digest: written.md5,
         };
         Operation::PutPart(part)
     });

@@ -25,8 +25,8 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     let source = copy::find(ctx, &call, &bucket).await?;
     let range = copy::part_range(&call, source.version.size_bytes)?;
     let size = range.end - range.start;
-    let bytes =
-        BlobSource::of_stored(source.stream(ctx, range)?, size, upload_part::algorithm(&upload));
+    let stream = source.stream(ctx, range).await?;
+    let bytes = BlobSource::of_stored(stream, size, upload_part::algorithm(&upload));
     let written = version.write_part(ctx, format!("part {number} of upload {id}"), bytes).await?;
     let (md5, sum) = (written.md5, written.checksum.clone());
     let part = NewPart { bucket: &bucket, key: &key, id, number, upload: &upload, written };

@@ -38,7 +38,7 @@ async fn shows(world: &World, text: &[u8]) -> bool {
     }
 }
 
-fn with_key<'a>(ask: TestRequest<'a>, start: &str, key: u8) -> TestRequest<'a> {
+pub fn with_key<'a>(ask: TestRequest<'a>, start: &str, key: u8) -> TestRequest<'a> {
     let key = [key; 32];
     let mut digests = Digests::new(Algorithms { md5: true, ..Algorithms::default() });
     digests.update(&key);
@@ -48,7 +48,7 @@ fn with_key<'a>(ask: TestRequest<'a>, start: &str, key: u8) -> TestRequest<'a> {
         .header(&format!("{start}-key-md5"), md5)
 }
 
-fn by_customer(ask: TestRequest<'_>, key: u8) -> TestRequest<'_> {
+pub fn by_customer(ask: TestRequest<'_>, key: u8) -> TestRequest<'_> {
     with_key(ask, "x-amz-server-side-encryption-customer", key)
 }
 

@@ -144,19 +144,6 @@ async fn one_of_many_concurrent_creates_wins() {
 }
 
 #[tokio::test]
-async fn a_retry_of_a_create_is_the_same_create() {
-    let world = World::with_bucket("photos").await;
-    let create = |invocation: &str| {
-        let put = world.put("/photos/k").header("if-none-match", "*").body("v");
-        put.header("amz-sdk-invocation-id", invocation)
-    };
-    let first = create("i1").await.expect(200);
-    let again = create("i1").await.expect(200);
-    assert_eq!(first.header("x-vaultaire-version"), again.header("x-vaultaire-version"));
-    create("i2").await.refused(412, "PreconditionFailed");
-}
-
-#[tokio::test]
 async fn checksums_are_kept_and_echoed() {
     let world = World::with_bucket("photos").await;
     for (name, value) in [

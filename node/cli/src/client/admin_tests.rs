@@ -149,6 +149,25 @@ async fn a_repeated_call_has_one_effect() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_refused_call_is_evaluated_again_under_the_same_id() {
+    let running = Running::start().await;
+    let client = running.client().await;
+    let key = admin::CreateKeyRequest { user: "users/alice".to_owned(), ..Default::default() };
+    client.try_call(&key).await.unwrap();
+    client.try_call(&bucket_of("alice", "photos")).await.unwrap();
+
+    let create =
+        admin::CreateBucketRequest { request_id: "80".to_owned(), ..bucket_of("alice", "photos") };
+    assert_eq!(client.try_call(&create).await.unwrap_err().code(), Code::AlreadyExists);
+
+    let delete =
+        admin::DeleteBucketRequest { name: "buckets/photos".to_owned(), request_id: String::new() };
+    client.try_call(&delete).await.unwrap();
+    client.try_call(&create).await.expect("the name is free now");
+    running.node.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_deletion_is_done_and_takes_no_other_bucket() {
     let running = Running::start().await;
     let client = running.client().await;

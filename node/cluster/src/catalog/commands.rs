@@ -5,6 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rand::RngExt;
+use vaultaire_proto::command::level::RETRY_SCOPE_LEVEL;
+use vaultaire_proto::command::profile::RepeatRule;
+use vaultaire_proto::command::retries::RetryScope;
 use vaultaire_proto::{
     Catalog, CatalogError, Clock, Command, GroupId, Operation, Rejection, RequestId, Response,
 };
@@ -78,8 +81,20 @@ impl Proposer {
         group: GroupId,
         operation: Operation,
     ) -> Result<Response, CatalogError> {
-        let request = idempotency::command_id(group, &operation).unwrap_or_else(fresh_request);
-        self.commit_as(request, group, operation).await
+        match idempotency::command_id(group, &operation) {
+            Some(request) => self.commit_as(request, group, operation).await,
+            None => self.commit_anew(group, operation).await,
+        }
+    }
+
+    /// Commits under a fresh request id, even if the running call has an idempotency key.
+    pub async fn commit_anew(
+        &self,
+        group: GroupId,
+        operation: Operation,
+    ) -> Result<Response, CatalogError> {
+        let scope = RetryScope::Proposal { attempt: None };
+        self.commit_in_scope(fresh_request(), scope, group, operation).await
     }
 
     /// Commits under a given request id. If a caller repeats the call, it takes effect once.
@@ -89,8 +104,21 @@ impl Proposer {
         group: GroupId,
         operation: Operation,
     ) -> Result<Response, CatalogError> {
+        self.commit_in_scope(request, RetryScope::IdempotencyKey, group, operation).await
+    }
+
+    async fn commit_in_scope(
+        &self,
+        request: RequestId,
+        scope: RetryScope,
+        group: GroupId,
+        operation: Operation,
+    ) -> Result<Response, CatalogError> {
+        let is_stored = !matches!(operation.profile().repeat, RepeatRule::Harmless);
+        let has_scope = is_stored && self.catalog.supports(RETRY_SCOPE_LEVEL);
         let not_after = self.clock.now().plus_ms(VALID_MS);
-        let commit = |operation| {
+        let commit = |operation: Operation| {
+            let operation = if has_scope { operation.with_retry_scope(scope) } else { operation };
             self.catalog.commit_within(Command { group, request, not_after, operation }, self.wait)
         };
         let Some(by) = attribution::of(group, &operation) else { return commit(operation).await };

@@ -100,7 +100,7 @@ impl RaftCatalog {
         group: &Replica,
         command: &Command,
     ) -> Result<Result<(), Rejection>, CatalogError> {
-        let Operation::PutVersion(put) = &command.operation else { return Ok(Ok(())) };
+        let Operation::PutVersion(put) = command.operation.innermost() else { return Ok(Ok(())) };
         let view = self.view(group, Consistency::Linearizable).await?;
         let head = state::version::head(&view, put.target.bucket, &put.target.key);
         Ok(state::guard::holds(&put.condition, head.as_ref()))
@@ -222,6 +222,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::NamedKeys { name: Some(_) }
         | Query::Links { bucket: Some(_), .. }
         | Query::Version { .. }
+        | Query::SelectedParts { .. }
         | Query::TombstoneOf { .. }
         | Query::PlacesOf { .. }
         | Query::Upload { .. }

@@ -21,13 +21,13 @@ use vaultaire_proto::row::{NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::wire::v1::join_client::JoinClient;
 use vaultaire_proto::wire::v1::join_server::Join;
-use vaultaire_proto::{ClusterId, GroupId, NodeId, Operation, Response as Answer};
+use vaultaire_proto::{ClusterId, GroupId, NodeId, Operation, Rejection, Response as Answer};
 
 use super::authority::{self, Authority};
 use super::pool::PeerPool;
 use super::token::{self, Token};
 use super::{ANY_SERVER_NAME, pool};
-use crate::catalog::commands::{Proposer, accepted, request_id};
+use crate::catalog::commands::{Proposer, rejected, unexpected};
 use crate::data_dir::secrets::Secret;
 use crate::error::Error;
 use crate::peer::command_level::CommandLevelCheck;
@@ -131,35 +131,20 @@ impl JoinHandler {
             Ok(wire::NodeRole::Gateway) => NodeRole::Gateway,
             Err(_) => return Err(Error::Usage(format!("no node has the role {role}"))),
         };
-        let hash = token::hash(&secret);
-        // A node that lost the answer sends the same request again, and gets the same id.
-        let request = request_id("Join", &name, &hex::encode(hash));
-        let change = MemberChange::Join { hash, name: name.clone(), address, role };
-        let operation = Operation::ChangeMembers(change);
-        support.ensure(&operation).await?;
-        let subject = format!("node {name}");
-        let joined = |answer| match accepted(&subject, answer)? {
-            Answer::Node(row) => Ok(row.id),
-            _ => Err(Error::UnexpectedAnswer { question: "join" }),
+        let applicant = Applicant { name, address, role };
+        let operation = join_command(support, token::hash(&secret), &applicant).await?;
+
+        // No stored response may answer a join: each one needs a token that is valid now.
+        let answer = proposer.commit_anew(GroupId::CONTROL, operation).await?;
+        let members = support.nodes().await?;
+        let node = match answer {
+            Answer::Node(row) => row.id,
+            Answer::Rejected(Rejection::AlreadyExists) => {
+                return Err(name_in_use(&applicant.name, &members));
+            }
+            other => return Err(unexpected(&format!("node {}", applicant.name), "join", other)),
         };
-        let again = operation.clone();
-        let answer = proposer.commit_as(request, GroupId::CONTROL, operation).await?;
-        let mut node = joined(answer)?;
-        let mut members = support.nodes().await?;
-        if !members.iter().any(|row| row.id == node) {
-            // The remembered answer is that of a node of this name that was removed since.
-            node = joined(proposer.commit(GroupId::CONTROL, again).await?)?;
-            members = support.nodes().await?;
-        }
-        let has_voted = |row: &NodeRow| row.incarnation > 0 && row.role != NodeRole::Gateway;
-        if members.iter().any(|row| row.id == node && has_voted(row)) {
-            // Its lost log held its votes: under its old id it could vote twice in one term.
-            return Err(Error::Unmet(format!(
-                "{subject} has already joined and run as node {node}, so it cannot use a new data \
-                 directory; if the old one is lost, run `vaultaire cluster remove {node} --lost` \
-                 first, and it joins as a new node"
-            )));
-        }
+
         let members = members.into_iter();
         let members = members.filter(|row| row.id != node && row.role != NodeRole::Gateway);
         let to_proto = |row: NodeRow| wire::Node {
@@ -170,6 +155,38 @@ impl JoinHandler {
         };
         Ok((node, members.map(to_proto).collect()))
     }
+}
+
+/// During an upgrade, a node that has lost the response cannot ask again, and must be removed first.
+async fn join_command(
+    support: &CommandLevelCheck,
+    hash: [u8; 16],
+    applicant: &Applicant,
+) -> Result<Operation, Error> {
+    let Applicant { name, address, role } = applicant.clone();
+    let admit = Operation::ChangeMembers(MemberChange::Admit { hash, name, address, role });
+    if support.ensure(&admit).await.is_ok() {
+        return Ok(admit);
+    }
+
+    let Applicant { name, address, role } = applicant.clone();
+    let join = Operation::ChangeMembers(MemberChange::Join { hash, name, address, role });
+    support.ensure(&join).await?;
+    Ok(join)
+}
+
+fn name_in_use(name: &str, members: &[NodeRow]) -> Error {
+    let subject = format!("node {name}");
+    let Some(NodeRow { id, incarnation, .. }) = members.iter().find(|row| row.name == name) else {
+        return rejected(&subject, Rejection::AlreadyExists);
+    };
+
+    let history = if *incarnation > 0 { "joined and run" } else { "joined" };
+    Error::Unmet(format!(
+        "{subject} has already {history} as node {id}, so it cannot use a new data directory; if \
+         the old one is lost, run `vaultaire cluster remove {id} --lost` first, and it joins as a \
+         new node. Another machine needs another name"
+    ))
 }
 
 /// Asks a member at `address` to let this node in.

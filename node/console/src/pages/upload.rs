@@ -115,12 +115,8 @@ pub async fn discard(visit: &Visit<'_>) -> Outcome {
     visit.done(&folder_link(visit.bucket(), visit.field("prefix")), "The upload is aborted.")
 }
 
-/// The script repeats a request under one id, so that a lost answer does not look like another writer.
 fn on_key<'a>(visit: &'a Visit<'_>, method: Method, part: &str) -> S3Request<'a> {
-    visit
-        .s3
-        .object(method, visit.bucket(), visit.field("key"), part)
-        .header("amz-sdk-invocation-id", visit.field("request"))
+    visit.s3.object(method, visit.bucket(), visit.field("key"), part)
 }
 
 fn of_upload<'a>(visit: &'a Visit<'_>, method: Method) -> S3Request<'a> {

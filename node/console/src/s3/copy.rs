@@ -4,7 +4,7 @@
 use axum::http::response::Parts;
 use axum::http::{Method, StatusCode};
 use vaultaire_router::attributes::url_encode;
-use vaultaire_router::encryption::{ALGORITHM, KMS_KEY};
+use vaultaire_router::encryption::{ALGORITHM, KMS_KEY, context};
 use vaultaire_router::http_date;
 use vaultaire_router::object_lock::{HOLD, LocksHidden, LocksUnconfirmed, MODE, UNTIL};
 
@@ -51,7 +51,7 @@ impl S3 {
         let mut inherited = vec!["x-amz-storage-class", "x-amz-website-redirect-location"];
         // Asking for AES256 would override the named key that the destination has as its default.
         if value(ALGORITHM) != "AES256" || !self.defaults_to_kms(to_bucket).await? {
-            inherited.extend([ALGORITHM, KMS_KEY]);
+            inherited.extend([ALGORITHM, KMS_KEY, context::HEADER]);
         }
         if let CopyPurpose::Replace { now_ms } = purpose {
             if http_date::parse_any(&value(UNTIL)).is_some_and(|until| until.0 > now_ms) {

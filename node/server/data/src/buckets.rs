@@ -257,8 +257,10 @@ async fn delete(
         ctx.deletions.remember(id, row.id);
     }
     let subject = format!("bucket {}", row.name);
+    // A bucket ID is never reused, so a repeat is harmless. A stored response could be that of an
+    // earlier call, which found objects.
     let operation = Operation::DeleteBucket { bucket: row.id };
-    let response = ctx.proposer.commit_as(id, GroupId::CONTROL, operation).await?;
+    let response = ctx.proposer.commit_anew(GroupId::CONTROL, operation).await?;
     let deleting = expect_bucket(accepted(&subject, response)?)?;
     let settled = settle_bucket(ctx.proposer.catalog(), deleting).await?;
     match settled.phase {

@@ -82,6 +82,7 @@ fn stored_bytes_never_change() {
     super::blocks::check(&mut golden);
     super::move_sources::check(&mut golden);
     super::packs::check(&mut golden);
+    super::retries::check(&mut golden);
     super::origins::check(&mut golden, bucket());
 
     let Golden { lines, wrong } = golden;
@@ -291,7 +292,7 @@ fn control_rows(golden: &mut Golden) {
     golden.check("backend.keeping", &BackendRow { keeps_garbage: true, ..backend() });
     super::tiers::check_disks(golden, backend());
     golden.check("backend.of_node", &BackendRow { node: Some(NODE), ..backend() });
-    let token = JoinToken { expires_at: NOW, used: true, many: false };
+    let token = JoinToken { expires_at: NOW, used: true, many: false, admitted: None };
     golden.check("join_token", &token);
     golden.check("join_token.for_many", &JoinToken { used: false, many: true, ..token });
     let cluster = ClusterRow {

@@ -37,8 +37,11 @@ pub fn check(golden: &mut Golden) {
         BucketExtras { switched_off: vec!["mfa_delete".into()], ..BucketExtras::default() };
     golden.check("bucket_extras.switched_off", &extras);
     let mut attributes = attributes();
-    attributes.guards.encryption =
-        Some(Encryption::Named { id: "alias/pay".into(), number: NUMBER_MIN + 5 });
+    attributes.guards.encryption = Some(Encryption::Named {
+        id: "alias/pay".into(),
+        number: NUMBER_MIN + 5,
+        context: String::new(),
+    });
     golden.check("version.named_key", &VersionEntry::Object(Version { attributes, ..version() }));
 }
 

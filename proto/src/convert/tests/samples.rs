@@ -85,8 +85,13 @@ pub(super) fn blob() -> Blob {
 }
 
 pub(super) fn sealed_blob() -> Blob {
-    let sealing =
-        Sealing { size_bytes: 1_047_456, crc64nvme: 0xfedc_ba98, ring_key: 2, salt: [0x5a; 32] };
+    let sealing = Sealing {
+        size_bytes: 1_047_456,
+        crc64nvme: 0xfedc_ba98,
+        ring_key: 2,
+        salt: [0x5a; 32],
+        content_md5: None,
+    };
     Blob { sealing: Some(sealing), ..blob() }
 }
 

@@ -191,3 +191,58 @@ fn names_are_unique_among_those_who_are_there() {
     assert_eq!(control.try_join(OTHER_HASH, "two"), no(Rejection::AlreadyExists));
     assert!(matches!(control.try_join(OTHER_HASH, "three"), Response::Node(_)), "not used up");
 }
+
+fn admit(control: &mut Control, hash: [u8; 16], name: &str, role: NodeRole) -> Response {
+    let address = format!("{name}:9003");
+    control.change(MemberChange::Admit { hash, name: name.to_owned(), address, role })
+}
+
+#[test]
+fn a_node_may_ask_again_only_with_its_own_token_and_until_that_expires() {
+    for role in [NodeRole::Voter, NodeRole::Gateway] {
+        let mut control = Control::new();
+        control.invite(HASH);
+        let first = admit(&mut control, HASH, "two", role);
+        assert!(matches!(first, Response::Node(_)));
+        assert_eq!(admit(&mut control, HASH, "two", role), first);
+        assert_eq!(admit(&mut control, HASH, "three", role), no(Rejection::TokenUsed));
+
+        control.settle(NodeId(2), NodePhase::Joining);
+        control.invite(OTHER_HASH);
+        admit(&mut control, OTHER_HASH, "three", role);
+        assert_eq!(admit(&mut control, OTHER_HASH, "two", role), no(Rejection::TokenUsed));
+
+        control.now += 101;
+        assert_eq!(admit(&mut control, HASH, "two", role), no(Rejection::InvalidToken));
+    }
+}
+
+#[test]
+fn only_a_gateway_with_a_reusable_token_gets_its_id_again_after_it_has_run() {
+    for (role, is_reusable, is_admitted) in [
+        (NodeRole::Voter, false, false),
+        (NodeRole::Voter, true, false),
+        (NodeRole::Gateway, false, false),
+        (NodeRole::Gateway, true, true),
+    ] {
+        let mut control = Control::new();
+        let expires_at = TimeMs(control.now + 100);
+        control.change(match is_reusable {
+            true => MemberChange::InviteMany { hash: HASH, expires_at },
+            false => MemberChange::Invite { hash: HASH, expires_at },
+        });
+        let change = |role| MemberChange::Admit {
+            hash: HASH,
+            name: "n2".into(),
+            address: "host-2:9003".into(),
+            role,
+        };
+        control.change(change(role));
+        control.register(2, 1);
+
+        match control.change(change(role)) {
+            Response::Node(row) => assert!(is_admitted && row.id == NodeId(2), "{role:?}"),
+            other => assert!(!is_admitted && other == no(Rejection::AlreadyExists), "{other:?}"),
+        }
+    }
+}

@@ -9,7 +9,7 @@ use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
 use crate::row::custody::Fingerprint;
 use crate::state::context::Context;
-use crate::state::deviation;
+use crate::state::{deviation, upload, version};
 
 impl KeyRows<'_> {
     pub(super) fn claim(
@@ -23,7 +23,10 @@ impl KeyRows<'_> {
             self.deviation.as_ref().filter(|row| row.revision == revision && self.explains(found));
         let row = row.ok_or(Rejection::Superseded)?;
         let is_allowed = match self.mode.is_going_home() {
-            true => returning == self.head.as_ref().map(|head| head.etag),
+            true => {
+                let head = self.head.clone().map(|head| version::with_parts(context.tables, head));
+                returning == head.as_ref().map(upload::unencrypted_etag)
+            }
             false => {
                 let is_due = row.due <= context.now
                     && deviation::totals(context.tables, self.bucket).strays == 0;

@@ -69,6 +69,13 @@ impl Shard {
         apply_entry(&mut self.tables, SHARD, index, &entry).remove(0)
     }
 
+    /// Applies a command whose request id and deadline the caller chooses.
+    pub fn propose(&mut self, command: &Command) -> Response {
+        self.index += 1;
+        let entry = Entry { stamped_at: self.now, commands: vec![command.clone()] };
+        apply_entry(&mut self.tables, SHARD, self.index, &entry).remove(0)
+    }
+
     /// The entry of a command, for the caller to apply.
     pub fn next_entry(&mut self, operation: Operation) -> (u64, Entry) {
         self.entry(RequestId([0xfe; 16]), operation)

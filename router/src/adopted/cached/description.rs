@@ -7,8 +7,8 @@ use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use vaultaire_storage::cache::piece::{Content, ContentId};
 
 use super::known::ObjectName;
+use crate::field_hasher::FieldHasher;
 use crate::headers::VERSION_ID;
-use crate::request_id::FieldHasher;
 
 pub const CUSTOMER_KEY_PREFIX: &str = "x-amz-server-side-encryption-customer-";
 

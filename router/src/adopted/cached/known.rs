@@ -14,7 +14,7 @@ use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_storage::cache::piece::Content;
 use vaultaire_storage::cache::{JOIN_WAIT_MAX, ReadCache};
 
-use crate::request_id::FieldHasher;
+use crate::field_hasher::FieldHasher;
 
 /// One object is remembered for so many bytes of the cache, within these bounds.
 const CACHE_BYTES_PER_OBJECT: u64 = 128 * 1024;

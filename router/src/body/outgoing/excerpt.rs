@@ -48,8 +48,19 @@ impl Excerpt {
         version: Version,
         range: Range<u64>,
     ) -> Result<Self, Error> {
+        Self::from_offset(bucket, key, (version, 0), range)
+    }
+
+    /// The same for a version whose body has only the parts from an offset on.
+    pub fn from_offset(
+        bucket: BucketId,
+        key: &ObjectKey,
+        (version, offset): (Version, u64),
+        range: Range<u64>,
+    ) -> Result<Self, Error> {
         let pinned = PinnedVersion::new(bucket, key, &version);
-        let segments = segments(version.body, &range)?;
+        let in_body = range.start.saturating_sub(offset)..range.end.saturating_sub(offset);
+        let segments = segments(version.body, &in_body)?;
         Ok(Self {
             version: pinned,
             range,

@@ -15,7 +15,7 @@ use vaultaire_proto::region::{OFFERED_MAX, RegionAnswer, Replica, Verdict};
 use vaultaire_proto::row::link::Taken;
 use vaultaire_proto::row::tombstone::Revival;
 use vaultaire_proto::{
-    Consistency, ObjectKey, Operation, RequestId, Response, UploadId, VersionId, catalog::queries,
+    Consistency, ObjectKey, Operation, Response, UploadId, VersionId, catalog::queries,
 };
 use vaultaire_storage::backend::ByteStream;
 
@@ -28,10 +28,11 @@ use crate::checksum::AnnouncedChecksum;
 use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::field_hasher::FieldHasher;
 use crate::new_version::{NewVersion, Source};
 use crate::ops::put_object::forget_closed;
-use crate::request_id::{self, FieldHasher};
-use crate::{access, limits, lookup};
+use crate::request_id::{self, ScopedRequestId};
+use crate::{access, encryption, limits, lookup};
 
 pub(super) const OBJECT: &[&str] = &["s3:ReplicateObject"];
 pub(super) const MARKER: &[&str] = &["s3:ReplicateDelete"];
@@ -121,7 +122,8 @@ pub async fn put(
     let Body::Whole(described) = &version.body else { return Err(malformed()) };
     let decided = decided.created_at(version.modified);
     let class = tiers::first_class(to, &replica.storage_class, described.size_bytes).await?;
-    let written = store(to, decided, String::new(), class, described, payload).await?;
+    let content = (described, version.etag.md5);
+    let written = store(to, decided, String::new(), class, content, payload).await?;
     version.spared_bytes = written.blob.spared_bytes();
     let committed = commit(
         to,
@@ -163,8 +165,15 @@ pub async fn put_part(
     let upload = lookup::upload(ctx, &to.bucket, key, id).await?;
     let decided = NewVersion::of_replica_upload(ctx, to.call, (&to.bucket, key), &upload).await?;
     let label = format!("part {} of upload {id}", part.number);
-    let written =
-        store(to, decided, label, &upload.attributes.storage_class, &part.blob, payload).await?;
+    let written = store(
+        to,
+        decided,
+        label,
+        &upload.attributes.storage_class,
+        (&part.blob, part.md5),
+        payload,
+    )
+    .await?;
     let command = command(to, key, OBJECT, request_id::fresh()).adding(part.blob.size_bytes);
     let committed = commit::on_object(ctx, command, |target| {
         let Part { number, md5, checksum, .. } = part.clone();
@@ -261,7 +270,7 @@ async fn store(
     version: NewVersion<'_>,
     part_label: String,
     class: &str,
-    described: &Blob,
+    (described, etag): (&Blob, [u8; 16]),
     payload: ByteStream,
 ) -> Result<UncommittedBlob, Error> {
     let (size_bytes, algorithm) = (described.size_bytes, ChecksumAlgorithm::Crc64Nvme);
@@ -272,17 +281,20 @@ async fn store(
     if version.has_customer_key() {
         return version.write_sealed(to.ctx, part_label, source, described).await;
     }
-    version.write_part(to.ctx, part_label, source).await
+
+    let mut written = version.write_part(to.ctx, part_label, source).await?;
+    encryption::etag::assign(to.ctx, &mut written, etag);
+    Ok(written)
 }
 
 pub(super) fn command<'a>(
     to: &'a Destination<'_>,
     key: &'a ObjectKey,
     actions: &'static [&'static str],
-    request: RequestId,
+    request: impl Into<ScopedRequestId>,
 ) -> ObjectCommand<'a> {
     let wanted = access::Wanted::of(to.call).with(actions, key);
-    ObjectCommand { bucket: &to.bucket, key, wanted, request, adds_bytes: 0 }
+    ObjectCommand { bucket: &to.bucket, key, wanted, request: request.into(), adds_bytes: 0 }
 }
 
 /// Whether the sender must not lift legal holds or shorten retention. The stored policy of remotes
@@ -328,8 +340,8 @@ async fn commit(
     let known = if is_upgraded { replica.erased_in.as_slice() } else { &[] };
     let erased_in: Vec<u64> = known.iter().copied().take(ERASED_IN_MAX).collect();
     let taken = Taken { source: replica.source, number: replica.number, version: entry.id() };
-    let command =
-        command(to, &replica.key, actions(&entry), RequestId(digest)).adding(entry.size_bytes());
+    let command = command(to, &replica.key, actions(&entry), ScopedRequestId::of_key(digest))
+        .adding(entry.size_bytes());
     let committed = commit::on_object(to.ctx, command, |target| {
         let (entry, bytes, tier) = (entry.clone(), bytes.clone(), tier.clone());
         // The policy may have changed while the data was arriving.

@@ -61,7 +61,7 @@ impl StoredBlob {
         let bytes =
             block_on(collect(seal::sealed(chunked(&self.bytes, 50_000), &key, &salt).0)).unwrap();
         let Blob { size_bytes, crc64nvme, .. } = self.blob;
-        let sealing = Some(Sealing { size_bytes, crc64nvme, ring_key: 1, salt });
+        let sealing = Some(Sealing { size_bytes, crc64nvme, ring_key: 1, salt, content_md5: None });
         let blob =
             Blob { size_bytes: bytes.len() as u64, crc64nvme: crc(&bytes), sealing, ..self.blob };
         Self { blob, bytes, key: Some(key), ..self }

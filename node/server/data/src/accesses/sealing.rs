@@ -34,7 +34,8 @@ pub async fn seal(
     let salt = seal::random();
     let size_bytes = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
     let (stream, _) = seal::sealed(one_chunk_stream(bytes), &master, &salt);
-    let sealing = Some(Sealing { size_bytes, crc64nvme, ring_key: master.number, salt });
+    let sealing =
+        Some(Sealing { size_bytes, crc64nvme, ring_key: master.number, salt, content_md5: None });
     Ok(SealedObject { stored: collect(stream).await?, sealing })
 }
 

@@ -250,7 +250,13 @@ mod tests {
         let plain = Bytes::from(vec![7; 40_000]);
         let (first, _) = seal::sealed(one_chunk_stream(plain.clone()), &master, &salt);
         let first = collect(first).await.unwrap();
-        let sealing = Sealing { size_bytes: 40_000, crc64nvme: crc(&plain), ring_key: 1, salt };
+        let sealing = Sealing {
+            size_bytes: 40_000,
+            crc64nvme: crc(&plain),
+            ring_key: 1,
+            salt,
+            content_md5: None,
+        };
         let (size_bytes, crc64nvme) = (first.len() as u64, crc(&first));
         let blob = Blob {
             size_bytes,

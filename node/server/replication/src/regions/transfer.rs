@@ -302,7 +302,7 @@ impl Transfer {
         entry: &VersionEntry,
     ) -> Result<Option<String>, CatalogError> {
         let VersionEntry::Object(Version { attributes, .. }) = entry else { return Ok(None) };
-        let Some(Encryption::Named { id, number }) = &attributes.guards.encryption else {
+        let Some(Encryption::Named { id, number, .. }) = &attributes.guards.encryption else {
             return Ok(None);
         };
         let extras =

@@ -22,9 +22,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::replication::ReplicationStatus;
-use vaultaire_proto::object::{Body, Part, VersionEntry};
+use vaultaire_proto::object::{Body, VersionEntry};
 use vaultaire_proto::row::link::{Link, Unsent};
 use vaultaire_proto::row::tombstone::Removal;
+use vaultaire_proto::state::upload::unencrypted_etag;
 use vaultaire_proto::{BucketId, CatalogError, Consistency, GroupId, LinkId, ObjectKey, VersionId};
 use vaultaire_runtime::workers::{Leads, WorkerContext};
 use vaultaire_storage::error::Error as StorageError;
@@ -391,19 +392,22 @@ impl Errand<'_> {
             )?);
             return self
                 .far
-                .put(headers, version.etag.md5, payload, condition)
+                .put(headers, unencrypted_etag(version).md5, payload, condition)
                 .await
                 .map_err(Setback::There);
         };
-        // The parts stay as they are, so the ETag does too.
+        // The parts stay as they are, so the ETag does too, except under SSE-KMS.
         let upload = self.far.upload(headers, version.id, current).await?;
         let missing: Vec<usize> =
             (0..parts.len()).filter(|place| !upload.has_part(*place)).collect();
         let (upload, replica) = (&*upload, &replica);
         let sending = stream::iter(missing).map(|place| async move {
-            let Part { md5, blob, .. } = &parts[place];
-            let payload = transfer.payload(replica, version, place, blob.content_bytes())?;
-            self.far.put_part(upload, place, *md5, payload).await.map_err(Setback::There)
+            let part = &parts[place];
+            let payload = transfer.payload(replica, version, place, part.blob.content_bytes())?;
+            self.far
+                .put_part(upload, place, part.content_md5(), payload)
+                .await
+                .map_err(Setback::There)
         });
         sending.buffer_unordered(PARTS_AT_ONCE).try_collect::<()>().await?;
         self.confirm_lead().await?;
