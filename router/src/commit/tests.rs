@@ -11,7 +11,8 @@ use vaultaire_proto::row::rules::BucketRules;
 use vaultaire_proto::row::{BucketPhase, ClusterRow, Versioning};
 use vaultaire_proto::time::ManualClock;
 use vaultaire_proto::{
-    Answer, BucketId, BucketName, Catalog, CatalogError, Consistency, NodeId, Query, TimeMs, UserId,
+    Answer, BucketId, BucketName, Catalog, CatalogError, Consistency, NodeId, Query, RequestId,
+    TimeMs, UserId,
 };
 
 use super::*;

@@ -187,7 +187,7 @@ mod tests {
             ("x-amz-grant-delete", "id=1", Some("NotImplemented")),
             ("x-amz-server-side-encryption", "AES256", None),
             ("x-amz-server-side-encryption-customer-key", "k", None),
-            ("x-amz-server-side-encryption-context", "k", Some("NotImplemented")),
+            ("x-amz-server-side-encryption-future", "k", Some("NotImplemented")),
             ("x-amz-object-lock-mode", "GOVERNANCE", None),
             ("x-amz-object-lock-new", "x", Some("NotImplemented")),
             ("x-amz-write-offset-bytes", "1", Some("NotImplemented")),

@@ -126,7 +126,8 @@ fn an_expiration_that_was_decided_before_does_not_apply() {
     };
 
     replace(&mut shard, source);
-    assert_eq!(shard.apply(Operation::Expire(expire)), SUPERSEDED);
+    let response = shard.apply(Operation::Expire(expire));
+    assert_eq!(response, Response::Rejected(Rejection::NoSuchVersion));
 }
 
 #[test]
