@@ -9,6 +9,10 @@ def test_load_balancer(job):
     job.behind_haproxy("balancer.py")
 
 
+def test_forked_workers(job):
+    job.behind_haproxy("forked_workers.py", "--seed", job.seed)
+
+
 def test_faults_on_a_cluster(job):
     job.faults("", durations_s=[90, 180])
 
