@@ -7,6 +7,7 @@ pub mod linearizable;
 pub mod listing;
 pub mod register;
 pub mod registers;
+pub mod retries;
 #[cfg(test)]
 mod sample;
 pub mod spans;

@@ -15,7 +15,7 @@ use crate::process::Ready;
 const ATTEMPT_MAX: Duration = Duration::from_secs(10);
 const OPERATION_MAX: Duration = Duration::from_secs(30);
 
-/// Attempts of a client that retries: enough to outlast a restart.
+/// Attempts of a client outside the history: enough to outlast a restart. Each may take effect.
 pub const ATTEMPTS: u32 = 6;
 const BACKOFF_FIRST: Duration = Duration::from_millis(50);
 

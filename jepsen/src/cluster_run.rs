@@ -71,7 +71,7 @@ pub struct Args {
     #[arg(conflicts_with = "clusters")]
     round_trip: Duration,
     /// How many clients work at the same time; three of them share keys.
-    #[arg(long, default_value_t = 21)]
+    #[arg(long, default_value_t = 24)]
     clients: u32,
     /// The workloads to run [default: all but `durable`].
     #[arg(long = "workload")]

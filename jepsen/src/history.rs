@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::error::Error;
-use crate::operation::{Answer, Call, RequestKind};
+use crate::operation::{Answer, Attempt, Call, RequestKind};
 
 /// The format version in the first line.
 const FORMAT: u32 = 1;
@@ -32,8 +32,8 @@ pub enum Line {
     Format { version: u32 },
     /// What the run must cover for a pass.
     Wanted(CoverageGoal),
-    /// An operation begins.
-    Invoke { process: u32, node: u32, at_ns: u64, call: Call },
+    /// An operation begins. Each attempt of a call is one; older histories do not number them.
+    Invoke { process: u32, node: u32, at_ns: u64, call: Call, attempt: Option<Attempt> },
     /// The operation was acknowledged.
     Ok { process: u32, at_ns: u64, answer: Answer },
     /// The operation had no effect.
@@ -177,7 +177,7 @@ mod tests {
         let (bucket, key) = ("b".to_owned(), "a/ü \u{1F980}".to_owned());
         let call = Call { bucket, key, request: Request::Put { body, condition } };
         let lines = [
-            Line::Invoke { process: 1, node: 2, at_ns: 3, call },
+            Line::Invoke { process: 1, node: 2, at_ns: 3, call, attempt: Some(Attempt::first(9)) },
             Line::Info { process: 1, at_ns: 4, why: "gone".to_owned() },
             Line::Start { at_ns: 5, node: 2, ready_ns: None },
         ];

@@ -114,10 +114,10 @@ mod tests {
         let (process, node) = (0, 1);
         for line in [
             nemesis(1_000, Phase::Begin),
-            Line::Invoke { process, node, at_ns: 2_000, call: call.clone() },
+            Line::Invoke { process, node, at_ns: 2_000, call: call.clone(), attempt: None },
             Line::Ok { process, at_ns: 3_000, answer: Answer::Missing },
             nemesis(4_000, Phase::End),
-            Line::Invoke { process, node, at_ns: 5_000, call },
+            Line::Invoke { process, node, at_ns: 5_000, call, attempt: None },
             Line::Info { process, at_ns: 6_000, why: "reset".to_owned() },
         ] {
             recorder.write(&line).unwrap();

@@ -4,6 +4,7 @@
 pub mod bug;
 mod state;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use rand::{RngExt, SeedableRng};
 
 use self::bug::Bug;
 use self::state::StoreState;
-use crate::operation::{Call, End, Request, RequestKind};
+use crate::operation::{Attempt, Call, End, Request, RequestKind};
 use crate::workload::run::Store;
 
 /// The longest delay of a request or an answer.
@@ -36,13 +37,22 @@ pub struct Model {
 struct Inner {
     bug: Option<Bug>,
     state: Mutex<StoreState>,
+    /// The responses to writes by invocation ID, for [`Bug::ReplayedResponse`].
+    responses: Mutex<BTreeMap<u64, Vec<(Call, End)>>>,
     rng: Mutex<StdRng>,
 }
 
 impl Model {
     pub fn new(seed: u64, bug: Option<Bug>) -> Self {
         let rng = Mutex::new(StdRng::seed_from_u64(seed));
-        Self { inner: Arc::new(Inner { bug, state: Mutex::default(), rng }) }
+        Self {
+            inner: Arc::new(Inner {
+                bug,
+                state: Mutex::default(),
+                responses: Mutex::default(),
+                rng,
+            }),
+        }
     }
 }
 
@@ -51,7 +61,12 @@ impl Store for Model {
         3
     }
 
-    async fn execute(&self, _node: u32, call: &Call) -> End {
+    /// No write is delayed for a whole second.
+    fn rejects_superseded_attempts(&self) -> bool {
+        true
+    }
+
+    async fn execute(&self, _node: u32, call: &Call, attempt: Attempt) -> End {
         let inner = &self.inner;
         inner.pause(PAUSE_MAX_US).await;
         let fate = inner.roll(1_000);
@@ -66,7 +81,7 @@ impl Store for Model {
             });
             return End::Info("no answer in time".to_owned());
         }
-        let end = inner.serve(call).await;
+        let end = inner.serve(call, attempt).await;
         inner.pause(PAUSE_MAX_US).await;
         match fate < LOST_PER_MILLE * 3 {
             true => End::Info("the answer was lost".to_owned()),
@@ -76,9 +91,12 @@ impl Store for Model {
 }
 
 impl Inner {
-    async fn serve(self: &Arc<Self>, call: &Call) -> End {
+    async fn serve(self: &Arc<Self>, call: &Call, attempt: Attempt) -> End {
         let bug = self.bug.filter(|_| self.roll(100) < BUG_PERCENT);
         match (bug, &call.request) {
+            (Some(Bug::ReplayedResponse), request) if request.is_write() => {
+                self.replay(call, attempt)
+            }
             (Some(Bug::LostWrite), Request::Put { .. }) => {
                 // The write goes to a copy, so the answer is correct but nothing is stored.
                 self.state().clone().apply(call, None)
@@ -107,6 +125,19 @@ impl Inner {
             }
             (bug, _) => self.state().apply(call, bug),
         }
+    }
+
+    /// Executes a call only if no equal one had its invocation ID.
+    fn replay(&self, call: &Call, attempt: Attempt) -> End {
+        let mut responses = self.responses.lock().unwrap_or_else(PoisonError::into_inner);
+        let earlier = responses.entry(attempt.invocation).or_default();
+        if let Some((_, end)) = earlier.iter().find(|(earlier, _)| earlier == call) {
+            return end.clone();
+        }
+
+        let end = self.state().apply(call, None);
+        earlier.push((call.clone(), end.clone()));
+        end
     }
 
     fn state(&self) -> MutexGuard<'_, StoreState> {

@@ -22,7 +22,24 @@ impl Call {
     }
 }
 
-/// A body that is sent once. Bodies are unique, so number and entity tag both identify it.
+/// The retry headers of a request: `amz-sdk-invocation-id`, and the attempt in `amz-sdk-request`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attempt {
+    pub invocation: u64,
+    pub number: u32,
+}
+
+impl Attempt {
+    pub fn first(invocation: u64) -> Self {
+        Self { invocation, number: 1 }
+    }
+
+    pub fn next(self) -> Self {
+        Self { number: self.number + 1, ..self }
+    }
+}
+
+/// A body, which its number and its entity tag both identify. Retries and forked workers repeat one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Body {
     pub number: u64,
@@ -205,5 +222,6 @@ pub struct Operation {
     /// For an unknown outcome, the time at which the client gave up.
     pub end_ns: u64,
     pub call: Call,
+    pub attempt: Option<Attempt>,
     pub end: End,
 }

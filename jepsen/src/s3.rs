@@ -1,7 +1,8 @@
 //! The clients of a cluster's nodes. Each call is one S3 request whose result says whether it
 //! happened, did not, or may have. `workload::script` decides what to call.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+mod attempt_headers;
+
 use std::sync::{Arc, Mutex, PoisonError};
 
 use aws_sdk_s3::Client;
@@ -16,10 +17,12 @@ use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
 use aws_smithy_runtime_api::client::runtime_components::RuntimeComponents;
 use aws_smithy_types::config_bag::ConfigBag;
 
+use self::attempt_headers::AttemptHeaders;
 use crate::client::{self, bare};
 use crate::error::Error;
 use crate::operation::{
-    Answer, Body, Bytes, Call, Condition, End, Listed, ReadResult, Request, Version, WriteResult,
+    Answer, Attempt, Body, Bytes, Call, Condition, End, Listed, ReadResult, Request, Version,
+    WriteResult,
 };
 use crate::process::Ready;
 use crate::workload::payload;
@@ -38,11 +41,9 @@ const POSITION: &str = "x-vaultaire-version";
 #[derive(Debug)]
 pub struct S3 {
     seed: u64,
-    /// For each node, one client that retries and one that does not.
-    nodes: Vec<[Client; 2]>,
-    /// Toggles between both kinds. Retries can hide errors, and can have bugs themselves.
-    retries: AtomicBool,
-    /// The store of an adopted bucket recognises no retry, and its objects have no place in the log.
+    /// One client for each node. The SDK does not retry, since the history needs every attempt.
+    nodes: Vec<Client>,
+    /// The source of an adopted bucket executes every attempt, and its objects have no log position.
     is_adopted: bool,
 }
 
@@ -50,16 +51,8 @@ type Failed<E> = SdkError<E, HttpResponse>;
 
 impl S3 {
     pub fn new(seed: u64, nodes: &[Ready], connections: &SharedHttpClient) -> Self {
-        let both = |ready| {
-            [client::ATTEMPTS, 1]
-                .map(|attempts| client::connect(ready, attempts, connections.clone()))
-        };
-        Self {
-            seed,
-            nodes: nodes.iter().map(both).collect(),
-            retries: AtomicBool::new(false),
-            is_adopted: false,
-        }
+        let connect = |ready| client::connect(ready, 1, connections.clone());
+        Self { seed, nodes: nodes.iter().map(connect).collect(), is_adopted: false }
     }
 
     pub fn for_adopted_bucket(self) -> Self {
@@ -70,7 +63,7 @@ impl S3 {
     /// called when no client works.
     pub async fn tidy_up(&self) -> Result<u64, Error> {
         let fail = |why| Error::Command { what: "tidying up".to_owned(), why };
-        let client = &self.nodes[0][0];
+        let client = &self.nodes[0];
         let mut count = 0;
         for bucket in [PLAIN_BUCKET, VERSIONED_BUCKET] {
             for _ in 0..PAGES_MAX {
@@ -87,7 +80,8 @@ impl S3 {
                 }
             }
             let (bucket, key) = (bucket.to_owned(), String::new());
-            match self.execute(0, &Call { bucket, key, request: Request::ListVersions }).await {
+            let list = Call { bucket, key, request: Request::ListVersions };
+            match self.execute(0, &list, Attempt::first(0)).await {
                 End::Ok(Answer::Versions(versions)) => {
                     let etags = versions.iter().filter_map(|version| version.etag.as_deref());
                     count += etags.map(files).sum::<u64>();
@@ -110,11 +104,14 @@ impl Store for S3 {
         u32::try_from(self.nodes.len()).unwrap_or(u32::MAX)
     }
 
-    async fn execute(&self, node: u32, call: &Call) -> End {
-        let [retrying, plain] = &self.nodes[usize::try_from(node).unwrap_or(0)];
-        let is_single = self.is_adopted || !self.retries.fetch_xor(true, Ordering::Relaxed);
-        let client = if is_single { plain } else { retrying };
-        let request = NodeRequest { client, is_single, call, seed: self.seed };
+    fn rejects_superseded_attempts(&self) -> bool {
+        !self.is_adopted
+    }
+
+    async fn execute(&self, node: u32, call: &Call, attempt: Attempt) -> End {
+        let client = &self.nodes[usize::try_from(node).unwrap_or(0)];
+        let request =
+            NodeRequest { client, headers: AttemptHeaders(attempt), call, seed: self.seed };
         let mut answer = match &call.request {
             Request::Put { body, condition } => request.put(body, condition).await,
             Request::Get => request.get().await,
@@ -145,25 +142,13 @@ impl Store for S3 {
 /// A call to one node. Its methods return an answer, or how the call ended without one.
 struct NodeRequest<'a> {
     client: &'a Client,
-    /// Whether the client does not retry, so that the request is sent at most once.
-    is_single: bool,
+    /// Only writes send them.
+    headers: AttemptHeaders,
     call: &'a Call,
     seed: u64,
 }
 
 impl NodeRequest<'_> {
-    /// The result of a failed request. It had no effect if it was sent at most once and no
-    /// connection was made.
-    fn failure<E: ProvideErrorMetadata + std::error::Error + 'static>(
-        &self,
-        error: &Failed<E>,
-    ) -> End {
-        match failure(error) {
-            End::Info(why) if self.is_single && is_refused(error) => unanswered(why),
-            end => end,
-        }
-    }
-
     async fn put(&self, body: &Body, condition: &Condition) -> Result<Answer, End> {
         let bytes = payload::bytes(self.seed, body.number);
         let request = self.client.put_object().bucket(&self.call.bucket).key(&self.call.key);
@@ -174,8 +159,13 @@ impl NodeRequest<'_> {
             Condition::Etag(etag) => request.if_match(quoted(etag)),
         };
         let position = Position::default();
-        let sent = request.customize().interceptor(position.clone()).send().await;
-        let answer = sent.map_err(|error| self.failure(&error))?;
+        let sent = request
+            .customize()
+            .interceptor(position.clone())
+            .interceptor(self.headers)
+            .send()
+            .await;
+        let answer = sent.map_err(|error| write_failure(&error))?;
         Ok(Answer::Done(WriteResult {
             etag: answer.e_tag().map(bare),
             position: position.take(),
@@ -206,8 +196,13 @@ impl NodeRequest<'_> {
 
     async fn delete(&self, etag: Option<&str>) -> Result<Answer, End> {
         let request = self.client.delete_object().bucket(&self.call.bucket).key(&self.call.key);
-        let sent = request.set_if_match(etag.map(quoted)).send().await;
-        let answer = sent.map_err(|error| self.failure(&error))?;
+        let sent = request
+            .set_if_match(etag.map(quoted))
+            .customize()
+            .interceptor(self.headers)
+            .send()
+            .await;
+        let answer = sent.map_err(|error| write_failure(&error))?;
         // A delete marker is a version, whose id is its log position.
         let version = answer.version_id().map(str::to_owned);
         Ok(Answer::Done(WriteResult { etag: None, position: version.clone(), version }))
@@ -215,8 +210,8 @@ impl NodeRequest<'_> {
 
     async fn delete_version(&self, version: &str) -> Result<Answer, End> {
         let request = self.client.delete_object().bucket(&self.call.bucket).key(&self.call.key);
-        let sent = request.version_id(version).send().await;
-        sent.map_err(|error| self.failure(&error))?;
+        let sent = request.version_id(version).customize().interceptor(self.headers).send().await;
+        sent.map_err(|error| write_failure(&error))?;
         Ok(Answer::Done(WriteResult::default()))
     }
 
@@ -261,8 +256,8 @@ impl NodeRequest<'_> {
 
     async fn start_upload(&self) -> Result<Answer, End> {
         let request = self.client.create_multipart_upload().bucket(&self.call.bucket);
-        let sent = request.key(&self.call.key).send().await;
-        let answer = sent.map_err(|error| self.failure(&error))?;
+        let sent = request.key(&self.call.key).customize().interceptor(self.headers).send().await;
+        let answer = sent.map_err(|error| write_failure(&error))?;
         Ok(Answer::Started { upload: answer.upload_id().unwrap_or_default().to_owned() })
     }
 
@@ -271,8 +266,13 @@ impl NodeRequest<'_> {
         let request = request.upload_id(upload).part_number(i32::try_from(part).unwrap_or(1));
         let at = usize::try_from(part).unwrap_or(1) - 1;
         let bytes = payload::parts(self.seed, body.number).swap_remove(at);
-        let sent = request.body(ByteStream::from(bytes)).send().await;
-        sent.map_err(|error| self.failure(&error))?;
+        let sent = request
+            .body(ByteStream::from(bytes))
+            .customize()
+            .interceptor(self.headers)
+            .send()
+            .await;
+        sent.map_err(|error| write_failure(&error))?;
         Ok(Answer::Done(WriteResult::default()))
     }
 
@@ -284,8 +284,13 @@ impl NodeRequest<'_> {
         let request = self.client.complete_multipart_upload().bucket(&self.call.bucket);
         let request = request.key(&self.call.key).upload_id(upload).multipart_upload(parts);
         let position = Position::default();
-        let sent = request.customize().interceptor(position.clone()).send().await;
-        let answer = sent.map_err(|error| self.failure(&error))?;
+        let sent = request
+            .customize()
+            .interceptor(position.clone())
+            .interceptor(self.headers)
+            .send()
+            .await;
+        let answer = sent.map_err(|error| write_failure(&error))?;
         Ok(Answer::Done(WriteResult {
             etag: answer.e_tag().map(bare),
             position: position.take(),
@@ -295,8 +300,14 @@ impl NodeRequest<'_> {
 
     async fn abort(&self, upload: &str) -> Result<Answer, End> {
         let request = self.client.abort_multipart_upload().bucket(&self.call.bucket);
-        let sent = request.key(&self.call.key).upload_id(upload).send().await;
-        sent.map_err(|error| self.failure(&error))?;
+        let sent = request
+            .key(&self.call.key)
+            .upload_id(upload)
+            .customize()
+            .interceptor(self.headers)
+            .send()
+            .await;
+        sent.map_err(|error| write_failure(&error))?;
         Ok(Answer::Done(WriteResult::default()))
     }
 }
@@ -365,6 +376,14 @@ fn quoted(etag: impl AsRef<str>) -> String {
 /// The result of a read without an answer. Reads have no effects, so it counts as a failure.
 fn unanswered(why: String) -> End {
     End::Fail { status: 0, code: why }
+}
+
+/// The result of a failed write. It had no effect if no connection was made.
+fn write_failure<E: ProvideErrorMetadata + std::error::Error + 'static>(error: &Failed<E>) -> End {
+    match failure(error) {
+        End::Info(why) if is_refused(error) => unanswered(why),
+        other => other,
+    }
 }
 
 fn read_failure<E: ProvideErrorMetadata + std::error::Error + 'static>(error: &Failed<E>) -> End {

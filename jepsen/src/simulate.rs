@@ -27,7 +27,7 @@ pub struct Args {
     #[arg(long)]
     pub bug: Option<Bug>,
     /// How many clients work at the same time; three of them share keys.
-    #[arg(long, default_value_t = 21)]
+    #[arg(long, default_value_t = 24)]
     pub clients: u32,
     /// How many calls each client makes.
     #[arg(long, default_value_t = 1_000)]

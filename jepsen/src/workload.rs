@@ -1,5 +1,6 @@
 //! The workloads of the clients.
 
+pub mod forked;
 pub mod group;
 pub mod payload;
 pub mod run;

@@ -13,7 +13,7 @@ use super::uploads::Uploads;
 use super::versioned::Versioned;
 use super::{Violation, ViolationKind};
 use crate::history::{CoverageGoal, Line};
-use crate::operation::{Answer, Call, End, Operation, Request};
+use crate::operation::{Answer, Attempt, Call, End, Operation, Request};
 use crate::verified::SelfCheck;
 
 /// How many violations to print.
@@ -47,6 +47,7 @@ struct OpenCall {
     node: u32,
     start_ns: u64,
     call: Call,
+    attempt: Option<Attempt>,
 }
 
 #[derive(Debug, Default)]
@@ -68,11 +69,12 @@ impl Judge {
     pub fn line(&mut self, line: Line) {
         match line {
             Line::Wanted(goal) => self.goal = goal,
-            Line::Invoke { process, node, at_ns, call } => {
+            Line::Invoke { process, node, at_ns, call, attempt } => {
                 if let Some(body) = call.request.body() {
                     self.registers.declare(&call.bucket, &call.key, body.number, &body.etag);
                 }
-                let before = self.open.insert(process, OpenCall { node, start_ns: at_ns, call });
+                let open = OpenCall { node, start_ns: at_ns, call, attempt };
+                let before = self.open.insert(process, open);
                 if let Some(before) = before {
                     let end = End::Info("another followed".to_owned());
                     self.close(process, before.start_ns, before, end);
@@ -103,8 +105,8 @@ impl Judge {
     }
 
     fn close(&mut self, process: u32, end_ns: u64, open: OpenCall, end: End) {
-        let OpenCall { node, start_ns, call } = open;
-        let operation = Operation { process, node, start_ns, end_ns, call, end };
+        let OpenCall { node, start_ns, call, attempt } = open;
+        let operation = Operation { process, node, start_ns, end_ns, call, attempt, end };
         self.operations += 1;
         self.coverage.record(&operation);
         self.violations.extend(refused(&operation));

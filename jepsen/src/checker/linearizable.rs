@@ -4,10 +4,10 @@
 //!
 //! The search walks through starts and ends of operations and keeps every possible configuration:
 //! the content of the key, and which open operations have taken effect. An operation takes effect
-//! at the latest when it ends. Contents are unique, so these rules keep the search small without
-//! losing any order:
+//! at the latest when it ends. These rules keep the search small without losing any order:
 //! - a read that matches the content takes effect at once;
-//! - a content that some read has yet to return is not replaced, since it never comes back;
+//! - a content that some read has yet to return is not replaced, unless another write can bring it
+//!   back;
 //! - a write whose content was never read may take effect right before an unconditional write that
 //!   hides it;
 //! - a write of unknown outcome that may take effect at any time does so only when some operation
@@ -102,6 +102,8 @@ struct Facts {
     /// Contents that the key was known not to hold at some moment. With any, every write may be
     /// needed to explain an answer.
     denied: HashSet<Content>,
+    /// Contents that several operations write.
+    repeated: HashSet<Content>,
 }
 
 impl Facts {
@@ -114,6 +116,10 @@ impl Facts {
                 Constraint::Not(content) => facts.denied.extend([content]),
             }
         }
+
+        let mut written = HashSet::new();
+        let contents = ops.iter().filter_map(Op::written);
+        facts.repeated = contents.filter(|content| !written.insert(*content)).collect();
         facts
     }
 
@@ -308,7 +314,7 @@ impl<'a> Search<'a> {
     /// Whether an unfinished operation still depends on the content, which cannot come back.
     fn is_awaited(&self, one: Configuration) -> bool {
         let awaited = self.awaited.get(&one.content).copied().unwrap_or(0);
-        if one.content == ABSENT || awaited == 0 {
+        if one.content == ABSENT || awaited == 0 || self.facts.repeated.contains(&one.content) {
             return false;
         }
         let is_done = |(slot, at): &(usize, usize)| {

@@ -24,14 +24,19 @@ struct KeyWrites<'a> {
     register: &'a Register,
     puts: Spans,
     deletes: Spans,
-    /// The end of the acknowledged write of each content.
+    /// The latest time at which each content can have been written.
     ends: BTreeMap<u32, u64>,
 }
 
 impl<'a> KeyWrites<'a> {
     fn new(register: &'a Register) -> Self {
-        let acknowledged = register.ops.iter().filter(|op| !op.is_unknown);
-        let ends = acknowledged.filter_map(|op| Some((op.written()?.0, op.end_ns))).collect();
+        let mut ends = BTreeMap::new();
+        for op in &register.ops {
+            let Some(content) = op.written() else { continue };
+            let end_ns = ends.entry(content.0).or_insert(op.end_ns);
+            *end_ns = op.end_ns.max(*end_ns);
+        }
+
         Self { register, puts: register.puts(), deletes: register.deletes(), ends }
     }
 
@@ -211,6 +216,15 @@ mod tests {
         assert_eq!(flat(&again, &[("p/a", "x")]), [ViolationKind::Listing]);
         let future: [(&str, &[_]); 1] = [("p/a", &[(200, 210, "x")])];
         assert_eq!(flat(&future, &[("p/a", "x")]), [ViolationKind::Phantom]);
+    }
+
+    #[test]
+    fn a_replaced_content_is_listed_only_if_it_was_sent_again() {
+        let replaced = [(1, 2, "x"), (3, 4, "y")];
+        assert_eq!(flat(&[("p/a", &replaced)], &[("p/a", "x")]), [ViolationKind::Listing]);
+
+        let retried = [(1, NEVER_NS, "x"), (3, 4, "x"), (5, 6, "y")];
+        assert_eq!(flat(&[("p/a", &retried)], &[("p/a", "x")]), []);
     }
 
     #[test]

@@ -91,7 +91,7 @@ pub struct Register {
 }
 
 impl Register {
-    /// The content with this entity tag. Bodies are unique, so a tag identifies one.
+    /// The content with this entity tag. Different bodies have different tags.
     pub fn content(&mut self, etag: &str) -> Content {
         if let Some(content) = self.contents.get(etag) {
             return *content;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::linearizable::{self, CONFIGURATIONS_MAX, Verdict};
 use super::register::{ABSENT, Constraint, Content, NEVER_NS, Op, OpKind, Register, full_name};
+use super::retries::Retries;
 use super::{Violation, ViolationKind, explain, versions};
 use crate::operation::{Answer, Bytes, Condition, End, Operation, ReadResult, Request};
 
@@ -15,6 +16,7 @@ pub struct Registers {
     bodies: BTreeMap<u64, String>,
     /// For each completed upload and its body, the index among its key's operations.
     completes: BTreeMap<(String, u64), usize>,
+    retries: Retries,
     violations: Vec<Violation>,
 }
 
@@ -70,6 +72,7 @@ impl Registers {
                 }
             }
         }
+        self.retries.record(operation, register.ops.len());
         register.ops.push(op);
     }
 
@@ -104,12 +107,16 @@ impl Registers {
 
     /// Sets until when operations of unknown outcome may take effect, after all were recorded. An
     /// operation does not outlive the process that got it, so it has taken effect or never will
-    /// when the next of these `starts` begins. Without any, it may do so at any time.
+    /// when the next of these `starts` begins. An acknowledged retry ends it too. Without either,
+    /// it may take effect at any time.
     pub fn set_deadlines(&mut self, starts: &[u64]) {
-        let ops = self.keys.values_mut().flat_map(|register| &mut register.ops);
-        for op in ops.filter(|op| op.is_unknown) {
-            let next = starts.iter().find(|start_ns| **start_ns > op.end_ns);
-            op.end_ns = next.copied().unwrap_or(NEVER_NS);
+        for (name, register) in &mut self.keys {
+            let ops = register.ops.iter_mut().enumerate();
+            for (index, op) in ops.filter(|(_, op)| op.is_unknown) {
+                let restart_ns = starts.iter().copied().find(|start_ns| *start_ns > op.end_ns);
+                let retry_ns = self.retries.deadline_ns(name, index);
+                op.end_ns = restart_ns.into_iter().chain(retry_ns).min().unwrap_or(NEVER_NS);
+            }
         }
     }
 

@@ -15,6 +15,8 @@ pub struct Shape {
     pub unknown_percent: u32,
     pub delete_percent: u32,
     pub conditional_percent: u32,
+    /// How many of 100 PUTs send the body of the previous one.
+    pub repeated_percent: u32,
 }
 
 /// An operation without a log position. If it never ends, its outcome is unknown.
@@ -39,7 +41,7 @@ pub fn swap(number: u32, wanted: u32) -> OpKind {
 pub fn operation(start_ns: u64, request: Request, end: End) -> Operation {
     let key = if request == Request::ListVersions { "" } else { "k" };
     let call = Call { bucket: "b".to_owned(), key: key.to_owned(), request };
-    Operation { process: 0, node: 0, start_ns, end_ns: start_ns + 5, call, end }
+    Operation { process: 0, node: 0, start_ns, end_ns: start_ns + 5, call, attempt: None, end }
 }
 
 /// The next operation of a client.
@@ -97,7 +99,11 @@ fn intend(
     if dice < 50 {
         return Intent::Get;
     }
-    let content = register.content(&contents.len().to_string());
+    let is_repeated = rng.random_range(0..100) < shape.repeated_percent;
+    let content = match contents.last() {
+        Some(previous) if is_repeated => *previous,
+        Some(_) | None => register.content(&contents.len().to_string()),
+    };
     let is_conditional = rng.random_range(0..100) < shape.conditional_percent;
     let needs = match (is_conditional, contents.len()) {
         (false, _) => None,

@@ -1,5 +1,6 @@
 //! Checks versioned buckets. A listing of versions must show every acknowledged version and delete
-//! marker once, newest first, and no invented ones. `registers` checks which version is current.
+//! marker once, newest first, and at most one more for each attempt without a response. `registers`
+//! checks which version is current.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,9 +17,8 @@ struct AcknowledgedVersion {
 #[derive(Debug, Default)]
 struct KeyVersions {
     made: BTreeMap<String, AcknowledgedVersion>,
-    /// The entity tags of all bodies that were sent.
-    sent: Vec<String>,
-    unknown_deletes: usize,
+    /// How many attempts without a response sent each entity tag. Deletes have none.
+    unanswered: BTreeMap<Option<String>, usize>,
     /// How many writes were acknowledged without a version id, as only unversioned buckets may.
     unversioned: usize,
 }
@@ -59,19 +59,17 @@ impl Versioned {
         let key = self.keys.entry((call.bucket.clone(), call.key.clone())).or_default();
         let etag = body.map(|body| body.etag.clone());
         match &operation.end {
-            End::Fail { .. } => return,
             End::Ok(Answer::Done(written)) => {
                 let version = written.version.as_ref().filter(|version| *version != "null");
                 key.unversioned += usize::from(version.is_none());
                 if let Some(version) = version {
-                    let made = AcknowledgedVersion { end_ns: operation.end_ns, etag: etag.clone() };
+                    let made = AcknowledgedVersion { end_ns: operation.end_ns, etag };
                     key.made.insert(version.clone(), made);
                 }
             }
-            End::Ok(_) => {}
-            End::Info(_) => key.unknown_deletes += usize::from(is_delete),
+            End::Ok(_) | End::Fail { .. } => {}
+            End::Info(_) => *key.unanswered.entry(etag).or_default() += 1,
         }
-        key.sent.extend(etag);
     }
 
     pub fn check(&self) -> Vec<Violation> {
@@ -128,7 +126,7 @@ impl KeyVersions {
         if !is_marked {
             return Some("the first version, and no other, must be the latest".to_owned());
         }
-        let mut strange_markers = 0;
+        let mut unanswered = self.unanswered.clone();
         for version in versions {
             match (self.made.get(&version.version), &version.etag) {
                 (Some(made), etag) if made.etag == *etag => {}
@@ -136,13 +134,16 @@ impl KeyVersions {
                     let (id, told) = (&version.version, &made.etag);
                     return Some(format!("version {id} was made as {told:?} and is {etag:?}"));
                 }
-                (None, Some(etag)) if self.sent.contains(etag) => {}
-                (None, Some(etag)) => return Some(format!("nobody sent what has etag {etag}")),
-                (None, None) => strange_markers += 1,
+                (None, etag) => {
+                    let Some(left) = unanswered.get_mut(etag).filter(|left| **left > 0) else {
+                        let id = &version.version;
+                        return Some(format!("no attempt explains version {id}, of {etag:?}"));
+                    };
+                    *left -= 1;
+                }
             }
         }
-        let is_lawful = strange_markers <= self.unknown_deletes;
-        (!is_lawful).then(|| format!("{strange_markers} delete markers that nobody made"))
+        None
     }
 
     /// A version that was acknowledged before the listing began and is not in it.
@@ -194,6 +195,17 @@ mod tests {
         let end = End::Ok(Answer::Versions(Vec::new()));
         versioned.record(&operation(50, Request::ListVersions, end));
         assert_eq!(versioned.check().len(), 1);
+    }
+
+    #[test]
+    fn each_attempt_makes_at_most_one_version() {
+        let acknowledged =
+            [("03", Some("e3"), false), ("02", None, false), ("01", Some("e1"), false)];
+        let with = |newer: &[_]| judge(&[newer, &acknowledged].concat());
+
+        assert_eq!(with(&[("04", Some("e4"), true)]), 0);
+        assert_eq!(with(&[("05", Some("e4"), true), ("04", Some("e4"), false)]), 1);
+        assert_eq!(with(&[("04", Some("e3"), true)]), 1);
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! Deletes need not report a position. For them, only what holds at any position is checked, and
 //! `linearizable` covers the rest.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::explain::describe;
 use super::register::{ABSENT, Constraint, Content, NEVER_NS, Op, OpKind, Register};
@@ -18,7 +18,13 @@ pub fn check(key: &str, register: &Register) -> Vec<Violation> {
         Ok(order) => order,
         Err(violation) => return vec![violation],
     };
-    let found = [order.real_time(), order.conditions(), order.absences(), order.refusals()];
+    let found = [
+        order.real_time(),
+        order.shared_positions(),
+        order.conditions(),
+        order.absences(),
+        order.refusals(),
+    ];
     found.into_iter().flatten().collect()
 }
 
@@ -28,25 +34,26 @@ struct WriteOrder<'a> {
     register: &'a Register,
     contents: BTreeMap<u128, Content>,
     /// Writes except deletes. If the outcome is unknown, the position comes from reads.
-    writes: BTreeMap<Content, &'a Op>,
-    positions: BTreeMap<Content, u128>,
+    writes: BTreeMap<Content, Vec<&'a Op>>,
+    positions: BTreeMap<Content, BTreeSet<u128>>,
     deletes: Spans,
 }
 
 impl<'a> WriteOrder<'a> {
-    /// Fails if a position has two contents, or a content two positions.
+    /// Fails if a position has two contents, or a content more positions than writes.
     fn new(key: &'a str, register: &'a Register) -> Result<Self, Violation> {
         let (contents, writes, positions) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let deletes = register.deletes();
         let mut order = Self { key, register, contents, writes, positions, deletes };
         for op in &register.ops {
+            if let Some(content) = op.written().filter(|content| *content != ABSENT) {
+                order.writes.entry(content).or_default().push(op);
+            }
+        }
+
+        for op in &register.ops {
             let content = match op.kind {
-                OpKind::Write { content: ABSENT, .. } => ABSENT,
-                OpKind::Write { content, .. } => {
-                    order.writes.insert(content, op);
-                    content
-                }
-                OpKind::Read(Constraint::Is(content)) => content,
+                OpKind::Write { content, .. } | OpKind::Read(Constraint::Is(content)) => content,
                 OpKind::Read(Constraint::Not(_) | Constraint::IsOrAbsent(_)) => continue,
             };
             order.place(op, content)?;
@@ -67,14 +74,39 @@ impl<'a> WriteOrder<'a> {
         if content == ABSENT {
             return Ok(());
         }
-        let before = *self.positions.entry(content).or_insert(position);
-        if before != position {
-            let (name, one, other) =
-                (self.register.name(content), format_position(before), format_position(position));
-            let detail = format!("{name} is at positions {one} and {other}: it was applied twice");
+
+        // `refusals` reports a content that nobody wrote.
+        let positions_max = self.writes_of(content).len().max(1);
+        let positions = self.positions.entry(content).or_default();
+        positions.insert(position);
+        if positions.len() > positions_max {
+            let name = self.register.name(content);
+            let all: Vec<String> = positions.iter().copied().map(format_position).collect();
+            let detail =
+                format!("{name} is at positions {}: a write was applied twice", all.join(" and "));
             return Err(Violation::new(ViolationKind::Phantom, self.key, detail));
         }
         Ok(())
+    }
+
+    fn writes_of(&self, content: Content) -> &[&'a Op] {
+        self.writes.get(&content).map_or(&[], Vec::as_slice)
+    }
+
+    /// Two writes with one position mean that one got the other's response and was not executed.
+    fn shared_positions(&self) -> Option<Violation> {
+        let mut writers = BTreeMap::new();
+        self.writes.values().flatten().find_map(|op| {
+            let position = op.position?;
+            let other = writers.insert(position, op)?;
+            let detail = format!(
+                "{} and {} were both acknowledged at position {}",
+                describe(self.register, other),
+                describe(self.register, op),
+                format_position(position),
+            );
+            Some(Violation::new(ViolationKind::Lost, self.key, detail))
+        })
     }
 
     /// An operation after the end of another must not have a lower position, and a write must have
@@ -118,14 +150,17 @@ impl<'a> WriteOrder<'a> {
         let mut before: Option<(u128, Content)> = None;
         for (position, content) in &self.contents {
             let replaced = before.replace((*position, *content));
-            let Some(op) = self.writes.get(content) else { continue };
+            let writer = match self.writes_of(*content) {
+                [only] => Some(only),
+                several => several.iter().find(|op| op.position == Some(*position)),
+            };
+            let Some(op) = writer else { continue };
             let OpKind::Write { needs: Some(needs), .. } = op.kind else { continue };
             let replaced = replaced.map_or(ABSENT, |(_, content)| content);
             let may_be_absent = replaced == ABSENT || self.may_be_deleted(replaced, op.end_ns);
             let is_lawful = match needs {
                 Constraint::Is(ABSENT) => may_be_absent,
-                // Without a reported position, this cannot be checked.
-                Constraint::Is(wanted) if !self.positions.contains_key(&wanted) => true,
+                Constraint::Is(wanted) if !self.has_all_positions(wanted) => true,
                 Constraint::Is(wanted) => wanted == replaced && !self.is_deleted(wanted, op),
                 Constraint::Not(_) | Constraint::IsOrAbsent(_) => true,
             };
@@ -138,16 +173,22 @@ impl<'a> WriteOrder<'a> {
         None
     }
 
+    /// Whether every write of a content has a reported position. Otherwise it can be anywhere.
+    fn has_all_positions(&self, content: Content) -> bool {
+        let positions = self.positions.get(&content);
+        positions.is_some_and(|positions| positions.len() >= self.writes_of(content).len())
+    }
+
     fn may_be_deleted(&self, content: Content, by_ns: u64) -> bool {
-        let written_ns = self.writes.get(&content).map_or(0, |op| op.start_ns);
+        let written_ns = self.writes_of(content).iter().map(|op| op.start_ns).min().unwrap_or(0);
         self.deletes.latest_end(by_ns).is_some_and(|end_ns| end_ns >= written_ns)
     }
 
-    /// Whether a delete certainly came after the content was written and before `op` began.
+    /// Whether a delete certainly came after every write of the content and before `op` began.
     fn is_deleted(&self, content: Content, op: &Op) -> bool {
-        let write = self.writes.get(&content).filter(|write| !write.is_unknown);
+        let written_ns = self.writes_of(content).iter().map(|write| write.end_ns).max();
         let deleted_ns = self.deletes.latest_start(op.start_ns);
-        write.is_some_and(|write| Some(write.end_ns) < deleted_ns)
+        written_ns.is_some() && written_ns < deleted_ns
     }
 
     /// A key may only be missing before its first write, or if a delete can have come last. A
@@ -156,7 +197,7 @@ impl<'a> WriteOrder<'a> {
         let mut reads: Vec<&Op> =
             self.register.ops.iter().filter(|op| matches!(op.kind, OpKind::Read(_))).collect();
         reads.sort_unstable_by_key(|op| op.start_ns);
-        let mut puts: Vec<&Op> = self.writes.values().copied().collect();
+        let mut puts: Vec<&Op> = self.writes.values().flatten().copied().collect();
         puts.retain(|op| !op.is_unknown);
         puts.sort_unstable_by_key(|op| op.end_ns);
         let mut puts = puts.into_iter().peekable();
@@ -188,15 +229,16 @@ impl<'a> WriteOrder<'a> {
     /// A create must not be refused before any write, and every content that was read must have
     /// been written.
     fn refusals(&self) -> Option<Violation> {
-        let first_ns = self.writes.values().map(|op| op.start_ns).min().unwrap_or(NEVER_NS);
+        let first_ns =
+            self.writes.values().flatten().map(|op| op.start_ns).min().unwrap_or(NEVER_NS);
         self.register.ops.iter().find_map(|op| match op.kind {
             OpKind::Read(Constraint::Not(ABSENT)) if op.end_ns < first_ns => {
                 let detail = format!("{} before anything was written", describe(self.register, op));
                 Some(Violation::new(ViolationKind::Precondition, self.key, detail))
             }
             OpKind::Read(Constraint::Is(content)) if content != ABSENT => {
-                let write = self.writes.get(&content);
-                let is_lawful = write.is_some_and(|write| write.start_ns <= op.end_ns);
+                let writes = self.writes_of(content);
+                let is_lawful = writes.iter().any(|write| write.start_ns <= op.end_ns);
                 (!is_lawful).then(|| {
                     let detail =
                         format!("{}, which no write can have made", describe(self.register, op));

@@ -64,7 +64,7 @@ impl Timeline {
 
     fn line(&mut self, line: Line) {
         match line {
-            Line::Invoke { process, node, at_ns, call } => {
+            Line::Invoke { process, node, at_ns, call, .. } => {
                 let row = self.row(process);
                 let (kind, key) = (call.request.kind(), escape(&call.key));
                 let title = format!("{kind:?} {key}, process {process}, node {node}");

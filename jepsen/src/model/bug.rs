@@ -6,8 +6,10 @@ pub enum Bug {
     StaleRead,
     /// A write is acknowledged but has no effect.
     LostWrite,
-    /// An acknowledged write takes effect again later, like a retry without deduplication.
+    /// An acknowledged write takes effect again later, like a command without deduplication.
     DoubleApply,
+    /// A write gets the response to an earlier one with the same invocation ID, and is not executed.
+    ReplayedResponse,
     /// A deleted object is read again.
     ResurrectedDelete,
     /// A create checks whether the key exists, and writes it later.

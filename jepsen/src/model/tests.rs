@@ -11,7 +11,7 @@ use super::*;
 async fn judge(seed: u64, calls: u64, bug: Option<Bug>, workloads: &[Workload]) -> Judgement {
     let directory = tempfile::tempdir().unwrap();
     let (workloads, out) = (workloads.to_vec(), directory.path().to_owned());
-    let args = Args { seed, bug, clients: 21, calls, workloads, out };
+    let args = Args { seed, bug, clients: 24, calls, workloads, out };
     simulate::record(&args).await.unwrap();
     crate::check::judge(directory.path(), 1_000_000).unwrap()
 }

@@ -1,5 +1,6 @@
 //! Runs the clients. Each follows its script, sends every call to a random node, and records the
-//! answer. After all faults it reads its keys once more.
+//! answer. A retry is recorded as an operation of its own. After all faults a client reads its keys
+//! once more.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +17,7 @@ use super::payload;
 use super::script::{PLAIN_BUCKET, Script, VERSIONED_BUCKET, Workload};
 use crate::error::Error;
 use crate::history::{Line, Recorder};
-use crate::operation::{Answer, Call, Condition, End, Request, RequestKind};
+use crate::operation::{Answer, Attempt, Call, Condition, End, Request, RequestKind};
 
 /// How often a final read is tried until it is answered, and how long in all. Later ones are tried
 /// once.
@@ -27,10 +28,22 @@ const FINAL_MAX: Duration = Duration::from_secs(30);
 /// down.
 const PAUSE_MAX_MS: u64 = 200;
 
+/// How often a client that retries sends a call at most, as in the SDKs' standard mode.
+const ATTEMPTS_MAX: u32 = 3;
+
+/// Half of the retries of a write wait this long, so that they are signed in a later second.
+const LONG_BACKOFF: Duration = Duration::from_secs(1);
+
 /// Executes calls: a cluster of real processes, or a model of one.
 pub trait Store: Send + Sync + 'static {
     fn nodes(&self) -> u32;
-    fn execute(&self, node: u32, call: &Call) -> impl Future<Output = End> + Send;
+
+    /// Whether an acknowledged retry ends the earlier attempts. Clients retry only if it does.
+    fn rejects_superseded_attempts(&self) -> bool;
+
+    /// Sends one request.
+    fn execute(&self, node: u32, call: &Call, attempt: Attempt)
+    -> impl Future<Output = End> + Send;
 }
 
 #[derive(Debug)]
@@ -173,8 +186,10 @@ impl<S: Store> Client<S> {
                 break;
             }
             let call = script.call();
-            let end = self.execute(&call).await?;
-            script.record(&call, &end);
+            let first = script.first_attempt();
+            for end in self.send_with_retries(&call, first).await? {
+                script.record(&call, &end);
+            }
         }
         Ok(script)
     }
@@ -195,13 +210,49 @@ impl<S: Store> Client<S> {
         Ok(unanswered)
     }
 
-    /// Sends a call to a random node, and records both call and answer.
+    /// Sends a call with an invocation ID of its own, and returns the result of its last attempt.
     pub async fn execute(&mut self, call: &Call) -> Result<End, Error> {
+        let first = Attempt::first(self.rng.random());
+        let mut ends = self.send_with_retries(call, first).await?;
+        Ok(ends.pop().expect("every call is sent at least once"))
+    }
+
+    /// Returns the result of each attempt. Half of the calls are not retried, so that requests
+    /// without a response also stay unresolved.
+    async fn send_with_retries(&mut self, call: &Call, first: Attempt) -> Result<Vec<End>, Error> {
+        let retries = self.shared.store.rejects_superseded_attempts() && self.rng.random();
+        let mut attempt = first;
+        let mut ends = Vec::new();
+
+        loop {
+            let end = self.send(call, attempt).await?;
+            let is_last = is_answered(&end) || !retries || attempt.number >= ATTEMPTS_MAX;
+            let is_unknown = matches!(end, End::Info(_));
+            ends.push(end);
+            if is_last {
+                return Ok(ends);
+            }
+
+            if is_unknown && self.rng.random() {
+                tokio::time::sleep(LONG_BACKOFF).await;
+            }
+            attempt = attempt.next();
+        }
+    }
+
+    /// Sends one attempt to a random node, and records both request and answer.
+    async fn send(&mut self, call: &Call, attempt: Attempt) -> Result<End, Error> {
         let node = self.nodes[self.rng.random_range(0..self.nodes.len())];
         let recorder = &self.shared.recorder;
         let (process, at_ns) = (self.process, recorder.now_ns());
-        recorder.write(&Line::Invoke { process, node, at_ns, call: call.clone() })?;
-        let end = self.shared.store.execute(node, call).await;
+        recorder.write(&Line::Invoke {
+            process,
+            node,
+            at_ns,
+            call: call.clone(),
+            attempt: Some(attempt),
+        })?;
+        let end = self.shared.store.execute(node, call, attempt).await;
         let at_ns = recorder.now_ns();
         if matches!(end, End::Ok(_)) {
             self.shared.acknowledged.count(call.request.kind());
@@ -214,10 +265,14 @@ impl<S: Store> Client<S> {
         if matches!(end, End::Info(_)) {
             self.process = self.process.saturating_add(self.shared.clients);
         }
-        if matches!(end, End::Info(_) | End::Fail { status: 0, .. }) {
+        if !is_answered(&end) {
             let pause = self.rng.random_range(1..=PAUSE_MAX_MS);
             tokio::time::sleep(Duration::from_millis(pause)).await;
         }
         Ok(end)
     }
+}
+
+fn is_answered(end: &End) -> bool {
+    !matches!(end, End::Info(_) | End::Fail { status: 0, .. })
 }

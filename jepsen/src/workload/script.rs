@@ -8,8 +8,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::group::{CLIENTS_PER_KEY, KeyGroup};
-use super::payload;
-use crate::operation::{Answer, Body, Call, Condition, End, Request, RequestKind};
+use super::{forked, payload};
+use crate::operation::{Answer, Attempt, Body, Call, Condition, End, Request, RequestKind};
 
 /// How many keys of a generation a client works on.
 const KEYS: u32 = 3;
@@ -47,13 +47,15 @@ pub enum Workload {
     /// PUT, GET, DELETE and listings in a bucket whose versions are locked, and attempts to delete
     /// these.
     Versions,
+    /// Forked workers, which send equal invocation IDs and equal bodies.
+    Forked,
     /// As `register`, with large bodies, uploads of 6 MiB, odd keys and races to create a key. It
     /// tests what lasts, and is meant for a single node that is killed often.
     Durable,
 }
 
 /// What runs unless workloads are named.
-pub const WORKLOADS: [Workload; 7] = [
+pub const WORKLOADS: [Workload; 8] = [
     Workload::Register,
     Workload::Lock,
     Workload::Set,
@@ -61,6 +63,7 @@ pub const WORKLOADS: [Workload; 7] = [
     Workload::Append,
     Workload::Upload,
     Workload::Versions,
+    Workload::Forked,
 ];
 
 impl Workload {
@@ -78,6 +81,7 @@ impl Workload {
             Workload::Append => &[Get, Create, Swap],
             Workload::Upload => &[StartUpload, Part, Complete, Abort, Get],
             Workload::Versions => &[Put, Get, Delete, ListVersions],
+            Workload::Forked => &[Put, Create, Get, Delete],
             Workload::Durable => &[Put, Get, Head, Delete, Create, Swap, List],
         }
     }
@@ -160,6 +164,7 @@ impl Script {
             Workload::Append => self.append(),
             Workload::Upload => self.upload(),
             Workload::Versions => self.versions(),
+            Workload::Forked => (self.key(forked::KEYS), forked::request(self.seed, &mut self.rng)),
             Workload::Durable => self.durable(generation.calls),
         };
         if request.is_write() {
@@ -168,7 +173,15 @@ impl Script {
         self.call_for(key, request)
     }
 
-    /// Takes in the result of a call.
+    /// The retry headers with which the latest call is sent first.
+    pub fn first_attempt(&mut self) -> Attempt {
+        match self.workload {
+            Workload::Forked => forked::first_attempt(self.calls, &mut self.rng),
+            _ => Attempt::first(self.rng.random()),
+        }
+    }
+
+    /// Takes in the result of an attempt.
     pub fn record(&mut self, call: &Call, end: &End) {
         if matches!(end, End::Info(_)) && call.request.is_write() {
             self.shared.count_unknown();
@@ -436,10 +449,10 @@ mod tests {
     #[test]
     fn calls_follow_from_the_seed() {
         let calls = |seed, client| {
-            let mut script = Script::new(seed, client, &WORKLOADS, &groups(21));
+            let mut script = Script::new(seed, client, &WORKLOADS, &groups(24));
             (0..500).map(|_| script.call()).collect::<Vec<_>>()
         };
-        for client in 0..21 {
+        for client in 0..24 {
             assert_eq!(calls(1, client), calls(1, client));
         }
         assert_ne!(calls(1, 0), calls(2, 0));

@@ -6,8 +6,14 @@ use rand::{RngExt, SeedableRng};
 use super::*;
 use crate::checker::sample::{self, Shape, get, op, put, swap};
 
-const SMALL: Shape =
-    Shape { ops: 7, clients: 4, unknown_percent: 20, delete_percent: 15, conditional_percent: 40 };
+const SMALL: Shape = Shape {
+    ops: 7,
+    clients: 4,
+    unknown_percent: 20,
+    delete_percent: 15,
+    conditional_percent: 40,
+    repeated_percent: 0,
+};
 
 fn is_right(ops: &[Op]) -> bool {
     match check(ops, CONFIGURATIONS_MAX) {
@@ -69,6 +75,17 @@ fn what_is_unknown_may_happen_late_or_never_but_once() {
 }
 
 #[test]
+fn a_content_returns_once_for_each_attempt() {
+    let first = op(1, NEVER_NS, put(1));
+    let retry = op(9, 10, put(1));
+    let twice = [first, op(5, 6, get(1)), op(7, 8, put(2)), retry, op(11, 12, get(1))];
+    assert!(is_right(&twice));
+
+    let third_time = [op(13, 14, put(3)), op(15, 16, get(1))];
+    assert!(!is_right(&[&twice[..], &third_time].concat()));
+}
+
+#[test]
 fn what_has_a_deadline_happens_before_it_or_never() {
     let until = |end_ns, kind| Op { is_unknown: true, ..op(3, end_ns, kind) };
     let late = |kind| [op(1, 2, put(1)), until(10, kind), op(11, 12, get(1)), op(13, 14, get(2))];
@@ -83,8 +100,9 @@ fn what_has_a_deadline_happens_before_it_or_never() {
 #[test]
 fn the_search_agrees_with_the_definition() {
     let (mut right, mut wrong) = (0, 0);
-    for seed in 0..6_000 {
-        let mut ops = sample::history(seed, SMALL).ops;
+    for seed in 0..9_000 {
+        let repeated_percent = if seed % 3 == 0 { 60 } else { 0 };
+        let mut ops = sample::history(seed, Shape { repeated_percent, ..SMALL }).ops;
         assert!(is_right(&ops), "seed {seed}: {ops:?}");
         let mut rng = StdRng::seed_from_u64(seed);
         let at = rng.random_range(0..ops.len());

@@ -6,8 +6,14 @@ use crate::checker::sample::{self, Shape, get, put, swap};
 
 const KEY: &str = "k";
 
-const SHAPE: Shape =
-    Shape { ops: 400, clients: 8, unknown_percent: 3, delete_percent: 10, conditional_percent: 30 };
+const SHAPE: Shape = Shape {
+    ops: 400,
+    clients: 8,
+    unknown_percent: 3,
+    delete_percent: 10,
+    conditional_percent: 30,
+    repeated_percent: 0,
+};
 
 fn history(ops: &[(u64, u64, OpKind, u128)]) -> Vec<ViolationKind> {
     let mut register = Register::default();
@@ -32,6 +38,26 @@ fn right_histories_pass() {
         let register = sample::history(seed, SHAPE);
         assert_eq!(check(KEY, &register), [], "seed {seed}");
     }
+}
+
+#[test]
+fn right_histories_with_repeated_bodies_pass() {
+    for seed in 0..500 {
+        let shape = Shape { ops: 100, unknown_percent: 20, repeated_percent: 40, ..SHAPE };
+        assert_eq!(check(KEY, &sample::history(seed, shape)), [], "seed {seed}");
+    }
+}
+
+#[test]
+fn each_attempt_has_at_most_one_position_of_its_own() {
+    let retried = [(1, NEVER_NS, put(1), 0), (2, 3, get(1), 5), (4, 5, put(1), 6)];
+    assert_eq!(history(&retried), []);
+
+    let third_time = [&retried[..], &[(6, 7, get(1), 7)]].concat();
+    assert_eq!(history(&third_time), [ViolationKind::Phantom]);
+
+    let replayed = [(1, 9, put(1), 5), (2, 10, put(1), 5)];
+    assert_eq!(history(&replayed), [ViolationKind::Lost]);
 }
 
 #[test]
