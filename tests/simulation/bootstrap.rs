@@ -28,6 +28,7 @@ pub const NODES: u64 = 3;
 
 /// It comes from a place in the log, which the founding fills up to.
 pub const BUCKET: BucketId = BucketId(32 * 1024);
+pub const BUCKET_NAME: &str = "packed";
 /// A pool with one backend for each node.
 pub const BACKENDS: [BackendId; 3] = [BackendId(1), BackendId(2), BackendId(3)];
 /// The same for a tier that receives no new objects.
@@ -168,7 +169,7 @@ async fn create_bucket(members: &mut Members) {
     }
     let packing = Packing { since: Some(TimeMs(0)), erase_within_ms: Some(DRAIN_MS) };
     let new = NewBucket::plain(
-        BucketName::parse("packed").expect("a valid name"),
+        BucketName::parse(BUCKET_NAME).expect("a valid name"),
         user.id,
         String::new(),
     );

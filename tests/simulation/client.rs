@@ -1,5 +1,6 @@
 //! The clients. Each sends its requests to random nodes and records the answers. A write of unknown
-//! outcome is sometimes repeated as the same command, and still counts as one operation.
+//! outcome is sometimes repeated as the same command, as nodes do, and still counts as one operation.
+//! The retry of an S3 client is a new request: see `forked`, and parts that are sent again.
 
 use std::sync::Arc;
 
@@ -63,7 +64,7 @@ pub struct Clients {
     /// How many of 1,000 values are written as multipart uploads.
     in_parts_permille: u64,
     keys: Mutex<Vec<(u64, u64)>>,
-    stop: CancellationToken,
+    pub(super) stop: CancellationToken,
 }
 
 /// A write that is ready to be proposed, also repeatedly. Its epoch stays open meanwhile.
@@ -189,7 +190,13 @@ impl Clients {
     }
 
     /// Returns whether it has entered the history.
-    async fn operate(&self, client: u64, key: &ObjectKey, action: Action, dice: &Dice) -> bool {
+    pub(super) async fn operate(
+        &self,
+        client: u64,
+        key: &ObjectKey,
+        action: Action,
+        dice: &Dice,
+    ) -> bool {
         let began = self.history.now();
         let outcome = match self.attempt(client, key, ClientTask::Object(action), dice).await.0 {
             AttemptResult::Outcome(outcome) => outcome,
@@ -214,7 +221,8 @@ impl Clients {
         dice: &Dice,
     ) -> (AttemptResult, Option<PreparedCommand>) {
         let ids: Vec<NodeId> = self.nodes.keys().copied().collect();
-        let (mut prepared, mut unknown, request) = (None, false, dice.bytes());
+        let (mut prepared, mut unknown, mut request) = (None, false, dice.bytes());
+        let mut has_abandoned_request = false;
         let mut attempts = 1 + dice.below(REPEATS_MAX + 1);
         if task.is_upload_step() {
             attempts += UPLOAD_PATIENCE;
@@ -233,10 +241,12 @@ impl Clients {
             if attempts == 0 || definite || !worthwhile || self.stop.is_cancelled() {
                 break result;
             }
-            // The bytes are sent again, as other blobs under the same request id.
+            // The bytes are sent again, in a new request. The former one may still take effect.
             if matches!(task, ClientTask::Part(..)) && (!unknown || dice.permille(RESENT_PERMILLE))
             {
                 prepared = None;
+                request = u128::from_be_bytes(request).wrapping_add(1).to_be_bytes();
+                has_abandoned_request |= unknown;
             }
             let may_oversleep = unknown || !task.is_upload_step();
             let pause = match may_oversleep && dice.permille(OVERSLEPT_PERMILLE) {
@@ -246,8 +256,13 @@ impl Clients {
             sleep(pause).await;
         };
         // An earlier attempt may still take effect, whatever the last one returned.
+        let is_draft = matches!(task, ClientTask::Part(_, part) if part.draft);
         match result {
             AttemptResult::Nothing if unknown => {
+                (AttemptResult::Outcome(Outcome::Unknown), prepared)
+            }
+            // It could replace the final bytes of this part.
+            _ if has_abandoned_request && is_draft => {
                 (AttemptResult::Outcome(Outcome::Unknown), prepared)
             }
             result => (result, prepared),

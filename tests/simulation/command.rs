@@ -29,6 +29,10 @@ struct Arguments {
     seconds: u64,
     #[arg(long, default_value_t = 5)]
     clients: u64,
+    /// How many processes fork workers that reuse invocation IDs.
+    #[arg(long, default_value_t = Plan::default().forking_parents)]
+    #[arg(conflicts_with_all = ["disaster", "regions", "custody"])]
+    forking_parents: u64,
     /// How many of 1,000 values are written as multipart uploads.
     #[arg(long, default_value_t = Plan::default().in_parts_permille)]
     in_parts: u64,
@@ -137,6 +141,7 @@ fn main() -> ExitCode {
     let plan = Plan {
         chaos: Duration::from_secs(arguments.seconds),
         clients: arguments.clients,
+        forking_parents: arguments.forking_parents,
         in_parts_permille: arguments.in_parts,
         operators: arguments.operators,
         planted: arguments.planted,

@@ -13,7 +13,10 @@ use super::history::Value;
 /// Marks values that are written as multipart uploads.
 const IN_PARTS: Value = 1 << 62;
 
-/// One in this many of them has two parts, the first as small as S3 allows.
+/// The values that forked workers write again and again. The S3 front end computes their entity tags.
+pub const REPEATED: [Value; 2] = [1 << 61, 1 << 61 | 1];
+
+/// One in this many multipart values has two parts, the first as small as S3 allows.
 const LARGE_ONE_OF: Value = 8;
 
 /// The largest size of a part.
@@ -78,6 +81,9 @@ pub fn whole(value: Value) -> Bytes {
 }
 
 pub fn etag(value: Value) -> ETag {
+    if REPEATED.contains(&value) {
+        return ETag::whole(Md5::digest(whole(value)).into());
+    }
     if !is_in_parts(value) {
         return ETag::whole(u128::from(value).to_be_bytes());
     }
@@ -97,7 +103,8 @@ pub fn crc64nvme(bytes: &Bytes) -> Option<u64> {
 pub fn expected(version: &Version) -> Option<(Value, Vec<(&Blob, Bytes)>)> {
     let (value, held) = match &version.body {
         Body::Whole(blob) => {
-            let value = u128::from_be_bytes(version.etag.md5) as Value;
+            let repeated = REPEATED.into_iter().find(|value| etag(*value) == version.etag);
+            let value = repeated.unwrap_or(u128::from_be_bytes(version.etag.md5) as Value);
             (value, vec![(blob, whole(value))])
         }
         Body::Parts(held) => {

@@ -52,16 +52,7 @@ pub fn start(
     let targets = Arc::new(BackendSelector::of_node(&[BACKEND]));
     targets.name_pools(vec![TIER.to_owned()]);
     let mut metrics = prometheus_client::registry::Registry::default();
-    let service = S3Service::new(ServiceDeps {
-        catalog: rows.clone(),
-        registry: Arc::clone(&registry),
-        clock: clock.clone(),
-        secrets: Arc::new(Open),
-        epochs: Arc::clone(&epochs),
-        readiness: Arc::new(Open),
-        metrics: vaultaire_router::metrics::Metrics::register(&mut metrics),
-        settings: Settings::new(Arc::clone(&targets)),
-    });
+    let service = service(rows.clone(), clock.clone(), &registry, &epochs, &targets);
     let garbage = workers::settings();
     let context = DataContext {
         proposer: Proposer::new(rows, clock),
@@ -75,6 +66,28 @@ pub fn start(
         notes: None,
     };
     (service, context)
+}
+
+/// The S3 front end of a node.
+pub fn service(
+    catalog: Arc<dyn Catalog>,
+    clock: Arc<dyn Clock>,
+    registry: &Arc<Registry>,
+    epochs: &Arc<Epochs>,
+    targets: &Arc<BackendSelector>,
+) -> S3Service {
+    let mut metrics = prometheus_client::registry::Registry::default();
+
+    S3Service::new(ServiceDeps {
+        catalog,
+        registry: Arc::clone(registry),
+        clock,
+        secrets: Arc::new(Open),
+        epochs: Arc::clone(epochs),
+        readiness: Arc::new(Open),
+        metrics: vaultaire_router::metrics::Metrics::register(&mut metrics),
+        settings: Settings::new(Arc::clone(targets)),
+    })
 }
 
 /// A request of the bucket's owner.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 use vaultaire_proto::ObjectKey;
 
-/// The content of an object. Every write has its own.
+/// The content of an object. Every write has its own, except those of forked workers.
 pub type Value = u64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub enum Outcome {
     Refused,
     /// The answer to a read.
     Found(Option<Value>),
-    /// A write may take effect at any time, or never.
+    /// A write may take effect once, or never.
     Unknown,
 }
 
@@ -51,7 +51,7 @@ pub struct Event {
     pub action: Action,
     pub outcome: Outcome,
     pub began: u64,
-    /// None if the outcome is unknown.
+    /// None if the outcome is unknown, and no retry has superseded the write.
     pub ended: Option<u64>,
 }
 
@@ -119,6 +119,10 @@ impl History {
     /// The value that the key last had according to any answer.
     pub fn seen(&self, key: &ObjectKey) -> Option<Value> {
         self.0.lock().seen.get(key).copied()
+    }
+
+    pub fn events_of(&self, key: &ObjectKey) -> Vec<Event> {
+        self.0.lock().events.get(key).cloned().unwrap_or_default()
     }
 
     pub fn events(&self) -> BTreeMap<ObjectKey, Vec<Event>> {

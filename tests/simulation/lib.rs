@@ -6,8 +6,8 @@
 //! **What is simulated** is behind interfaces of `node`: files (`journal::disk::simulated`), rows
 //! (`rows`), the network (`network`, at `peer::calls::Peers`), clocks, and the executor for
 //! blocking work (`machine`). Bytes go to the storage crate's backend in memory, whose failures
-//! also follow from the seed. fjall, gRPC, TLS and the S3 layer are left out, and tested with real
-//! processes.
+//! also follow from the seed. fjall, gRPC and TLS are left out, and tested with real processes. Only
+//! the writes of `forked` pass through the S3 layer; the other clients build their commands.
 //!
 //! **Why runs can be repeated.** Everything runs on a single-threaded runtime with paused time,
 //! which advances to the next timer only when no task can continue. Three sources of randomness
@@ -21,9 +21,10 @@
 //! compare the traces of repeated runs byte by byte.
 //!
 //! **Where to start:** `bootstrap` (the initial cluster), `run` (one run), `faults` and `votes`
-//! (faults and changes), `client`, `upload`, `reads` and `content` (the clients), `history` and
-//! `linear` (their histories and the check), `audit` (the final checks), `node` (a process and its
-//! end), `gateway` and `workers` (its work besides consensus), `backup` (what outlives all nodes),
+//! (faults and changes), `client`, `upload`, `forked`, `reads` and `content` (the clients),
+//! `history` and `linear` (their histories and the check), `audit` (the final checks),
+//! `node` (a process and its end), `gateway` and `workers` (its work besides consensus),
+//! `backup` (what outlives all nodes),
 //! `disaster` (what happens to whole machines and to stored data), `regions` (two clusters that
 //! replicate), `custody` (one that owns the bucket of another), `front` and `s3` (what these two share).
 //! The command `vaultaire-simulate` runs many seeds, a planted mistake, or one seed again with its trace.
@@ -35,6 +36,7 @@ pub mod content;
 pub mod dice;
 pub mod disaster;
 pub mod faults;
+mod forked;
 pub mod bootstrap;
 pub mod gateway;
 pub mod history;
@@ -48,6 +50,7 @@ pub mod reads;
 pub mod regions;
 mod custody;
 mod front;
+pub mod request_ids;
 mod s3;
 pub mod rows;
 pub mod run;

@@ -27,6 +27,7 @@ use vaultaire_cluster::raft::startup::{GroupsConfig, Origin};
 use vaultaire_cluster::runtime::clock::NodeClock;
 use vaultaire_data::recovery::put_back::{self, LogEnds};
 use vaultaire_proto::NodeId;
+use vaultaire_router::service::S3Service;
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::registry::Registry;
 
@@ -36,8 +37,9 @@ use super::gateway::Gateway;
 use super::machine::{
     End, MonotonicClock, ProcessDisk, SimulatedMachine, WallClock, hanging, latency,
 };
+use super::request_ids::RepeatableCatalog;
 use super::world::World;
-use super::{rows, workers};
+use super::{front, rows, workers};
 
 /// Slow enough that a snapshot takes seconds, so that one in a hundred is interrupted.
 const SNAPSHOT_BYTES_PER_SECOND: u64 = 2 << 10;
@@ -97,6 +99,7 @@ pub struct RunningNode {
     pub groups: Groups,
     pub catalog: Arc<RaftCatalog>,
     pub gateway: Gateway,
+    pub s3: S3Service,
     /// Cancelled when the process has ended.
     pub over: CancellationToken,
 }
@@ -218,11 +221,26 @@ impl Node {
                 let rot = Arc::clone(&self.world.rot);
                 let gateway = Gateway::new(who, &catalog, Arc::clone(&clock) as _, registry, rot);
                 gateway.epochs.stay_within(put_back::AppliedEntries::of(&groups));
-                let ready = Arc::new(RunningNode { groups, catalog, gateway, over: over.clone() });
+                let s3 = self.s3_service(&catalog, &clock, &gateway);
+                let ready =
+                    Arc::new(RunningNode { groups, catalog, gateway, s3, over: over.clone() });
                 self.install(life, &ready, proposer);
             }
             Err(error) => self.ends_by_itself(life, &over, &error.to_string()),
         }
+    }
+
+    fn s3_service(
+        &self,
+        catalog: &Arc<RaftCatalog>,
+        clock: &Arc<NodeClock>,
+        gateway: &Gateway,
+    ) -> S3Service {
+        let request_ids = Arc::clone(&self.world.request_ids);
+        let catalog = Arc::new(RepeatableCatalog { catalog: Arc::clone(catalog), request_ids });
+        let Gateway { epochs, targets, .. } = gateway;
+
+        front::service(catalog, Arc::clone(clock) as _, &self.registry(), epochs, targets)
     }
 
     /// A node that goes on alone claims its stores when it opens them, and ends if another one was first.

@@ -25,11 +25,16 @@ use super::votes;
 use super::world::{Backends, World};
 use super::{custody, regions};
 
+/// A client number above those of all other clients.
+const FIRST_FORKING_PARENT: u64 = 1000;
+
 /// The settings of a run. All times are virtual.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     pub chaos: Duration,
     pub clients: u64,
+    /// How many processes fork workers that reuse invocation IDs. Disasters have none.
+    pub forking_parents: u64,
     /// How many of 1,000 values are written as multipart uploads.
     pub in_parts_permille: u64,
     /// How many operators send objects to other tiers.
@@ -60,6 +65,7 @@ impl Default for Plan {
         Self {
             chaos: Duration::from_secs(20),
             clients: 5,
+            forking_parents: 2,
             in_parts_permille: 120,
             operators: 1,
             planted: None,
@@ -172,6 +178,10 @@ async fn simulate(seed: u64, plan: Plan, initial_cluster: &InitialCluster) -> Ou
         working.spawn(Arc::clone(&clients).run(client, world.dice.fork("client")));
     }
     working.spawn(Arc::clone(&clients).run_resting(plan.clients + 1, world.dice.fork("resting")));
+    for parent in 0..plan.forking_parents {
+        let dice = world.dice.fork("forked");
+        working.spawn(Arc::clone(&clients).run_forked(FIRST_FORKING_PARENT + parent, dice));
+    }
     let dice = world.dice.fork("chaos");
     let mut chaos =
         Chaos { world: Arc::clone(&world), nodes: nodes.clone(), dice, counts: Counts::new() };

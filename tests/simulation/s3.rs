@@ -49,9 +49,7 @@ impl Call<'_> {
     fn sign(&self) -> (String, String) {
         let Self { user, method, path, query, .. } = self;
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let time = http_date::iso8601(TimeMs(now.as_secs() * 1000))
-            .replace(['-', ':'], "")
-            .replace(".000", "");
+        let time = amz_date(TimeMs(now.as_secs() * 1000));
         let scope = format!("{}/us-east-1/s3/aws4_request", &time[..8]);
         let headers = format!("host:{HOST}\nx-amz-content-sha256:{PAYLOAD}\nx-amz-date:{time}\n");
         let request = format!("{method}\n{path}\n{query}\n{headers}\n{SIGNED}\n{PAYLOAD}");
@@ -65,6 +63,12 @@ impl Call<'_> {
             format!("Credential={user}/{scope}, SignedHeaders={SIGNED}, Signature={signature}");
         (time, format!("AWS4-HMAC-SHA256 {fields}"))
     }
+}
+
+/// A time in the format of `x-amz-date`.
+pub fn amz_date(time: TimeMs) -> String {
+    let whole_seconds = TimeMs(time.0 / 1000 * 1000);
+    http_date::iso8601(whole_seconds).replace(['-', ':'], "").replace(".000", "")
 }
 
 pub fn sha256(bytes: &[u8]) -> String {

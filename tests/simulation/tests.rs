@@ -102,7 +102,7 @@ fn clusters_survive_chaos() {
 /// A follower writes blobs after commits that its log lacks, and then loses its power.
 #[test]
 fn a_node_that_lagged_is_not_taken_for_one_that_was_put_back() {
-    let failures = run(413, Plan::default()).failures;
+    let failures = run(413, Plan { forking_parents: 0, ..Plan::default() }).failures;
     assert!(failures.is_empty(), "{failures:?}");
 }
 

@@ -20,6 +20,7 @@ use super::bootstrap::{BACKENDS, COLD};
 use super::dice::Dice;
 use super::disaster::rot::Rot;
 use super::network::Network;
+use super::request_ids::RequestIds;
 use super::rows::Witness;
 use super::trace::{Trace, TraceMode};
 use super::votes::Votes;
@@ -36,6 +37,7 @@ pub struct World {
     failures: Mutex<Vec<String>>,
     pub votes: Votes,
     pub rot: Arc<Rot>,
+    pub request_ids: Arc<RequestIds>,
     /// The generation of the last drain, and the backend that is drained.
     drained: Mutex<(u64, Option<BackendId>)>,
     /// Whether nodes have gone apart, so that their rows may differ.
@@ -122,6 +124,7 @@ impl World {
             failures: Mutex::default(),
             votes: Votes::default(),
             rot: Arc::new(rot),
+            request_ids: Arc::new(RequestIds::new(Dice::new(seed).fork("request ids"))),
             drained: Mutex::default(),
             is_divided: AtomicBool::default(),
             states: Mutex::default(),
