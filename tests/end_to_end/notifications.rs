@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use aws_sdk_s3::types::{Event, NotificationConfiguration, QueueConfiguration, RestoreRequest};
@@ -95,6 +96,18 @@ async fn report(cluster: &mut Cluster, events: &[&str]) -> Shared {
     received
 }
 
+/// Writes an object through node 2, and returns how many attempts the SDK has sent.
+async fn put_counting_attempts(cluster: &Cluster, key: &str, body: String) -> usize {
+    let attempts = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&attempts);
+
+    let put = cluster.client(2).put_object().bucket(BUCKET).key(key).body(body.into_bytes().into());
+    let put = put.customize().mutate_request(move |_| _ = counter.fetch_add(1, Ordering::Relaxed));
+    put.send().await.expect("PUT");
+
+    attempts.load(Ordering::Relaxed)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn every_change_is_reported_in_order_although_a_node_dies() {
     let mut cluster = Cluster::start(3);
@@ -102,12 +115,14 @@ async fn every_change_is_reported_in_order_although_a_node_dies() {
     let client = cluster.client(2);
     assert_eq!(received.lock().expect("no panic").greeted, [BUCKET]);
 
+    let mut retries: BTreeMap<&str, usize> = BTreeMap::new();
     for round in 0..6 {
         if round == 3 {
             cluster.kill(1);
         }
         for key in ["a", "b", "c", "d", "e"] {
-            put(&cluster, 2, key, format!("{round}")).await;
+            let attempts = put_counting_attempts(&cluster, key, format!("{round}")).await;
+            *retries.entry(key).or_default() += attempts - 1;
         }
     }
     client.delete_object().bucket(BUCKET).key("a").send().await.expect("a deletion");
@@ -132,7 +147,11 @@ async fn every_change_is_reported_in_order_although_a_node_dies() {
     }
     for (key, events) in &events {
         assert!(events.is_sorted(), "{key}: {events:?}");
-        assert_eq!(events.len(), if key == "a" { 7 } else { 6 }, "{key}: {events:?}");
+
+        // An attempt that failed during the election may have taken effect too, once.
+        let acknowledged = if key == "a" { 7 } else { 6 };
+        let possible = acknowledged..=acknowledged + retries[key.as_str()];
+        assert!(possible.contains(&events.len()), "{key}: not {possible:?} events: {events:?}");
     }
     assert_eq!(events.len(), 5);
     assert_eq!(events["a"].last().map(|(_, name)| name.as_str()), Some("ObjectRemoved:Delete"));

@@ -1,5 +1,6 @@
 """Cases in which clients go from one region to the other: by a load balancer, or by a plan."""
 
+import collections
 import contextlib
 import functools
 import itertools
@@ -27,6 +28,8 @@ class Counters:
         self.endpoint = endpoint
         self.stop, self.lock = threading.Event(), threading.Lock()
         self.written, self.failures = [], []
+        # For each key, the attempts that got no version ID. Each may have made one version.
+        self.retried = collections.Counter()
         # The greatest count of each key that was acknowledged or read, while that is watched.
         self.seen = None
 
@@ -47,7 +50,9 @@ class Counters:
 
     def write(self, s3, key, number):
         seen = self.seen
-        self.written.append((key, s3.put_object(Bucket=BUCKET, Key=key, Body=str(number))["VersionId"]))
+        answer = s3.put_object(Bucket=BUCKET, Key=key, Body=str(number))
+        self.retried[key] += answer["ResponseMetadata"]["RetryAttempts"]
+        self.written.append((key, answer["VersionId"]))
         self.note(seen, key, number)
 
     def read(self, s3, key, _number):
@@ -77,8 +82,7 @@ def failover(case):
         region.make_versioned()
     eu.replicate(us)
     us.replicate(eu)
-    for number in range(CLIENTS):
-        put(eu, f"counter/{number}", b"0")
+    initial = [put(eu, f"counter/{number}", b"0") for number in range(CLIENTS)]
     eu.wait()
     url = case.enter_context(balanced(case.args.haproxy, case.folder, eu.nodes, us.endpoint))
     clients = Counters(Endpoint(url, eu.endpoint.access_key, eu.endpoint.secret_key))
@@ -115,8 +119,10 @@ def failover(case):
     us.wait()
     listed = versions(eu)
     equal(versions(us), listed, "the versions in us")
-    # A write whose answer was lost is repeated by its client, so there may be more.
     equal(set(clients.written) - {(version.key, version.id) for version in listed}, set(), "acknowledged versions that are missing")
+    acknowledged = {*initial, *clients.written}
+    unacknowledged = collections.Counter(version.key for version in listed if (version.key, version.id) not in acknowledged)
+    equal(dict(unacknowledged - clients.retried), {}, "versions that no attempt explains")
     promised = {(version.key, version.id) for version in listed if version.modified_ms <= received["complete_until_ms"]}
     equal(promised - without_eu, set(), "versions from before the mark that us did not have")
 
