@@ -4,8 +4,15 @@
 
 mod access;
 mod adoption;
+mod backups;
 mod blobs;
+mod disk_lists;
+mod etags;
 mod formats;
+mod identities;
+mod joined;
+mod metering;
+mod migration;
 mod recording;
 mod regions;
 mod sites;

@@ -25,7 +25,7 @@ def store(binary: str, folder: str) -> None:
         access = ["--endpoint", other.url, "--access-key", cluster.ACCESS_KEY, "--secret-key-file", "secret"]
         for mode in MODES:
             main.run_cli("adopt", f"s3://{mode}", "--mode", mode, "--owner", "admin", *access)
-        cluster.wait_until(lambda: is_owned(main), "the bucket is owned")
+        cluster.wait_until(lambda: is_owned(main, "own"), "the bucket is owned")
         main.run_cli("cluster", "snapshot")
 
         # The deletions at the store are left for the release that opens this.
@@ -37,8 +37,8 @@ def store(binary: str, folder: str) -> None:
         put(main, "shared", "added")
 
 
-def is_owned(site: Site) -> bool:
-    custody = site.run_cli("adopt", "status", "own")["buckets"][0]["custody"]
+def is_owned(site: Site, bucket: str) -> bool:
+    custody = site.run_cli("adopt", "status", bucket)["buckets"][0]["custody"]
     return bool(custody) and custody["stage"] == "owned" and custody["audit"] is None
 
 

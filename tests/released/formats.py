@@ -1,7 +1,6 @@
 """Records every blob format, with encryption keys, locks and share links. `other` is the store of the tier `cloud`."""
 
 import datetime
-import json
 import random
 import time
 import urllib.parse
@@ -12,10 +11,12 @@ import shown
 from objects import KIB, MIB, NAMED_KEY, TWO_PARTS, begin_upload, put, put_parts, text
 from sites import Site, pair
 
-TIERS = """\
+COLD_TIER = """\
 [backends.cold]
 kind = "disk"
 path = "cold"
+"""
+CLOUD_TIER = """\
 [backends.cloud]
 kind = "s3"
 endpoint = "{url}"
@@ -34,9 +35,7 @@ NEW_KEY_S = 11
 
 def store(binary: str, folder: str) -> None:
     with pair(binary, folder, "formats") as (main, other):
-        other.found()
-        other.s3.create_bucket(Bucket="tier")
-        main.found(TIERS.format(url=other.url, region=cluster.REGION, access_key=cluster.ACCESS_KEY))
+        main.found(COLD_TIER + found_cloud(other))
 
         for bucket in SIZES:
             main.s3.create_bucket(Bucket=bucket)
@@ -56,6 +55,14 @@ def store(binary: str, folder: str) -> None:
         store_in_tier(main, "hot", "packed")
         store_large(main)
         store_keys(main)
+
+
+def found_cloud(store: Site) -> str:
+    """Starts the store of the tier `cloud`, and returns that tier's section."""
+    store.found()
+    store.s3.create_bucket(Bucket="tier")
+
+    return CLOUD_TIER.format(url=store.url, region=cluster.REGION, access_key=cluster.ACCESS_KEY)
 
 
 def store_in_tier(site: Site, tier: str, layout: str) -> None:
@@ -138,7 +145,7 @@ def store_links(site: Site) -> None:
         links[name] = {"path": urllib.parse.urlsplit(created["url"]).path, **created["share"]}
 
     site.run_cli("share", "delete", "admin", links["withdrawn"]["id"])
-    (site.folder / "links.json").write_text(json.dumps(links))
+    site.write_json("links.json", links)
 
 
 def show(binary: str, folder: str) -> list[dict[str, Any]]:

@@ -35,18 +35,23 @@ def put(site: Site, bucket: str, key: str, size: int = 300, **settings: object) 
     return site.s3.put_object(Bucket=bucket, Key=key, Body=text(key, size), **encryption(key), **settings)
 
 
-def begin_upload(site: Site, bucket: str, key: str, sizes: list[int]) -> dict[str, Any]:
+def begin_upload(site: Site, bucket: str, key: str, sizes: list[int], **checksum: str) -> dict[str, Any]:
     """Uploads parts of these sizes, and returns the arguments that complete the upload."""
-    created = site.s3.create_multipart_upload(Bucket=bucket, Key=key, **encryption(key))
+    created = site.s3.create_multipart_upload(Bucket=bucket, Key=key, **encryption(key), **checksum)
     upload = {"Bucket": bucket, "Key": key, "UploadId": created["UploadId"], **shown.customer_key(key)}
+
+    algorithm = checksum.get("ChecksumAlgorithm")
+    part_settings = {"ChecksumAlgorithm": algorithm} if algorithm else {}
+    fields = ["ETag", f"Checksum{algorithm}"] if algorithm else ["ETag"]
 
     parts = []
     for number, size in enumerate(sizes, start=1):
-        answer = site.s3.upload_part(**upload, PartNumber=number, Body=text(f"part {number} of {key}", size))
-        parts.append({"PartNumber": number, "ETag": answer["ETag"]})
+        body = text(f"part {number} of {key}", size)
+        answer = site.s3.upload_part(**upload, PartNumber=number, Body=body, **part_settings)
+        parts.append({"PartNumber": number, **{field: answer[field] for field in fields}})
 
     return {**upload, "MultipartUpload": {"Parts": parts}}
 
 
-def put_parts(site: Site, bucket: str, key: str, sizes: list[int]) -> None:
-    site.s3.complete_multipart_upload(**begin_upload(site, bucket, key, sizes))
+def put_parts(site: Site, bucket: str, key: str, sizes: list[int], **checksum: str) -> None:
+    site.s3.complete_multipart_upload(**begin_upload(site, bucket, key, sizes, **checksum))

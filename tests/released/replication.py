@@ -8,7 +8,7 @@ from objects import KIB, NAMED_KEY, TWO_PARTS, put, put_parts
 from sites import Site, pair
 
 BUCKET = "photos"
-# Its only version cannot be sent, because the client has the key.
+# Its only version cannot be sent, because the other region blocks SSE-C.
 PARKED = "parked"
 
 
@@ -23,7 +23,7 @@ def store(binary: str, folder: str) -> None:
 
         link(main, other)
         link(other, main)
-        park(main)
+        park(main, other)
         write(main, "sent")
         put(other, BUCKET, "sent/from-other")
         wait(main, other)
@@ -51,7 +51,10 @@ def link(sender: Site, receiver: Site) -> None:
     sender.run_cli("bucket", "replicate", BUCKET, "--to", receiver.folder.name)
 
 
-def park(site: Site) -> None:
+def park(site: Site, receiver: Site) -> None:
+    rules = {"Rules": [{"BlockedEncryptionTypes": {"EncryptionType": ["SSE-C"]}}]}
+    receiver.s3.put_bucket_encryption(Bucket=PARKED, ServerSideEncryptionConfiguration=rules)
+
     site.run_cli("bucket", "replicate", PARKED, "--to", "other")
     put(site, PARKED, "sse-c/object")
     cluster.wait_until(lambda: site.run_cli("replication", "status", PARKED)["links"][0]["parked"], "a parked version")

@@ -12,9 +12,12 @@ import boto3
 from botocore.config import Config
 
 import cluster
+import shown
 
 # The same values as in `end_to_end/released/sites.rs`. Port LOCK_PORT of a recording's host is its lock.
-HOSTS = {"formats": "127.87.4.1", "regions": "127.87.4.2", "adoption": "127.87.4.3"}
+HOSTS = {"regions": "127.87.4.2", "adoption": "127.87.4.3", "sites": "127.87.4.4", "migration": "127.87.4.5"}
+# All other recordings have their addresses only in configuration files, where the tests replace them.
+CONFIGURED_HOST = "127.87.4.1"
 LOCK_PORT = 19_310
 S3_PORTS = {"main": 19_311, "other": 19_312}
 
@@ -35,8 +38,20 @@ secret_key_file = "secret"
 shards = 2
 [backends.hot]
 kind = "disk"
-path = "hot"
+{disks}
 """
+ONE_DISK = 'path = "hot"'
+
+
+def connect(url: str, access_key: str = cluster.ACCESS_KEY, secret_key: str = cluster.SECRET_KEY) -> Any:
+    return boto3.client(
+        "s3",
+        endpoint_url=url,
+        region_name=cluster.REGION,
+        aws_access_key_id=access_key,
+        aws_secret_access_key=secret_key,
+        config=Config(signature_version="s3v4", s3={"addressing_style": "path"}),
+    )
 
 
 class Site:
@@ -48,24 +63,19 @@ class Site:
         self.address = address
         self.url = f"http://{address}"
         self.process: subprocess.Popen[bytes] | None = None
-        self.s3 = boto3.client(
-            "s3",
-            endpoint_url=self.url,
-            region_name=cluster.REGION,
-            aws_access_key_id=cluster.ACCESS_KEY,
-            aws_secret_access_key=cluster.SECRET_KEY,
-            config=Config(signature_version="s3v4", s3={"addressing_style": "path"}),
-        )
+        self.s3 = connect(self.url)
 
     def found(self, sections: str = "") -> None:
         """Starts the site for the first time, with these further sections in its configuration."""
-        config = CONFIG.format(address=self.address, access_key=cluster.ACCESS_KEY)
-
         self.folder.mkdir()
         (self.folder / "secret").write_text(cluster.SECRET_KEY)
-        (self.folder / "node.toml").write_text(config + sections)
+        self.configure(sections)
 
         self.start()
+
+    def configure(self, sections: str = "", disks: str = ONE_DISK) -> None:
+        config = CONFIG.format(address=self.address, access_key=cluster.ACCESS_KEY, disks=disks)
+        (self.folder / "node.toml").write_text(config + sections)
 
     def start(self) -> None:
         line = [*self.program, "server", "--config", "node.toml"]
@@ -92,6 +102,11 @@ class Site:
 
         return json.loads(ended.stdout)
 
+    def write_json(self, name: str, value: object) -> str:
+        """Writes a file for a command or for the tests, and returns its name."""
+        (self.folder / name).write_text(json.dumps(value))
+        return name
+
     def move(self, bucket: str, prefix: str, tier: str) -> None:
         self.run_cli("tier", "move", f"s3://{bucket}/{prefix}", "--prefix", "--to", tier, "--wait")
 
@@ -103,7 +118,7 @@ class Site:
 @contextlib.contextmanager
 def pair(binary: str, folder: str, kind: str) -> Iterator[list[Site]]:
     """The sites `main` and `other`, not started yet. Both are killed in the end."""
-    host = HOSTS[kind]
+    host = HOSTS.get(kind, CONFIGURED_HOST)
     sites = [Site(binary, Path(folder, name), f"{host}:{port}") for name, port in S3_PORTS.items()]
 
     with socket.create_server((host, LOCK_PORT)):
@@ -112,3 +127,17 @@ def pair(binary: str, folder: str, kind: str) -> Iterator[list[Site]]:
         finally:
             for site in sites:
                 site.kill()
+
+
+@contextlib.contextmanager
+def single(binary: str, folder: str) -> Iterator[Site]:
+    """Only the site `main`, not started yet."""
+    with pair(binary, folder, "single") as (main, _):
+        yield main
+
+
+def show_single(binary: str, folder: str) -> list[dict[str, Any]]:
+    with single(binary, folder) as main:
+        main.start()
+
+        return shown.everything(main.s3)

@@ -10,7 +10,7 @@ from runner.cargo import BUILD_TIMEOUT_S
 from runner.processes import ROOT, Command
 from runner.session import BUILD_DIR
 
-UPGRADED_FROM = ["3eb1cf6", "9a8d5c8"]
+UPGRADED_FROM = ["3eb1cf6", "9a8d5c8", "0bab28d"]
 LEVEL_FILE = "proto/src/command/level.rs"
 
 

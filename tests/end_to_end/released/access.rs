@@ -22,8 +22,7 @@ async fn share_links_serve_until_they_expire() {
     for sites in FORMATS.recordings() {
         let _store = sites.start("other");
         let main = sites.start("main");
-        let links = std::fs::read(sites.path("main/links.json")).expect("the recorded links");
-        let links: Value = serde_json::from_slice(&links).expect("JSON");
+        let links = sites.json("main/links.json");
 
         for (name, query, content) in expected {
             // No link lasts longer than ten years. After that, the refusal is the correct answer.

@@ -72,14 +72,23 @@ pub fn recorded_objects(record: &Path, bucket: &str) -> BTreeMap<String, String>
     let mut objects = BTreeMap::new();
     for line in lines.lines() {
         let shown: Value = serde_json::from_str(line).expect("a record has lines of JSON");
-        let text = |name: &str| shown[name].as_str().expect("a text").to_owned();
         if shown["bucket"] == bucket && shown["latest"] == true && shown["marker"].is_null() {
-            objects.insert(text("key"), text("sha256"));
+            objects.insert(text(&shown, "key").to_owned(), text(&shown, "sha256").to_owned());
         }
     }
 
     assert!(!objects.is_empty(), "{} has no object in {bucket}", record.display());
     objects
+}
+
+pub fn text<'a>(value: &'a Value, field: &str) -> &'a str {
+    value[field].as_str().unwrap_or_else(|| panic!("{field} is not a text in {value}"))
+}
+
+pub fn rows(list: &Value) -> &[Value] {
+    let rows = list.as_array().expect("a list");
+    assert!(!rows.is_empty(), "the list is empty");
+    rows
 }
 
 pub fn sha256(bytes: &[u8]) -> String {

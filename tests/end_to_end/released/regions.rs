@@ -25,6 +25,8 @@ async fn waiting_versions_arrive_and_new_ones_follow() {
         assert_eq!(link(&main, BUCKET)["waiting"], 9);
 
         let other = sites.start("other");
+        main.rejoin("other");
+        other.rejoin("main");
         wait_until_sent(&main);
         wait_until_sent(&other);
         assert_eq!(link(&main, PARKED)["parked"], 1);
@@ -33,6 +35,9 @@ async fn waiting_versions_arrive_and_new_ones_follow() {
         found.extend(shown::everything(&other.client).await);
         assert_same(&found, &sites.record);
 
+        // Releases that can send SSE-C objects were recorded with a bucket that blocks them.
+        let unblock = other.client.delete_bucket_encryption().bucket(PARKED).send().await;
+        unblock.expect("the bucket accepts SSE-C");
         other.run_cli(&["bucket", "quota", PARKED, "--none"]);
         main.run_cli(&["replication", "retry", PARKED]);
         main.run_cli(&["replication", "wait", PARKED, "--timeout", "2m"]);
