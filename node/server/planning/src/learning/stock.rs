@@ -137,8 +137,10 @@ fn stocked(
     clock: LogClock,
 ) -> StockedObject {
     let in_log = |time: TimeMs| clock.of(TimeMs(time.0 / 1000 * 1000)).0 / 1000;
-    let (written_s, transition) =
-        (in_log(version.modified), version.tiered.as_ref().map(|sent| sent.transition));
+    let transition = version.tiered.as_ref().map(|sent| sent.transition);
+    // A replacement of the metadata gives the version a later date, and leaves its data in the tier.
+    let moved_at = version.tiered.as_ref().map(|sent| sent.since);
+    let written_s = in_log(moved_at.map_or(version.modified, |at| at.min(version.modified)));
     let size_bytes = version.billed_bytes();
     let restore = version
         .archived
@@ -196,7 +198,9 @@ pub fn names_in(inventory: &str) -> impl Iterator<Item = (&str, &str)> {
 
 #[cfg(test)]
 mod tests {
+    use vaultaire_proto::object::TierAssignment;
     use vaultaire_proto::state::key;
+    use vaultaire_proto::{ETag, UserId};
 
     use super::*;
 
@@ -217,6 +221,32 @@ mod tests {
         assert!(next_row(4) > Some(key::head(BucketId(6), "\u{10FFFF}z")));
         assert!(next_row(4) < Some(key::head(BucketId(7), "\0")));
         assert_eq!(next_row(8), None);
+    }
+
+    #[test]
+    fn data_is_no_younger_than_its_last_move() {
+        let tiered = TierAssignment { tier: "cold".into(), since: TimeMs(5_000), transition: 1 };
+        let version = Version {
+            id: VersionId::default(),
+            null: true,
+            alias: None,
+            owner: UserId(1),
+            size_bytes: 0,
+            spared_bytes: 0,
+            etag: ETag::whole([0; 16]),
+            checksum: None,
+            modified: TimeMs(9_000),
+            is_migrated: false,
+            place_epoch: 1,
+            attributes: Default::default(),
+            body: Body::Whole(Blob::default()),
+            tiered: Some(tiered),
+            archived: None,
+            replication: Default::default(),
+        };
+
+        let moves = PendingMoves { receiving: &HashSet::new(), oldest: u64::MAX };
+        assert_eq!(stocked(version, &HashMap::new(), moves, LogClock::TRUE).written_s, 5);
     }
 
     #[test]
