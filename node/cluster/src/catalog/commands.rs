@@ -174,6 +174,11 @@ pub fn request_id(call: &str, subject: &str, named: &str) -> RequestId {
     idempotency::derive(&[call.as_bytes(), subject.as_bytes(), &named])
 }
 
+/// Whether [`request_id`] gives the running call an ID that a repeat has too.
+pub fn is_repeatable(named: &str) -> bool {
+    !named.is_empty() || idempotency::call_id().is_some()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

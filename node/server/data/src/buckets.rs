@@ -6,7 +6,9 @@ pub mod object_pages;
 use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
-use vaultaire_cluster::catalog::commands::{Proposer, accepted, rejected, request_id, unexpected};
+use vaultaire_cluster::catalog::commands::{
+    Proposer, accepted, is_repeatable, rejected, request_id, unexpected,
+};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::NewBucket;
@@ -253,7 +255,7 @@ async fn delete(
     if row.phase == BucketPhase::Deleted {
         return Ok(admin::DeleteBucketResponse {});
     }
-    if !request.request_id.is_empty() {
+    if is_repeatable(&request.request_id) {
         ctx.deletions.remember(id, row.id);
     }
     let subject = format!("bucket {}", row.name);

@@ -18,7 +18,7 @@ pub(crate) mod tests;
 
 use std::sync::Arc;
 
-use vaultaire_cluster::catalog::commands::{Proposer, request_id};
+use vaultaire_cluster::catalog::commands::{Proposer, is_repeatable, request_id};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::{Consistency, Operation, TimeMs};
@@ -80,7 +80,7 @@ async fn release(
         return answer(until);
     }
     ctx.brake.release(backend.id());
-    if !request.request_id.is_empty() {
+    if is_repeatable(&request.request_id) {
         ctx.releases.remember(id, until);
     }
     answer(until)

@@ -2,8 +2,9 @@
 
 use futures::future::try_join_all;
 use ring::digest;
-use vaultaire_cluster::catalog::commands::{accepted, rejected, request_id, unexpected};
-use vaultaire_cluster::catalog::idempotency;
+use vaultaire_cluster::catalog::commands::{
+    accepted, is_repeatable, rejected, request_id, unexpected,
+};
 use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
 use vaultaire_cluster::error::Error;
 use vaultaire_data::buckets::owner;
@@ -94,7 +95,7 @@ async fn generate_key(
 
     let id = request_id("CreateKey", &request.user, &request.request_id);
     let Credentials { mut access_key, secret_key } = Credentials::generate();
-    if !request.request_id.is_empty() || idempotency::call_id().is_some() {
+    if is_repeatable(&request.request_id) {
         // A repeated call derives the same access key, so it fails even when its id is forgotten.
         access_key = Credentials::access_key_from(digest::digest(&digest::SHA256, &id.0).as_ref());
     }
