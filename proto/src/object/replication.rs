@@ -2,6 +2,7 @@
 
 use crate::id::VersionId;
 use crate::object::Version;
+use crate::object::guards::Encryption;
 use crate::object::lock_history::{LockHistory, is_stronger};
 use crate::rejection::Rejection;
 use crate::time::TimeMs;
@@ -37,6 +38,13 @@ impl Version {
     /// The name of its manifest rows.
     pub fn manifest_id(&self) -> VersionId {
         self.replication.manifest.unwrap_or(self.id)
+    }
+
+    /// Such a version may have an ETag that is no MD5, and yet no `Blob::content_md5`: a region below
+    /// command level 23 cannot store that.
+    pub fn is_kms_replica(&self) -> bool {
+        self.replication.status == ReplicationStatus::Replica
+            && matches!(self.attributes.guards.encryption, Some(Encryption::Named { .. }))
     }
 
     /// Whether another version of the same id is this one.

@@ -140,6 +140,9 @@ async fn inside_backend(
     if source.version.etag.parts != 0 || compresses != blob.compression.is_some() {
         return Ok(None);
     }
+    if source.version.is_kms_replica() && blob.content_md5().is_none() {
+        return Ok(None);
+    }
     let backends = store::backends(ctx, bucket, blob.size_bytes).await?;
     let of = |backend: &Arc<dyn Backend>| {
         let copy = blob.copies.iter().find(|copy| copy.backend == backend.id());

@@ -7,6 +7,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use vaultaire_proto::object::guards::{Retention, RetentionMode};
 use vaultaire_proto::object::{Attributes, Version, VersionEntry};
 use vaultaire_proto::region::Replica;
+use vaultaire_proto::state::upload::unencrypted_etag;
 use vaultaire_proto::{ETag, TimeMs, VersionId};
 
 use super::{escaped, refused};
@@ -100,7 +101,11 @@ impl Standing {
                 Self::Itself
             }
             None if far.modified > modified => {
-                match version.is_some_and(|version| ETag::parse(&far.etag) == Ok(version.etag)) {
+                let has_same_content = |version: &Version| {
+                    let etags = [version.etag, unencrypted_etag(version)];
+                    ETag::parse(&far.etag).is_ok_and(|etag| etags.contains(&etag))
+                };
+                match version.is_some_and(has_same_content) {
                     true => Self::Ahead,
                     false => Self::Overwritten,
                 }

@@ -9,6 +9,7 @@
 //! 3. Its last bytes leave only after a majority has confirmed that this node leads the shard.
 //! 4. A write that got no answer, or that a former leader may have sent, is given time to land.
 
+mod content_md5;
 mod step;
 
 use std::collections::BTreeMap;
@@ -25,7 +26,6 @@ use vaultaire_proto::object::replication::ReplicationStatus;
 use vaultaire_proto::object::{Body, VersionEntry};
 use vaultaire_proto::row::link::{Link, Unsent};
 use vaultaire_proto::row::tombstone::Removal;
-use vaultaire_proto::state::upload::unencrypted_etag;
 use vaultaire_proto::{BucketId, CatalogError, Consistency, GroupId, LinkId, ObjectKey, VersionId};
 use vaultaire_runtime::workers::{Leads, WorkerContext};
 use vaultaire_storage::error::Error as StorageError;
@@ -381,6 +381,7 @@ impl Errand<'_> {
         replica.storage_class.clone_from(&row.storage_class);
         let headers = self.far.headers(version, &replica, transfer.proposer.clock().now()).await?;
         let Body::Parts(parts) = &version.body else {
+            let md5 = content_md5::of(transfer, &row.key, version, 0).await?;
             if version.size_bytes == 0 {
                 self.confirm_lead().await?;
             }
@@ -390,11 +391,7 @@ impl Errand<'_> {
                 0,
                 version.size_bytes,
             )?);
-            return self
-                .far
-                .put(headers, unencrypted_etag(version).md5, payload, condition)
-                .await
-                .map_err(Setback::There);
+            return self.far.put(headers, md5, payload, condition).await.map_err(Setback::There);
         };
         // The parts stay as they are, so the ETag does too, except under SSE-KMS.
         let upload = self.far.upload(headers, version.id, current).await?;
@@ -402,12 +399,10 @@ impl Errand<'_> {
             (0..parts.len()).filter(|place| !upload.has_part(*place)).collect();
         let (upload, replica) = (&*upload, &replica);
         let sending = stream::iter(missing).map(|place| async move {
-            let part = &parts[place];
-            let payload = transfer.payload(replica, version, place, part.blob.content_bytes())?;
-            self.far
-                .put_part(upload, place, part.content_md5(), payload)
-                .await
-                .map_err(Setback::There)
+            let md5 = content_md5::of(transfer, &row.key, version, place).await?;
+            let payload =
+                transfer.payload(replica, version, place, parts[place].blob.content_bytes())?;
+            self.far.put_part(upload, place, md5, payload).await.map_err(Setback::There)
         });
         sending.buffer_unordered(PARTS_AT_ONCE).try_collect::<()>().await?;
         self.confirm_lead().await?;
