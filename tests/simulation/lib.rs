@@ -14,11 +14,11 @@
 //! remain, and all are removed in the product itself, so that the simulated code is the real one.
 //! openraft uses `vaultaire_cluster::runtime::random`, which can be seeded per thread. tokio's `watch`
 //! wakes receivers in random order, so openraft uses one that keeps their order
-//! (`raft::runtime::watch`). Every `select!` that runs here is `biased`. Seeding tokio itself
-//! (`rng_seed`) would need `--cfg tokio_unstable` for the whole build. turmoil runs each node in a
-//! runtime of its own, without an order between nodes within a tick, and gRPC would add the
-//! randomness of hyper and h2. So the network is simulated at the calls between nodes. Tests
-//! compare the traces of repeated runs byte by byte.
+//! (`raft::runtime::watch`), and tables use `Notify`. Every `select!` that runs here is `biased`.
+//! Seeding tokio itself (`rng_seed`) would need `--cfg tokio_unstable` for the whole build. turmoil
+//! runs each node in a runtime of its own, without an order between nodes within a tick, and gRPC
+//! would add the randomness of hyper and h2. So the network is simulated at the calls between nodes.
+//! Tests compare the traces of repeated runs byte by byte.
 //!
 //! **Where to start:** `bootstrap` (the initial cluster), `run` (one run), `faults` and `votes`
 //! (faults and changes), `client`, `upload`, `forked`, `reads` and `content` (the clients),

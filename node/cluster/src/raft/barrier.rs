@@ -94,7 +94,7 @@ impl Barrier {
         if self.table.applied().is_some_and(|applied| applied.index >= index) {
             return Ok(());
         }
-        in_time(self.group, self.table.wait_applied(index)).await
+        applied_in_time(self.group, &self.table, index).await
     }
 
     /// `None`: the positions confirm no index.
@@ -273,7 +273,7 @@ impl BarrierTask {
             reads.push(late);
         }
         let result = match point {
-            Ok(point) => in_time(self.forward.group, self.table.wait_applied(point.index)).await,
+            Ok(point) => applied_in_time(self.forward.group, &self.table, point.index).await,
             Err(error) => Err(error),
         };
         for release in reads {
@@ -333,6 +333,12 @@ async fn in_time<T, E>(
         Ok(result) => result.map_err(|_| CatalogError::Stopped),
         Err(_) => Err(CatalogError::NoLeader { group }),
     }
+}
+
+async fn applied_in_time(group: GroupId, table: &Table, index: u64) -> Result<(), CatalogError> {
+    timeout(READ_WAIT, table.wait_applied(index))
+        .await
+        .map_err(|_| CatalogError::NoLeader { group })
 }
 
 #[cfg(test)]

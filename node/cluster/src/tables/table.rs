@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot, watch};
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::{Notify, mpsc, oneshot};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::steps::{self, CrashPoint};
 use vaultaire_proto::tables::TableRow;
@@ -35,7 +35,10 @@ pub struct Table {
     rows: Arc<dyn GroupRows>,
     directory: PathBuf,
     place: Executor,
-    applied: watch::Sender<Option<Applied>>,
+    applied: RwLock<Option<Applied>>,
+    /// Wakes readers in the order in which they began to wait. A `watch` channel would wake them in
+    /// random order, and simulations could not be repeated.
+    published: Notify,
     /// Rises before and after each change of the rows, so it is odd during one.
     revision: AtomicU64,
     /// The last entry that this process has made durable.
@@ -82,7 +85,8 @@ impl Table {
             engine: Arc::clone(&store.engine),
             directory: store.directory.clone(),
             place: store.place.clone(),
-            applied: watch::Sender::new(None),
+            applied: RwLock::new(None),
+            published: Notify::new(),
             revision: AtomicU64::new(0),
             durable: Mutex::new(None),
             queue: store.writer.queue(),
@@ -118,14 +122,19 @@ impl Table {
 
     /// The last entry whose effects readers can see.
     pub fn applied(&self) -> Option<Applied> {
-        *self.applied.borrow()
+        *self.applied.read()
     }
 
     /// Returns once the effects of entry `index` are visible.
-    pub async fn wait_applied(&self, index: u64) -> Result<(), Closed> {
-        let reached = |applied: &Option<Applied>| applied.is_some_and(|last| last.index >= index);
-        let mut applied = self.applied.subscribe();
-        applied.wait_for(reached).await.map(|_| ()).map_err(|_| Closed)
+    pub async fn wait_applied(&self, index: u64) {
+        loop {
+            // Created before the check, so that no notification is missed.
+            let published = self.published.notified();
+            if self.applied().is_some_and(|last| last.index >= index) {
+                return;
+            }
+            published.await;
+        }
     }
 
     /// While it stays the same, so do the rows. `None`: they are changing. The applied index would not do,
@@ -141,7 +150,8 @@ impl Table {
 
     pub(super) fn publish(&self, applied: Option<Applied>) {
         self.revision.store((self.revision.load(Ordering::SeqCst) | 1) + 1, Ordering::SeqCst);
-        self.applied.send_replace(applied);
+        *self.applied.write() = applied;
+        self.published.notify_waiters();
     }
 
     /// Queues `work` for the writer. Returns after its rows are written and `then` was called.

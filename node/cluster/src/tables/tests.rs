@@ -106,7 +106,7 @@ async fn answers_go_out_after_readers_can_see_the_rows() {
     });
     table.apply(work).await.unwrap();
     assert_eq!(told.await.unwrap(), (true, Some(Applied { term: 1, index: 9 })));
-    table.wait_applied(9).await.unwrap();
+    table.wait_applied(9).await;
     close(store, table);
 }
 
