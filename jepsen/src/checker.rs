@@ -5,6 +5,7 @@ pub mod explain;
 pub mod judge;
 pub mod linearizable;
 pub mod listing;
+pub mod opaque_etags;
 pub mod register;
 pub mod registers;
 pub mod retries;

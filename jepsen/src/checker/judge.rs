@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::coverage::Coverage;
 use super::listing::{self, Listing};
+use super::opaque_etags::OpaqueEtags;
 use super::registers::Registers;
 use super::uploads::Uploads;
 use super::versioned::Versioned;
@@ -55,6 +56,7 @@ pub struct Judge {
     goal: CoverageGoal,
     open: BTreeMap<u32, OpenCall>,
     registers: Registers,
+    opaque_etags: OpaqueEtags,
     listings: Vec<Listing>,
     uploads: Uploads,
     versioned: Versioned,
@@ -106,14 +108,18 @@ impl Judge {
 
     fn close(&mut self, process: u32, end_ns: u64, open: OpenCall, end: End) {
         let OpenCall { node, start_ns, call, attempt } = open;
-        let operation = Operation { process, node, start_ns, end_ns, call, attempt, end };
+        let mut operation = Operation { process, node, start_ns, end_ns, call, attempt, end };
         self.operations += 1;
         self.coverage.record(&operation);
         self.violations.extend(refused(&operation));
         self.violations.extend(unlocked(&operation));
-        self.registers.record(&operation);
         self.uploads.record(&operation);
+
+        // Listings of versions are compared with the entity tags that the server has returned.
         self.versioned.record(&operation);
+        self.violations.extend(self.opaque_etags.replace(&mut operation, &self.registers));
+        self.registers.record(&operation);
+
         let Operation { call, end, .. } = operation;
         if let (Request::List { delimiter, .. }, End::Ok(Answer::Listed { keys, prefixes })) =
             (call.request, end)

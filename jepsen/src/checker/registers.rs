@@ -38,6 +38,11 @@ impl Registers {
         self.bodies.insert(number, etag.to_owned());
     }
 
+    /// The entity tag that was declared for a body.
+    pub fn etag_of(&self, number: u64) -> Option<&str> {
+        self.bodies.get(&number).map(String::as_str)
+    }
+
     pub fn record(&mut self, operation: &Operation) {
         let name = full_name(&operation.call.bucket, &operation.call.key);
         if let End::Ok(answer) = &operation.end {

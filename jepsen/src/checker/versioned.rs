@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Violation, ViolationKind};
+use super::{Violation, ViolationKind, opaque_etags};
 use crate::operation::{Answer, End, Operation, Request, Version};
 
 #[derive(Clone, Debug)]
@@ -63,6 +63,7 @@ impl Versioned {
                 let version = written.version.as_ref().filter(|version| *version != "null");
                 key.unversioned += usize::from(version.is_none());
                 if let Some(version) = version {
+                    let etag = etag.map(|sent| written.etag.clone().unwrap_or(sent));
                     let made = AcknowledgedVersion { end_ns: operation.end_ns, etag };
                     key.made.insert(version.clone(), made);
                 }
@@ -93,7 +94,7 @@ impl Versioned {
         let nobody = KeyVersions::default();
         for (key, versions) in &shown {
             let known = self.keys.get(&(listing.bucket.clone(), (*key).to_owned()));
-            if let Some(detail) = known.unwrap_or(&nobody).wrong(versions) {
+            if let Some(detail) = known.unwrap_or(&nobody).wrong(&listing.bucket, versions) {
                 wrong(key, detail);
             }
         }
@@ -117,7 +118,7 @@ impl Versioned {
 
 impl KeyVersions {
     /// What is wrong with the listed versions of this key.
-    fn wrong(&self, versions: &[&Version]) -> Option<String> {
+    fn wrong(&self, bucket: &str, versions: &[&Version]) -> Option<String> {
         // Version ids are log positions of fixed width, so the newest is the greatest text.
         if !versions.is_sorted_by(|one, next| one.version > next.version) {
             return Some("versions are there twice, or not newest first".to_owned());
@@ -126,24 +127,34 @@ impl KeyVersions {
         if !is_marked {
             return Some("the first version, and no other, must be the latest".to_owned());
         }
+
         let mut unanswered = self.unanswered.clone();
-        for version in versions {
-            match (self.made.get(&version.version), &version.etag) {
-                (Some(made), etag) if made.etag == *etag => {}
-                (Some(made), etag) => {
-                    let (id, told) = (&version.version, &made.etag);
+        let mut opaque = 0;
+        for Version { version: id, etag, .. } in versions.iter().copied() {
+            if let Some(AcknowledgedVersion { etag: told, .. }) = self.made.get(id) {
+                if told != etag {
                     return Some(format!("version {id} was made as {told:?} and is {etag:?}"));
                 }
-                (None, etag) => {
-                    let Some(left) = unanswered.get_mut(etag).filter(|left| **left > 0) else {
-                        let id = &version.version;
-                        return Some(format!("no attempt explains version {id}, of {etag:?}"));
-                    };
-                    *left -= 1;
+                continue;
+            }
+
+            // The entity tag of an unacknowledged SSE-KMS write is unknown, but no other version has it.
+            let is_unique = versions.iter().filter(|other| other.etag == *etag).count() == 1;
+            match unanswered.get_mut(etag) {
+                Some(left) if *left > 0 => *left -= 1,
+                None if opaque_etags::applies_to(bucket) && etag.is_some() && is_unique => {
+                    opaque += 1
+                }
+                Some(_) | None => {
+                    return Some(format!("no attempt explains version {id}, of {etag:?}"));
                 }
             }
         }
-        None
+
+        unanswered.remove(&None);
+        let puts: usize = unanswered.values().sum();
+        (opaque > puts)
+            .then(|| format!("{puts} attempts do not explain {opaque} encrypted versions"))
     }
 
     /// A version that was acknowledged before the listing began and is not in it.
@@ -159,6 +170,7 @@ mod tests {
     use super::*;
     use crate::checker::sample::operation;
     use crate::operation::{Body, Condition, WriteResult};
+    use crate::workload::script::VERSIONED_BUCKET;
 
     fn made(version: &str) -> End {
         let version = Some(version.to_owned());
@@ -206,6 +218,23 @@ mod tests {
         assert_eq!(with(&[("04", Some("e4"), true)]), 0);
         assert_eq!(with(&[("05", Some("e4"), true), ("04", Some("e4"), false)]), 1);
         assert_eq!(with(&[("04", Some("e3"), true)]), 1);
+    }
+
+    #[test]
+    fn an_opaque_etag_needs_an_attempt_too() {
+        let unanswered = [(Some("md5".to_owned()), 1)].into();
+        let key = KeyVersions { unanswered, ..KeyVersions::default() };
+        let version = |id: &str, latest| Version {
+            key: "k".to_owned(),
+            version: id.to_owned(),
+            etag: Some(format!("opaque {id}")),
+            latest,
+        };
+        let (newer, older) = (version("02", true), version("01", false));
+
+        assert_eq!(key.wrong(VERSIONED_BUCKET, &[&newer]), None);
+        assert!(key.wrong(VERSIONED_BUCKET, &[&newer, &older]).is_some());
+        assert!(key.wrong("b", &[&newer]).is_some());
     }
 
     #[test]
