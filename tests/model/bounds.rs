@@ -15,10 +15,12 @@ pub struct Bounds {
     pub name: &'static str,
     /// The purpose of this size, in a sentence.
     pub about: &'static str,
-    /// The clients' requests. Each may begin at any time and at any gateway.
+    /// The clients' requests. Each may begin at any time and at any gateway. A client's retry is
+    /// one more of them, since it gets a request ID of its own.
     pub requests: &'static [RequestKind],
-    /// How often a client may send each request, and how many sendings there may be in total.
+    /// How often a request may be sent under one ID. Only gateways of earlier releases exceed 1.
     pub tries: u8,
+    /// How many sendings there may be in total.
     pub attempts: usize,
     /// How often a gateway may repeat a command of unknown outcome.
     pub repeats: u8,
@@ -36,7 +38,8 @@ pub struct Bounds {
     pub crashes: [u8; 2],
     /// How many sweeps an epoch gets on each backend. No upload arrives after the last.
     pub sweeps: u8,
-    /// How often time passes. Commands expire after one tick, and answers after two.
+    /// How often time passes. Commands expire after one tick. Their answers expire with them, or
+    /// after two ticks if the gateway is of an earlier release.
     pub ticks: u8,
     pub workers: Workers,
 }
@@ -49,6 +52,14 @@ pub enum Workers {
     InSteps,
     /// Separate steps on two nodes, and the leadership moves between them.
     OnTwoNodes,
+}
+
+impl Bounds {
+    /// Whether gateways give a client's retry the ID of its first attempt. Their commands have no
+    /// retry scope, and remain in logs and in clusters that are being upgraded.
+    pub fn has_earlier_release(&self) -> bool {
+        self.tries > 1
+    }
 }
 
 pub const BASE: Bounds = Bounds {
@@ -70,7 +81,7 @@ pub const BASE: Bounds = Bounds {
 };
 
 /// The sizes that the tests check on every run.
-pub const SMALL: [Bounds; 6] = [
+pub const SMALL: [Bounds; 7] = [
     Bounds {
         name: "writers",
         about: "two gateways, of which one crashes, and two creates, of which one wins",
@@ -91,8 +102,15 @@ pub const SMALL: [Bounds; 6] = [
         ..BASE
     },
     Bounds {
+        name: "retries",
+        about: "a create, its client's retry, and a DELETE that may come between them",
+        requests: &[RequestKind::Create, RequestKind::Create, RequestKind::Delete],
+        attempts: 3,
+        ..BASE
+    },
+    Bounds {
         name: "deletes",
-        about: "PUT, DELETE and retries of both in one epoch",
+        about: "PUT, DELETE and an earlier release's retries of both, in one epoch",
         requests: &[RequestKind::Put, RequestKind::Delete],
         tries: 2,
         attempts: 3,
@@ -143,7 +161,7 @@ pub const FULL: [Bounds; 9] = [
     },
     Bounds {
         name: "crashes-full",
-        about: "two gateways, of which one crashes, retries with new bytes, each proposed twice",
+        about: "two gateways, of which one crashes, and an earlier release's retries, each proposed twice",
         requests: &[RequestKind::Put, RequestKind::Create],
         tries: 2,
         attempts: 2,
@@ -175,7 +193,7 @@ pub const FULL: [Bounds; 9] = [
     },
     Bounds {
         name: "deletes-full",
-        about: "PUT, DELETE, and retries of both, with workers in the middle of them",
+        about: "PUT, DELETE, and an earlier release's retries of both, with workers in between",
         requests: &[RequestKind::Put, RequestKind::Delete],
         tries: 2,
         attempts: 4,
@@ -185,7 +203,7 @@ pub const FULL: [Bounds; 9] = [
     },
     Bounds {
         name: "time-full",
-        about: "late commands, forgotten answers, and retries",
+        about: "late commands, forgotten answers, and an earlier release's retries",
         requests: &[RequestKind::Put, RequestKind::Delete, RequestKind::Put],
         tries: 2,
         attempts: 3,

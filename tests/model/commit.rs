@@ -41,12 +41,14 @@ pub fn apply(protocol: &Protocol, world: &mut World, attempt: usize, heard: bool
 }
 
 fn proposal(protocol: &Protocol, attempt: &Attempt) -> Proposal {
+    let scoped = !protocol.bounds.has_earlier_release();
+
     match (attempt.purpose, attempt.place) {
         (Purpose::Serve { request }, Some(blob)) => {
             let create = protocol.bounds.requests[request] == RequestKind::Create;
-            Proposal::Put { request, blob, create }
+            Proposal::Put { request, blob, create, scoped }
         }
-        (Purpose::Serve { request }, None) => Proposal::Delete { request },
+        (Purpose::Serve { request }, None) => Proposal::Delete { request, scoped },
         (Purpose::Copy { bytes, beside, replaces }, Some(new)) => {
             Proposal::Copy { bytes, new, beside, replaces }
         }

@@ -37,7 +37,7 @@ pub enum Fault {
     CollectedTooLate,
     /// A gateway still writes under an epoch after its last sweep.
     EpochHeldTooLong,
-    /// A client repeats a request after its answer was forgotten.
+    /// An earlier release's gateway repeats a request ID after its answer was forgotten.
     ClientTooPatient,
     /// The shard adds a copy to the current version, even if the copy that was read is of another.
     CopyUnchecked,
@@ -80,9 +80,10 @@ pub fn mutants() -> Vec<Mutant> {
         attempts: 3,
         ..ONE
     };
+    let repeated_delete = Bounds { repeats: 1, ..around.clone() };
     let late = Bounds { repeats: 1, ticks: 2, ..around.clone() };
     let again = Bounds { resends: 1, workers: Workers::OnTwoNodes, ..two_puts.clone() };
-    let patient = Bounds { epochs: [2, 0], ticks: 2, ..two_tries.clone() };
+    let patient = Bounds { epochs: [2, 0], ticks: 2, ..two_tries };
     let deposed = Bounds { workers: Workers::OnTwoNodes, ..around };
     let moved = Bounds { copies: 1, ..ONE };
     let overwritten = Bounds { copies: 1, ..two_puts.clone() };
@@ -91,7 +92,7 @@ pub fn mutants() -> Vec<Mutant> {
     let two_copies = Bounds { backends: 2, drops: 2, ..moved.clone() };
     vec![
         mutant(Fault::NoFence, &[I7, I1], ONE),
-        mutant(Fault::DedupeOff, &[I6], two_tries),
+        mutant(Fault::DedupeOff, &[I6], repeated_delete),
         mutant(Fault::DedupeCollectsCommitted, &[ROWS, I3, I1], repeated),
         mutant(Fault::DeadlineOff, &[I6], late),
         mutant(Fault::ConditionAtGateway, &[I5], two_creates),

@@ -19,12 +19,14 @@
 //! Raft is assumed to deliver one order of entries.
 //!
 //! **The steps** are in `action.rs`. A PUT begins, arrives and is committed, and its answer may be
-//! lost. The client retries at another gateway with new bytes. Epochs are opened and closed, also
-//! without the gateway's knowledge. Gateways crash. The leadership moves while a worker is busy,
-//! which then continues although deposed. Time passes until commands expire and answers are
-//! forgotten. Steps without an observable difference are merged, and each such place says why.
+//! lost. A gateway proposes the same command again. A client's retry is another request, except at
+//! gateways of earlier releases, which send new bytes under the same request ID. Epochs are opened
+//! and closed, also without the gateway's knowledge. Gateways crash. The leadership moves while a
+//! worker is busy, which then continues although deposed. Time passes until commands expire and
+//! answers are forgotten. Steps without an observable difference are merged, and each such place
+//! says why.
 //!
-//! **What is assumed.** A client repeats a request for less time than the shard remembers it.
+//! **What is assumed.** A request ID is repeated for less time than the shard remembers it.
 //! Before the last sweep of an epoch, its uploads have all arrived or failed, and since the last
 //! arrival more time has passed than a worker's command is valid. For each assumption, a mutant
 //! shows what happens without it.
@@ -42,7 +44,8 @@
 //! ```
 //!
 //! Not modelled: several versions of a key, multipart uploads, PUTs of several copies, lost
-//! backends. The order of versions between regions has a model of its own, in `regions.rs`.
+//! backends, the rejection of an attempt that arrives after its retry. The order of versions between
+//! regions has a model of its own, in `regions.rs`.
 
 mod action;
 mod bounds;

@@ -61,9 +61,11 @@ fn reachable(bounds: &Bounds) -> Vec<Property<Protocol>> {
     reach(repeats, "a repeated proposal is answered from memory", |_, w| {
         w.saw(Observation::RepeatAnswered)
     });
-    reach(bounds.tries > 1, "a retry with new bytes is answered from memory", |_, w| {
-        w.saw(Observation::RetryAnswered)
-    });
+    reach(
+        bounds.has_earlier_release(),
+        "a retry with new bytes is answered from memory",
+        |_, w| w.saw(Observation::RetryAnswered),
+    );
     let creates = bounds.requests.contains(&RequestKind::Create);
     reach(creates, "a condition fails", |_, w| w.saw(Observation::Refused));
     reach(bounds.ticks > 0, "a command comes too late", |_, w| w.saw(Observation::Late));

@@ -9,6 +9,7 @@
 use std::hash::{Hash, Hasher};
 
 use vaultaire_proto::catalog::Answer;
+use vaultaire_proto::command::retries::RetryScope;
 use vaultaire_proto::command::{
     ConfigureBucket, DeleteMode, DeleteVersion, ETagCondition, InitCluster, PutCopy, PutVersion,
     Target,
@@ -38,9 +39,12 @@ pub const BACKENDS: [BackendId; BACKENDS_MAX] = [BackendId(1), BackendId(2)];
 const BUCKET: BucketId = BucketId(1);
 const OWNER: UserId = UserId(1);
 
-/// Answers are remembered for one tick longer than a command is valid. Garbage may be collected at
-/// once, since safety must not depend on the drain time.
-const SETTINGS: Settings = Settings { drain_ms: 0, dedupe_ms: 1 };
+/// Longer than the shard keeps the answer to a command with new bytes.
+const TICK_MS: u64 = 2 * 60 * 1000;
+
+/// Answers without a retry scope are remembered for one tick longer than a command is valid. Garbage
+/// may be collected at once, since safety must not depend on the drain time.
+const SETTINGS: Settings = Settings { drain_ms: 0, dedupe_ms: TICK_MS };
 
 /// The request id of all commands that do not come from clients.
 const INTERNAL: RequestId = RequestId([0xff; 16]);
@@ -70,10 +74,11 @@ impl Hash for Shard {
     }
 }
 
+/// `scoped` says whether the command has a retry scope, which earlier releases do not send.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Proposal {
-    Put { request: usize, blob: Location, create: bool },
-    Delete { request: usize },
+    Put { request: usize, blob: Location, create: bool, scoped: bool },
+    Delete { request: usize, scoped: bool },
     Copy { bytes: usize, new: Location, beside: Location, replaces: bool },
     Drop { copy: Location },
     Open { node: NodeId, incarnation: u8 },
@@ -142,6 +147,12 @@ impl Shard {
         let undo = tamper::before(fault, &mut tables, &mut command);
         let request = command.request;
         let moves = matches!(command.operation, Operation::PutCopy(_));
+        if let Proposal::Put { scoped: true, .. } | Proposal::Delete { scoped: true, .. } = proposal
+        {
+            let scope = RetryScope::Proposal { attempt: None };
+            command.operation = command.operation.with_retry_scope(scope);
+        }
+
         let response = append(&mut tables, place, command);
         tamper::after(fault, &mut tables, undo, moves);
         if request == INTERNAL || fault == Some(Fault::DedupeOff) {
@@ -152,7 +163,7 @@ impl Shard {
 
     /// The garbage on a backend that a collector may delete.
     pub fn garbage(&self, backend: BackendId, now: u8) -> Vec<Location> {
-        let until = TimeMs(now.into());
+        let until = time_of(now);
         let due = Query::Garbage { shard: SHARD, backend, until, limit: usize::MAX };
         let Answer::Garbage(found) = query::answer(&self.tables, &due) else {
             unreachable!("garbage was asked for")
@@ -172,9 +183,13 @@ impl Shard {
 }
 
 fn append(tables: &mut MemTables, place: LogPosition, command: Command) -> Response {
-    let entry = Entry { stamped_at: TimeMs(place.now.into()), commands: vec![command] };
+    let entry = Entry { stamped_at: time_of(place.now), commands: vec![command] };
     let mut responses = apply_entry(tables, SHARD, place.index.into(), &entry);
     responses.pop().expect("every command has a response")
+}
+
+fn time_of(tick: u8) -> TimeMs {
+    TimeMs(u64::from(tick) * TICK_MS)
 }
 
 pub fn forget(tables: &mut MemTables, request: RequestId) {
@@ -186,18 +201,18 @@ pub fn forget(tables: &mut MemTables, request: RequestId) {
 }
 
 fn command(operation: Operation, request: RequestId, not_after: u8) -> Command {
-    Command { group: SHARD, request, not_after: TimeMs(not_after.into()), operation }
+    Command { group: SHARD, request, not_after: time_of(not_after), operation }
 }
 
 fn command_of(proposal: &Proposal, not_after: u8) -> Command {
     let generation = GENERATION;
     let internal = |operation| command(operation, INTERNAL, u8::MAX);
     match proposal {
-        Proposal::Put { request, blob, create } => {
+        Proposal::Put { request, blob, create, .. } => {
             let operation = put(*request, *blob, *create);
             command(Operation::PutVersion(operation), request_id(*request), not_after)
         }
-        Proposal::Delete { request } => {
+        Proposal::Delete { request, .. } => {
             let condition = Preconditions::default();
             let delete = DeleteVersion { target: target(), owner: OWNER, version: None, condition };
             command(
@@ -268,7 +283,7 @@ fn blob_at(bytes: usize, place: Location) -> Blob {
     }
 }
 
-/// Identifies the bytes of a request. Retries have the same.
+/// Identifies the bytes of a request.
 pub fn etag(request: usize) -> [u8; 16] {
     request_id(request).0
 }

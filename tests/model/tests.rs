@@ -3,7 +3,7 @@
 
 use stateright::Model;
 
-use crate::bounds::{SMALL, named};
+use crate::bounds::{BASE, Bounds, RequestKind, SMALL, named};
 use crate::check::{SearchGoal, search, shortest};
 use crate::fault::{Fault, mutants};
 use crate::model::Protocol;
@@ -35,6 +35,16 @@ fn every_mutant_is_found_by_the_right_property() {
             assert!(outcome.broken.contains_key(name), "{:?}: {name}: {outcome}", mutant.fault);
         }
     }
+}
+
+/// The answer to a command with new bytes expires long before the command does.
+#[test]
+fn a_put_takes_effect_once_without_its_stored_answer() {
+    let requests = &[RequestKind::Put, RequestKind::Create];
+    let bounds = Bounds { requests, attempts: 2, repeats: 1, ..BASE };
+
+    let outcome = search(&Protocol::new(bounds, Some(Fault::DedupeOff)), SearchGoal::Exhausted, 1);
+    assert!(outcome.broken.is_empty(), "{outcome}{:#?}", outcome.broken);
 }
 
 #[test]

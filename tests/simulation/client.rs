@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use vaultaire_proto::command::retries::RetryScope;
 use vaultaire_proto::command::{
     DeleteMode, DeleteVersion, ETagCondition, PutVersion, Target, shard_of,
 };
@@ -345,6 +346,10 @@ impl Clients {
             }
             // One of its backends is drained, and this node does not know that yet.
             Ok(Response::Rejected(Rejection::StaleConfig)) => return AttemptResult::Nothing,
+            // The command was applied before, and its response has expired after a jump of the clock.
+            Ok(Response::Rejected(Rejection::Unknown)) if prepared.written.is_some() => {
+                Outcome::Unknown
+            }
             Ok(other) => {
                 self.world.fail(format!("{task:?} was answered {other:?}"));
                 Outcome::Unknown
@@ -390,6 +395,7 @@ impl Clients {
                 (Operation::AbortUpload { target: target(key), upload }, None)
             }
         };
+        let operation = operation.with_retry_scope(RetryScope::Proposal { attempt: None });
         Some(PreparedCommand { command: command(shard, request, operation), written, begun: None })
     }
 

@@ -275,10 +275,11 @@ fn a_leader_whose_clock_is_far_ahead_stamps_what_the_others_clocks_say() {
 }
 
 /// Mistakes that are found within a few seeds. The others need more, and `vaultaire-simulate`.
-const PLANTED: [PlantedFault; 7] = [
+const PLANTED: [PlantedFault; 8] = [
     PlantedFault::AckBeforeSync,
     PlantedFault::ReadWithoutBarrier,
     PlantedFault::DedupeOff,
+    PlantedFault::TrustsInvocationId,
     PlantedFault::LocalClock,
     PlantedFault::MovedKept,
     PlantedFault::PackCollectedEarly,
