@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use http::HeaderMap;
-use s3s::{Body, TrailingHeaders};
+use s3s::Body;
 use tokio::sync::Semaphore;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::row::Bucket;
@@ -17,6 +17,7 @@ use crate::adopted::cached::known::KnownObjects;
 use crate::adopted::clients::Origins;
 use crate::auth::{Identity, Secrets};
 use crate::body::outgoing::read_shares::ReadShares;
+use crate::body::trailers::Trailers;
 use crate::config::{Defaults, Settings};
 use crate::encryption::ring::KeyRing;
 use crate::epochs::Epochs;
@@ -147,7 +148,7 @@ pub struct Call {
     pub headers: HeaderMap,
     pub body: Body,
     /// Filled when the body has been read to its end.
-    pub trailers: Option<TrailingHeaders>,
+    pub trailers: Option<Trailers>,
     pub identity: Identity,
     /// The bucket's row, read while the signature was checked.
     pub row: Option<Bucket>,

@@ -125,12 +125,14 @@ pub fn value_bytes(algorithm: ChecksumAlgorithm) -> usize {
 
 /// Decodes a value from a header or XML, and checks its length.
 pub fn decode(algorithm: ChecksumAlgorithm, text: &str) -> Result<Vec<u8>, Error> {
-    let value =
-        BASE64.decode(text.trim()).ok().filter(|value| value.len() == value_bytes(algorithm));
-    value.ok_or_else(|| {
-        let message = format!("Value for {} header is invalid.", header(algorithm));
-        Error::with(Code::BadDigest, message)
-    })
+    let code = match BASE64.decode(text.trim()) {
+        Ok(value) if value.len() == value_bytes(algorithm) => return Ok(value),
+        // Such as a hexadecimal digest. Clients repeat a request after `BadDigest`, in vain here.
+        Ok(_) => Code::InvalidRequest,
+        Err(_) => Code::BadDigest,
+    };
+
+    Err(Error::with(code, format!("Value for {} header is invalid.", header(algorithm))))
 }
 
 /// Formats a checksum as S3 does: a composite one ends in the number of parts.

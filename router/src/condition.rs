@@ -3,11 +3,11 @@
 
 use http::{HeaderMap, header};
 use vaultaire_proto::command::ETagCondition;
-use vaultaire_proto::{ETag, Preconditions, TimeMs};
+use vaultaire_proto::{Clock, ETag, Preconditions, TimeMs};
 
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::{headers, http_date};
+use crate::{headers, http_date, limits};
 
 /// The validators of a version, which the conditions of a read refer to.
 #[derive(Clone, Copy, Debug)]
@@ -67,6 +67,19 @@ pub fn evaluate(headers: &HeaderMap, names: &ConditionHeaders, validators: Valid
             Outcome::NotModified
         }
         None => Outcome::Proceed,
+    }
+}
+
+/// Removes an `If-Modified-Since` in the future, which AWS ignores: a client with a wrong clock would
+/// otherwise never see a change. A date within the permitted clock skew still counts.
+pub fn remove_future_dates(headers: &mut HeaderMap, clock: &dyn Clock) {
+    for [_, _, if_modified_since, _] in [READ, COPY_SOURCE] {
+        let date = list(headers, if_modified_since).as_deref().and_then(http_date::parse);
+        let ahead_ms = date.map_or(0, |date| date.since_ms(clock.wall()));
+
+        if ahead_ms > u64::from(limits::CLOCK_SKEW_SECONDS_MAX) * 1000 {
+            headers.remove(if_modified_since);
+        }
     }
 }
 

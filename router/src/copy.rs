@@ -1,5 +1,7 @@
 //! The source of a copy: finds the version, checks access to it, and streams its bytes.
 
+pub mod spaces;
+
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -27,6 +29,7 @@ use crate::reply::{self, Reply};
 use crate::{archive, encryption, gate, limits, parts, query};
 
 pub const SOURCE: &str = "x-amz-copy-source";
+const VERSION: &str = "?versionId=";
 
 /// The object that `x-amz-copy-source` names.
 #[derive(Debug, PartialEq, Eq)]
@@ -55,7 +58,13 @@ pub fn source_name(call: &Call) -> Result<SourceName, Error> {
             "does not apply to copies; get the result and put it",
         ));
     }
-    parse(call.header(SOURCE).unwrap_or_default())
+    parse(source_text(call))
+}
+
+/// Some clients do not escape characters beyond ASCII. A header that is not UTF-8 names no source.
+fn source_text(call: &Call) -> &str {
+    let bytes = call.headers.get(SOURCE).map(|value| value.as_bytes());
+    str::from_utf8(bytes.unwrap_or_default()).unwrap_or_default()
 }
 
 /// Parses `x-amz-copy-source`: `bucket/key`, percent-encoded, with or without a leading slash, then
@@ -67,7 +76,7 @@ pub fn parse(text: &str) -> Result<SourceName, Error> {
             "Copy Source must mention the source bucket and key: sourcebucket/sourcekey",
         )
     };
-    let (path, version) = match text.split_once("?versionId=") {
+    let (path, version) = match text.split_once(VERSION) {
         Some((path, version)) => (path, Some(version)),
         None => (text, None),
     };

@@ -150,12 +150,12 @@ pub async fn preflight(
         Error::with(Code::BadRequest, message)
     };
     let request = request.ok_or_else(|| missing("Origin"))?;
-    if !headers.contains_key(header::ACCESS_CONTROL_REQUEST_METHOD) {
-        return Err(missing("Access-Control-Request-Method"));
-    }
     let rules = request.rules(ctx).await?;
     if rules.is_empty() {
         return Err(Error::new(Code::AccessForbidden));
+    }
+    if !headers.contains_key(header::ACCESS_CONTROL_REQUEST_METHOD) {
+        return Err(missing("Access-Control-Request-Method"));
     }
     let allowed = request.allowed_by(&rules).ok_or_else(|| {
         let message = "CORSResponse: This CORS request is not allowed: no rule of the bucket has this origin, method and headers together.";

@@ -66,13 +66,15 @@ pub fn parse(
         (Some(_), None) => Resource::Bucket,
         (Some(_), Some(_)) => Resource::Object,
     };
+    // This comes first, since `x-amz-copy-source` selects the operation.
+    signature::unhoist_v2(&query, headers)?;
     let operation = operation(method, resource, &query, headers)?;
     if let Some(name) = query.repeated(|name| !table::is_ignored(operation, name)) {
         return Err(Error::argument("query", format!("the parameter {name:?} is given twice")));
     }
     let absent = signature::check(operation, &query, headers)?;
     headers.extend(absent.iter().map(|name| (name.clone(), HeaderValue::from_static(""))));
-    signature::unhoist(&query, headers);
+    signature::unhoist(&query, headers)?;
     let ignored_headers = headers::check(method, headers)?;
     let bucket = path.bucket.map(|name| bucket_name(&name)).transpose()?;
     let key = path.key.map(|key| object_key(&key)).transpose()?;
@@ -161,8 +163,13 @@ fn operation(
     if resource == Resource::Service && (is_form_of_sts || query.has("Action")) {
         return Ok(Operation::Sts);
     }
+    let is_post_to_bucket = *method == Method::POST && resource == Resource::Bucket;
     let found = table::resolve(method, resource, query).map_err(|unknown| match unknown {
         NoRoute::Method => Error::new(Code::MethodNotAllowed),
+        NoRoute::Parameters(names) if names.is_empty() && is_post_to_bucket => Error::with(
+            Code::PreconditionFailed,
+            "A POST to a bucket must have the type multipart/form-data.",
+        ),
         NoRoute::Parameters(names) if names.is_empty() => Error::with(
             Code::NotImplemented,
             format!("{method} on this resource is not implemented."),

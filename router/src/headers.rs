@@ -16,6 +16,7 @@ use crate::{checksum, http_date};
 /// The log position of the version, which consistency checkers read.
 pub const VERSION: HeaderName = HeaderName::from_static("x-vaultaire-version");
 pub const VERSION_ID: HeaderName = HeaderName::from_static("x-amz-version-id");
+pub const BUCKET_REGION: &str = "x-amz-bucket-region";
 
 /// Sets all headers except length and range.
 pub fn describe(headers: &mut HeaderMap, version: &Version, versioning: Versioning) {
@@ -117,8 +118,12 @@ pub fn shown_class(asked: &str) -> &str {
 fn encoded(value: &str) -> Cow<'_, str> {
     match value.is_ascii() {
         true => Cow::Borrowed(value),
-        false => Cow::Owned(format!("=?UTF-8?B?{}?=", BASE64.encode(value))),
+        false => Cow::Owned(encoded_word(value)),
     }
+}
+
+pub fn encoded_word(value: &str) -> String {
+    format!("=?UTF-8?B?{}?=", BASE64.encode(value))
 }
 
 fn text(headers: &mut HeaderMap, name: impl IntoHeaderName, value: &str) {

@@ -8,6 +8,8 @@ const GIB: u64 = 1024 * MIB;
 
 /// The largest PUT, part or copy source: S3's 5 GiB.
 pub const PUT_BYTES_MAX: u64 = 5 * GIB;
+/// How deeply XML elements that are skipped may nest. Each level is a recursive call.
+pub const XML_SKIPPED_DEPTH_MAX: u8 = 16;
 /// The largest XML body: a CompleteMultipartUpload of 10,000 parts with checksums is under 2 MiB.
 pub const XML_BODY_BYTES_MAX: u64 = 4 * MIB;
 /// All headers of one request; S3 allows 8 KiB, and proxies add some.

@@ -48,7 +48,11 @@ impl Markup {
 
     /// Writes an element that contains text.
     pub fn element(&mut self, name: &str, value: &str) -> &mut Self {
-        self.open(name);
+        self.open(name).text(value).close(name)
+    }
+
+    /// Writes escaped text.
+    pub fn text(&mut self, value: &str) -> &mut Self {
         for character in value.chars() {
             match character {
                 '<' => self.0.push_str("&lt;"),
@@ -63,7 +67,7 @@ impl Markup {
                 character => self.0.push(character),
             }
         }
-        self.close(name)
+        self
     }
 
     /// Writes what is XML already.

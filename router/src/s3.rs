@@ -16,14 +16,16 @@ use s3s::{Body, S3Request, S3Response, S3Result};
 use vaultaire_proto::row::Bucket;
 
 use crate::auth::{self, AUTH_LOOKUP, Identity};
+use crate::body::trailers::Trailers;
 use crate::call::{Call, Context};
+use crate::copy::spaces;
 use crate::early_answer::{self, RequestLabels};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::gate::{self, ParsedRequest};
 use crate::operation::Operation;
 use crate::reply::Reply;
-use crate::{adopted, body_facts, ops, short_way};
+use crate::{adopted, body_facts, condition, ops, short_way};
 
 /// The route that s3s calls for every request.
 #[derive(Debug)]
@@ -57,14 +59,13 @@ impl S3Handler {
             let message = format!("Access Denied: sign for the service {expected}.");
             return Err(Error::with(Code::AccessDenied, message));
         }
+        // s3s decodes the chunked bodies of signed requests alone.
+        let is_undecoded = credentials.is_none() && gate::chunked::is_announced(&headers);
+        if is_undecoded && gate::chunked::is_signed(&headers) {
+            return Err(denied());
+        }
+
         let (identity, row) = match credentials {
-            // s3s decodes chunked bodies of signed requests alone, and others would be stored as sent.
-            None if gate::chunked::is_announced(&headers) => {
-                return Err(Error::with(
-                    Code::AccessDenied,
-                    "Access Denied: sign the request, or send its body without aws-chunked encoding.",
-                ));
-            }
             // No request from the network can carry an extension.
             None => (extensions.remove::<Identity>().unwrap_or_default(), None),
             Some(credentials) => {
@@ -82,11 +83,14 @@ impl S3Handler {
         } else {
             input
         };
-        let call = Call {
-            body,
-            trailers: trailing_headers,
-            ..admit(&self.ctx, parsed, headers, identity, row)?
+        let (body, trailers) = if is_undecoded {
+            let (payload, trailers) = gate::chunked::decode(body);
+            (payload, Some(trailers))
+        } else {
+            (body, trailing_headers.map(Trailers::Signed))
         };
+
+        let call = Call { body, trailers, ..admit(&self.ctx, parsed, headers, identity, row)? };
         respond(&self.ctx, call, extensions.remove()).await
     }
 }
@@ -118,6 +122,7 @@ pub(crate) fn admit(
     for name in absent {
         headers.remove(name);
     }
+    condition::remove_future_dates(&mut headers, &*ctx.clock);
     let (body, trailers) = (Body::empty(), None);
     Ok(Call {
         id,
@@ -136,6 +141,10 @@ pub(crate) fn admit(
 }
 
 pub(crate) fn dispatch(ctx: &Arc<Context>, mut call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
+    if let Some(with_spaces) = spaces::other_reading(&call) {
+        return spaces::copy_either(ctx, call, with_spaces).boxed();
+    }
+
     if !body_facts::applies_to(call.operation) {
         return route(ctx, call);
     }
@@ -147,7 +156,7 @@ pub(crate) fn dispatch(ctx: &Arc<Context>, mut call: Call) -> BoxFuture<'_, Resu
     work.boxed()
 }
 
-fn route(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
+pub(crate) fn route(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
     match adopted::may_concern(&call) {
         true => adopted::handle(ctx, call).boxed(),
         false => serve_own(ctx, call),

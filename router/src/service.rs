@@ -29,6 +29,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::functions;
 use crate::gate::{self, ParsedRequest};
+use crate::headers::BUCKET_REGION;
 use crate::health::HealthCheck;
 use crate::host::BaseDomain;
 use crate::http_date;
@@ -47,10 +48,11 @@ use crate::traffic::{self, AnsweredRequest, Traffic};
 use crate::website;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
+/// AWS sends a second ID, which SDKs put into their errors and logs. Here it repeats the first.
+const EXTENDED_REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
 /// What logs and metrics call the requests with which browsers ask for permission.
 const PREFLIGHT: &str = "Preflight";
 const WEBSITE: &str = "Website";
-const BUCKET_REGION: &str = "x-amz-bucket-region";
 
 /// Whether this node can serve.
 pub trait Readiness: Send + Sync + std::fmt::Debug {
@@ -228,6 +230,7 @@ impl S3Service {
         reply.headers_mut().insert(DATE, http_date::of_answer(now));
         let status = reply.status();
         reply::set_header(&mut reply, REQUEST_ID, id.as_str());
+        reply::set_header(&mut reply, EXTENDED_REQUEST_ID, id.as_str());
         if status.is_client_error() || status.is_redirection() {
             let region = reply.headers_mut().entry(BUCKET_REGION);
             region.or_insert_with(|| inner.region.clone());

@@ -1,7 +1,9 @@
 //! Tags of objects and buckets, from headers and XML, with S3's rules.
 
 use s3s::dto;
+use s3s::xml::{DeError, DeResult, Deserialize, Deserializer};
 
+use crate::body::xml::skip;
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::limits;
@@ -20,6 +22,26 @@ impl Tagged {
             Self::Object => limits::TAGS_MAX,
             Self::Bucket => limits::BUCKET_TAGS_MAX,
         }
+    }
+}
+
+/// The document that sets tags. SDKs omit an empty `TagSet`, which s3s requires.
+#[derive(Debug)]
+pub struct Tagging(pub dto::TagSet);
+
+impl<'xml> Deserialize<'xml> for Tagging {
+    fn deserialize(xml: &mut Deserializer<'xml>) -> DeResult<Self> {
+        let mut tag_set = None;
+
+        xml.named_element("Tagging", |xml| {
+            xml.for_each_element(|xml, name| match name {
+                b"TagSet" if tag_set.is_some() => Err(DeError::DuplicateField),
+                b"TagSet" => xml.list_content("Tag").map(|tags| tag_set = Some(tags)),
+                _ => skip(xml),
+            })
+        })?;
+
+        Ok(Self(tag_set.unwrap_or_default()))
     }
 }
 

@@ -15,6 +15,7 @@ use crate::access::{self, facts, rules};
 use crate::attributes::url_encode;
 use crate::auth::Identity;
 use crate::call::{Call, Context};
+use crate::condition;
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::gate;
@@ -80,7 +81,7 @@ impl Visit<'_> {
         };
         let mut page = self.read(key, &self.head.method, &[]).await.map_err(|_| error.clone())?;
         *page.status_mut() = error.status();
-        Ok(page)
+        Ok(page_or_redirect(page))
     }
 
     /// The object, the index of a folder, or the way to a folder that was named without its slash.
@@ -89,10 +90,7 @@ impl Visit<'_> {
         let is_folder = key.is_empty() || key.ends_with('/');
         let wanted = if is_folder { format!("{key}{suffix}") } else { key.to_owned() };
         let error = match self.read(&wanted, &self.head.method, &CONDITIONS).await {
-            Ok(mut page) => {
-                let target = page.headers_mut().remove("x-amz-website-redirect-location");
-                return Ok(target.map_or(page, |to| moved(StatusCode::MOVED_PERMANENTLY, to)));
-            }
+            Ok(page) => return Ok(page_or_redirect(page)),
             Err(error) => error,
         };
         let may_be_folder =
@@ -116,6 +114,7 @@ impl Visit<'_> {
         let mut headers = HeaderMap::new();
         facts::copy_headers(&self.head.headers, &mut headers, &facts::OF_SENDER);
         facts::copy_headers(&self.head.headers, &mut headers, conditions);
+        condition::remove_future_dates(&mut headers, &*self.ctx.clock);
         let call = Call {
             id: String::new(),
             operation: if *method == Method::GET {
@@ -171,6 +170,11 @@ impl Visit<'_> {
 
 /// What cannot stand in a URL, beside all that is not ASCII.
 const UNSAFE: &percent_encoding::AsciiSet = &percent_encoding::CONTROLS.add(b' ');
+
+fn page_or_redirect(mut page: Reply) -> Reply {
+    let target = page.headers_mut().remove("x-amz-website-redirect-location");
+    target.map_or(page, |to| moved(StatusCode::MOVED_PERMANENTLY, to))
+}
 
 fn moved(status: StatusCode, location: impl TryInto<HeaderValue>) -> Reply {
     let mut reply = reply::empty(status);

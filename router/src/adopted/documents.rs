@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::markup::Markup;
 use crate::operation::Operation;
 use crate::ops::{object_lock as lock_ops, restore_object};
-use crate::tags::{self, Tagged};
+use crate::tags::{self, Tagged, Tagging};
 use crate::{body_facts, checksum, http_date, object_lock, reply};
 
 pub async fn request<'a>(ctx: &Context, call: &'a mut Call) -> Result<OriginRequest<'a>, Error> {
@@ -62,9 +62,9 @@ async fn legal_hold(ctx: &Context, call: &mut Call) -> Result<Bytes, Error> {
 }
 
 async fn tagging(ctx: &Context, call: &mut Call) -> Result<Bytes, Error> {
-    let asked: dto::Tagging = xml::required(ctx, call).await?;
-    tags::of_xml(asked.tag_set.clone(), Tagged::Object)?;
-    Ok(reply::serialized(&asked)?.into())
+    let Tagging(tag_set) = xml::required(ctx, call).await?;
+    tags::of_xml(tag_set.clone(), Tagged::Object)?;
+    Ok(reply::serialized(&dto::Tagging { tag_set })?.into())
 }
 
 /// Its checksums are those of the object, and not of the document.

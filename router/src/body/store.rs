@@ -23,6 +23,7 @@ use vaultaire_storage::pipeline::compress::{self, CompressedSlot};
 use vaultaire_storage::pipeline::hash::{SumsSlot, hashed};
 use vaultaire_storage::pipeline::seal::{self, MasterKey};
 
+use crate::body::trailers::Trailers;
 use crate::body::{replicate, verify};
 use crate::call::{Call, Context};
 use crate::checksum::{self, AnnouncedChecksum};
@@ -97,7 +98,7 @@ pub struct BlobSource {
     pub size_bytes: Option<u64>,
     pub content_md5: Option<[u8; 16]>,
     pub announced: AnnouncedChecksum,
-    pub trailers: Option<s3s::TrailingHeaders>,
+    pub trailers: Option<Trailers>,
     /// The checksum algorithm if the request names none.
     pub default_algorithm: ChecksumAlgorithm,
     /// The key to encrypt the bytes with. None: they are stored as they come.

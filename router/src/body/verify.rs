@@ -2,10 +2,10 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use s3s::TrailingHeaders;
 use vaultaire_proto::object::ChecksumAlgorithm;
 use vaultaire_storage::pipeline::checksum::Sums;
 
+use crate::body::trailers::Trailers;
 use crate::call::Call;
 use crate::checksum::{self, AnnouncedChecksum};
 use crate::error::Error;
@@ -36,7 +36,7 @@ pub fn check(
     sums: &Sums,
     content_md5: Option<[u8; 16]>,
     announced: AnnouncedChecksum,
-    trailers: Option<&TrailingHeaders>,
+    trailers: Option<&Trailers>,
 ) -> Result<(), Error> {
     if content_md5.is_some() && content_md5 != sums.md5 {
         return Err(Error::new(Code::BadDigest));
@@ -59,16 +59,11 @@ pub fn check(
 
 /// The checksum in the trailer of a request.
 pub fn trailing(
-    trailers: Option<&TrailingHeaders>,
+    trailers: Option<&Trailers>,
     algorithm: ChecksumAlgorithm,
 ) -> Result<Vec<u8>, Error> {
     let name = checksum::header(algorithm);
-    let text = trailers.and_then(|trailers| {
-        trailers.read(|headers| {
-            headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned)
-        })?
-    });
-    match text {
+    match trailers.and_then(|trailers| trailers.get(name)) {
         Some(text) => checksum::decode(algorithm, &text),
         None => Err(Error::with(
             Code::InvalidRequest,

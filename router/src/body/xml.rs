@@ -3,11 +3,11 @@
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use s3s::Body;
-use s3s::xml::{Deserialize, Deserializer};
+use s3s::xml::{DeError, DeResult, Deserialize, Deserializer};
 use vaultaire_storage::pipeline::checksum::Digests;
 
 use crate::body::incoming::memory_exhausted;
-use crate::body::{rewrite, verify};
+use crate::body::{elements, rewrite, verify};
 use crate::call::{Call, Context};
 use crate::checksum;
 use crate::error::Error;
@@ -20,7 +20,27 @@ where
     T: for<'xml> Deserialize<'xml>,
 {
     let bytes = bytes(ctx, call).await?;
-    if bytes.is_empty() { Ok(None) } else { parse(&bytes).map(Some) }
+    if bytes.is_empty() { Ok(None) } else { parse_request(&bytes).map(Some) }
+}
+
+/// Parses a client's document, and refuses it if an element that asks for something would be skipped.
+pub fn parse_request<T>(bytes: &[u8]) -> Result<T, Error>
+where
+    T: for<'xml> Deserialize<'xml>,
+{
+    let value = parse(bytes)?;
+    elements::check(bytes)?;
+    Ok(value)
+}
+
+/// Skips the content of the current element, for documents that s3s has no fitting type for.
+pub fn skip(xml: &mut Deserializer<'_>) -> DeResult {
+    skip_levels(xml, limits::XML_SKIPPED_DEPTH_MAX)
+}
+
+fn skip_levels(xml: &mut Deserializer<'_>, levels: u8) -> DeResult {
+    let levels = levels.checked_sub(1).ok_or(DeError::UnexpectedStart)?;
+    xml.for_each_element(|xml, _| skip_levels(xml, levels))
 }
 
 /// Parses a whole document.

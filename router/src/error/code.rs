@@ -54,12 +54,14 @@ codes! {
     FunctionFailed = BAD_GATEWAY "The function has failed; the object can be read without it.";
     IDPCommunicationError = BAD_REQUEST "The keys of the identity provider could not be fetched; try again.";
     IllegalLocationConstraintException = BAD_REQUEST "The location constraint is incompatible with the region of this endpoint.";
+    IllegalVersioningConfigurationException = BAD_REQUEST "The versioning configuration must have a Status.";
     IncompleteBody = BAD_REQUEST "You did not provide the number of bytes specified by the Content-Length header; send the request again.";
     InternalError = INTERNAL_SERVER_ERROR "We encountered an internal error; try again, and look for the request id in the server's log.";
     InvalidAccessKeyId = FORBIDDEN "The access key id you provided does not exist in our records; list keys with `vaultaire access-key list`.";
     InvalidAction = BAD_REQUEST "The action is not valid.";
     InvalidArgument = BAD_REQUEST "Invalid Argument";
     InvalidBucketAclWithObjectOwnership = BAD_REQUEST "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting";
+    InvalidBucketOwnerAWSAccountID = BAD_REQUEST "The expected bucket owner must be an account ID of 12 digits, or a user ID.";
     InvalidBucketState = CONFLICT "The request is not valid with the current state of the bucket.";
     InvalidBucketName = BAD_REQUEST "The specified bucket is not valid.";
     InvalidDigest = BAD_REQUEST "The Content-MD5 or checksum value that you specified is not valid base64 of the right length.";

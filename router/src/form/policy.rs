@@ -71,6 +71,9 @@ impl Policy {
         let kind = kind.as_str().unwrap_or_default().to_ascii_lowercase();
         if kind == "content-length-range" {
             let range = (number(one), number(two));
+            if [one, two].iter().any(|bound| bound.is_string() && number(bound).is_none()) {
+                return Err(denied("content-length-range takes two numbers of bytes."));
+            }
             let (Some(least), Some(most)) = range else {
                 return Err(invalid("content-length-range takes two numbers of bytes"));
             };
@@ -79,9 +82,11 @@ impl Policy {
             self.length = Some((least.max(least_before), most.min(most_before)));
             return Ok(());
         }
-        let name = one.as_str().and_then(|name| name.strip_prefix('$'));
-        let (Some(name), Some(value)) = (name, two.as_str()) else {
+        let (Some(name), Some(value)) = (one.as_str(), two.as_str()) else {
             return Err(invalid("a condition names a field as $name, and its value as text"));
+        };
+        let Some(name) = name.strip_prefix('$') else {
+            return Err(denied(&format!("Policy Condition failed: write ${name} for {name}.")));
         };
         let (name, value) = (name.to_ascii_lowercase(), value.to_owned());
         self.conditions.push(match kind.as_str() {

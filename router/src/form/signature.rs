@@ -26,13 +26,21 @@ pub async fn verify(
     fields: &FormFields,
     policy: &str,
 ) -> Result<(Identity, Option<Bucket>), Error> {
+    if !is_claimed(fields) {
+        return Err(Error::with(Code::AccessDenied, "Access Denied: the policy is not signed."));
+    }
+
     let (access_key, signed) = read(fields)?;
     let secret = auth.get_secret_key(access_key).await.map_err(|error| {
         let code = Code::named(error.code().as_str()).unwrap_or(Code::InternalError);
         Error::with(code, error.message().unwrap_or(code.message()).to_owned())
     })?;
     if !signed.is_valid(secret.expose(), policy) {
-        return Err(Error::new(Code::SignatureDoesNotMatch));
+        let (FormSignature::V2 { signature } | FormSignature::V4 { signature, .. }) = signed;
+        return Err(Error::new(Code::SignatureDoesNotMatch)
+            .detail("AWSAccessKeyId", access_key)
+            .detail("StringToSign", policy)
+            .detail("SignatureProvided", signature));
     }
     let lookup = AUTH_LOOKUP.try_with(|lookup| lookup.take()).ok().flatten();
     let (identity, row) = lookup.ok_or_else(|| Error::new(Code::AccessDenied))?;

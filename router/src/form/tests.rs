@@ -104,7 +104,6 @@ fn policies_that_are_none_are_refused() {
         r#"{"expiration": "2030-01-01T00:00:00Z", "conditions": [{"a": "b", "c": "d"}]}"#,
         r#"{"expiration": "2030-01-01T00:00:00Z", "conditions": ["a"]}"#,
         r#"{"expiration": "2030-01-01T00:00:00Z", "conditions": [["like", "$a", "b"]]}"#,
-        r#"{"expiration": "2030-01-01T00:00:00Z", "conditions": [["eq", "a", "b"]]}"#,
         r#"{"expiration": "2030-01-01T00:00:00Z", "conditions": [["content-length-range", 0]]}"#,
         r#"{"expiration": "2030-01-01T00:00:00Z", "conditions": [["content-length-range", -1, 0]]}"#,
     ] {

@@ -1,9 +1,12 @@
 //! Limits the chunks of aws-chunked bodies before s3s reads them. s3s 0.14.1 buffers each chunk
 //! whole, and clients may send 5 GiB in one. Unsigned chunks are split into small ones. A signed
 //! chunk must be whole to be verified, so its size is limited. s3s verifies the payload.
+//!
+//! s3s does not decode the bodies of anonymous requests, so that is done here too.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, Bytes};
@@ -12,6 +15,7 @@ use http::HeaderMap;
 use http_body_util::StreamBody;
 use s3s::{Body, StdError};
 
+use crate::body::trailers::{self, Trailers};
 use crate::limits;
 
 /// Why the framing is malformed, for logs. The client gets `InvalidRequest` or `IncompleteBody`.
@@ -21,6 +25,8 @@ enum FramingError {
     Line,
     #[error("TooLarge: a signed chunk has {0} bytes; send chunks of at most 1 MiB")]
     Chunk(u64),
+    #[error("FormatError: the trailers of the aws-chunked body are malformed or too long")]
+    Trailers,
     #[error("the aws-chunked body ends before its last chunk")]
     Ended,
 }
@@ -31,6 +37,8 @@ enum ChunkMode {
     Unsigned,
     /// Chunks pass unchanged.
     Signed,
+    /// Only the payload passes.
+    Decoded,
 }
 
 /// Whether a request says in any way that its body is aws-chunked.
@@ -43,15 +51,33 @@ pub fn is_announced(headers: &HeaderMap) -> bool {
         || headers.contains_key("x-amz-decoded-content-length")
 }
 
+/// Whether a request says that each chunk of its body has a signature.
+pub fn is_signed(headers: &HeaderMap) -> bool {
+    mode(headers) == Some(ChunkMode::Signed)
+}
+
+fn mode(headers: &HeaderMap) -> Option<ChunkMode> {
+    match headers.get("x-amz-content-sha256")?.as_bytes() {
+        b"STREAMING-UNSIGNED-PAYLOAD-TRAILER" => Some(ChunkMode::Unsigned),
+        payload if payload.starts_with(b"STREAMING-") => Some(ChunkMode::Signed),
+        _ => None,
+    }
+}
+
 /// Wraps the body of a request that says it is aws-chunked.
 pub fn bound(headers: &HeaderMap, body: Body) -> Body {
-    let payload = headers.get("x-amz-content-sha256").map_or(&b""[..], |value| value.as_bytes());
-    let mode = match payload {
-        b"STREAMING-UNSIGNED-PAYLOAD-TRAILER" => ChunkMode::Unsigned,
-        payload if payload.starts_with(b"STREAMING-") => ChunkMode::Signed,
-        _ => return body,
-    };
-    let framing = Framing { state: FramingState::Line, line: Vec::new(), mode };
+    let Some(mode) = mode(headers) else { return body };
+    reframed(body, Framing::new(mode))
+}
+
+/// The payload and the trailers of a body in unsigned chunks.
+pub fn decode(body: Body) -> (Body, Trailers) {
+    let framing = Framing::new(ChunkMode::Decoded);
+    let trailers = Trailers::Anonymous(Arc::clone(&framing.trailers));
+    (reframed(body, framing), trailers)
+}
+
+fn reframed(body: Body, framing: Framing) -> Body {
     let stream = BoundedChunks { body, framing, out: VecDeque::new(), ended: false };
     Body::http_body(StreamBody::new(futures::StreamExt::map(stream, |chunk| {
         chunk.map(http_body::Frame::data)
@@ -85,7 +111,7 @@ impl Stream for BoundedChunks {
                 }
                 None => {
                     this.ended = true;
-                    (this.framing.state != FramingState::Trailers).then_some(FramingError::Ended)
+                    this.framing.finish().err()
                 }
             };
             if let Some(framing_error) = framing_error {
@@ -111,11 +137,27 @@ enum FramingState {
 
 struct Framing {
     state: FramingState,
+    /// What has arrived of a size line, or of the trailers.
     line: Vec<u8>,
     mode: ChunkMode,
+    trailers: Arc<OnceLock<HeaderMap>>,
 }
 
 impl Framing {
+    fn new(mode: ChunkMode) -> Self {
+        Self { state: FramingState::Line, line: Vec::new(), mode, trailers: Arc::default() }
+    }
+
+    fn finish(&self) -> Result<(), FramingError> {
+        if self.state != FramingState::Trailers {
+            return Err(FramingError::Ended);
+        }
+
+        let trailers = trailers::parse(&self.line).ok_or(FramingError::Trailers)?;
+        self.trailers.get_or_init(|| trailers);
+        Ok(())
+    }
+
     fn push(&mut self, mut bytes: Bytes, out: &mut VecDeque<Bytes>) -> Result<(), FramingError> {
         if self.mode == ChunkMode::Signed {
             out.push_back(bytes.clone());
@@ -131,10 +173,14 @@ impl Framing {
                     let left = left.saturating_sub(piece.len() as u64);
                     self.state =
                         if left == 0 { FramingState::End(2) } else { FramingState::Data(left) };
-                    if self.mode == ChunkMode::Unsigned {
-                        out.push_back(Bytes::from(format!("{:x}\r\n", piece.len())));
-                        out.push_back(piece);
-                        out.push_back(Bytes::from_static(b"\r\n"));
+                    match self.mode {
+                        ChunkMode::Unsigned => {
+                            out.push_back(Bytes::from(format!("{:x}\r\n", piece.len())));
+                            out.push_back(piece);
+                            out.push_back(Bytes::from_static(b"\r\n"));
+                        }
+                        ChunkMode::Decoded => out.push_back(piece),
+                        ChunkMode::Signed => {}
                     }
                 }
                 FramingState::End(left) => {
@@ -145,8 +191,13 @@ impl Framing {
                     self.state = if left == 2 { FramingState::End(1) } else { FramingState::Line };
                 }
                 FramingState::Trailers => {
-                    if self.mode == ChunkMode::Unsigned {
-                        out.push_back(bytes.split_off(0));
+                    match self.mode {
+                        ChunkMode::Unsigned => out.push_back(bytes),
+                        ChunkMode::Decoded => self.line.extend_from_slice(&bytes),
+                        ChunkMode::Signed => {}
+                    }
+                    if self.line.len() > limits::CHUNK_LINE_BYTES_MAX {
+                        return Err(FramingError::Trailers);
                     }
                     return Ok(());
                 }
@@ -195,14 +246,12 @@ mod tests {
     use super::*;
 
     fn run(mode: ChunkMode, wire: &[u8], step: usize) -> Result<Vec<Bytes>, FramingError> {
-        let mut framing = Framing { state: FramingState::Line, line: Vec::new(), mode };
+        let mut framing = Framing::new(mode);
         let mut out = VecDeque::new();
         for piece in wire.chunks(step) {
             framing.push(Bytes::copy_from_slice(piece), &mut out)?;
         }
-        if framing.state != FramingState::Trailers {
-            return Err(FramingError::Ended);
-        }
+        framing.finish()?;
         Ok(out.into())
     }
 
@@ -231,6 +280,7 @@ mod tests {
             }
             prop_assert_eq!(payload, chunks.concat());
             prop_assert_eq!(rest, b"x-amz-checksum-crc32:AAAAAA==\r\n\r\n");
+            prop_assert_eq!(run(ChunkMode::Decoded, &wire, step).unwrap().concat(), chunks.concat());
             prop_assert_eq!(run(ChunkMode::Signed, &wire, step).unwrap().concat(), wire);
         }
     }

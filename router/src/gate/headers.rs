@@ -28,6 +28,7 @@ const KNOWN: &[&str] = &[
     "x-amz-checksum-xxhash128",
     "x-amz-checksum-xxhash3",
     "x-amz-checksum-xxhash64",
+    "x-amz-confirm-remove-self-bucket-access",
     "x-amz-content-sha256",
     "x-amz-copy-source",
     "x-amz-copy-source-if-match",
@@ -51,6 +52,7 @@ const KNOWN: &[&str] = &[
     "x-amz-if-match-size",
     "x-amz-max-parts",
     "x-amz-metadata-directive",
+    "x-amz-mfa",
     "x-amz-mp-object-size",
     "x-amz-object-attributes",
     "x-amz-object-lock-legal-hold",
@@ -69,6 +71,7 @@ const KNOWN: &[&str] = &[
     "x-amz-server-side-encryption-customer-algorithm",
     "x-amz-server-side-encryption-customer-key",
     "x-amz-server-side-encryption-customer-key-md5",
+    "x-amz-skip-destination-validation",
     "x-amz-source-expected-bucket-owner",
     "x-amz-storage-class",
     "x-amz-tagging",
@@ -78,6 +81,17 @@ const KNOWN: &[&str] = &[
     "x-amz-transition-default-minimum-object-size",
     "x-amz-user-agent",
     "x-amz-website-redirect-location",
+];
+
+/// Known headers that describe the client or the transfer, and not what the request asks for.
+const DESCRIPTIVE: &[&str] = &[
+    "x-amz-api-version",
+    "x-amz-cf-id",
+    "x-amz-content-sha256",
+    "x-amz-date",
+    "x-amz-id-2",
+    "x-amz-te",
+    "x-amz-user-agent",
 ];
 
 /// Headers that may only ask for what is always true: the accepted values, and the error for
@@ -137,6 +151,15 @@ pub fn check(method: &Method, headers: &HeaderMap) -> Result<u64, Error> {
         }
     }
     Ok(ignored)
+}
+
+/// Whether a header, named in lower case, changes what a request does or gets it refused.
+pub fn has_effect(name: &str) -> bool {
+    let Some(rest) = name.strip_prefix("x-amz-") else { return false };
+    let is_known = KNOWN.contains(&name) || FIXED_VALUES.iter().any(|(known, ..)| *known == name);
+    let is_binding = BINDING.iter().any(|binding| rest.starts_with(binding));
+
+    (is_known || is_binding || rest.starts_with("meta-")) && !DESCRIPTIVE.contains(&name)
 }
 
 fn unsupported_value(name: &str, values: &[&str], code: Code) -> Error {
@@ -205,6 +228,16 @@ mod tests {
             let error = check(&Method::PUT, &headers(&[(name, value)])).err();
             assert_eq!(error.as_ref().map(Error::code), expected, "{name}: {value}");
         }
+    }
+
+    #[test]
+    fn standard_headers_are_not_counted_as_unknown() {
+        let names = [
+            "x-amz-confirm-remove-self-bucket-access",
+            "x-amz-mfa",
+            "x-amz-skip-destination-validation",
+        ];
+        assert_eq!(check(&Method::PUT, &headers(&names.map(|name| (name, "x")))).unwrap(), 0);
     }
 
     #[test]

@@ -4,8 +4,7 @@
 use http::HeaderMap;
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, HeaderName, HeaderValue};
 
-use super::{authorization, table};
-use crate::auth;
+use super::{authorization, chunked, table};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::limits;
@@ -49,7 +48,7 @@ pub fn check(
         (None, false, false) => Ok(Vec::new()),
         (Some(value), false, false) => check_header(value, headers),
         (None, true, false) => check_presigned(query, headers),
-        (None, false, true) => check_v2(operation, query).map(|()| Vec::new()),
+        (None, false, true) => check_v2(operation, query, headers).map(|()| Vec::new()),
         _ => Err(Error::with(
             Code::InvalidArgument,
             "Only one auth mechanism allowed; only the X-Amz-Algorithm query parameter, Signature query string \
@@ -84,6 +83,12 @@ fn check_presigned(query: &Query, headers: &HeaderMap) -> Result<Vec<HeaderName>
     let signed = query.get("X-Amz-SignedHeaders");
     let signed =
         signed.ok_or_else(|| malformed("X-Amz-SignedHeaders is missing; sign a new URL."))?;
+    let required = ["X-Amz-Algorithm", "X-Amz-Credential", "X-Amz-Date", "X-Amz-Signature"];
+    if !required.iter().all(|name| query.has(name)) {
+        return Err(malformed(
+            "A presigned URL needs X-Amz-Algorithm, X-Amz-Credential, X-Amz-Date and X-Amz-Signature.",
+        ));
+    }
     let expires = query.get("X-Amz-Expires").and_then(|text| text.parse::<i64>().ok());
     match expires {
         // It expired when it was signed, or before.
@@ -167,7 +172,17 @@ fn unsigned(name: &str) -> Error {
     .detail("HeadersNotSigned", name)
 }
 
-fn check_v2(operation: Operation, query: &Query) -> Result<(), Error> {
+fn check_v2(operation: Operation, query: &Query, headers: &HeaderMap) -> Result<(), Error> {
+    if !["AWSAccessKeyId", "Expires", "Signature"].iter().all(|name| query.has(name)) {
+        let message = "A SigV2 presigned URL needs AWSAccessKeyId, Expires and Signature.";
+        return Err(Error::with(Code::AccessDenied, message));
+    }
+
+    if chunked::is_signed(headers) {
+        let message = "Signed chunks cannot be verified with SigV2; sign the request with SigV4.";
+        return Err(Error::with(Code::SignatureDoesNotMatch, message));
+    }
+
     let has_effect = |name: &str| !table::is_ignored(operation, name) && !table::copied_by_v2(name);
     let unsigned = |name: &str| !V2_NAMES.contains(&name) && has_effect(name);
     if let Some((name, _)) = query.iter().find(|(name, _)| unsigned(name)) {
@@ -186,22 +201,51 @@ fn check_v2(operation: Operation, query: &Query) -> Result<(), Error> {
 /// Turns query parameters back into the headers that a presigner made them from; the signature
 /// covers them there. Checksums are left out, as S3 does: a presigner has no body, so they are
 /// those of nothing.
-pub fn unhoist(query: &Query, headers: &mut HeaderMap) {
-    // Of what SigV2 copies there, only the token is not sent as a header too.
-    let (is_v4, is_v2) = (query.has("X-Amz-Signature"), query.has("Signature"));
-    let was_header = |name: &str| is_v4 && table::hoisted(name) || is_v2 && name == auth::TOKEN;
-    for (name, value) in query.iter().filter(|(name, _)| was_header(name)) {
+pub fn unhoist(query: &Query, headers: &mut HeaderMap) -> Result<(), Error> {
+    if !query.has("X-Amz-Signature") {
+        return Ok(());
+    }
+
+    for (name, value) in query.iter().filter(|(name, _)| table::hoisted(name)) {
         let name = name.to_ascii_lowercase();
         let of_nothing = name == "x-amz-sdk-checksum-algorithm"
             || (name.starts_with("x-amz-checksum-") && name != "x-amz-checksum-mode");
         if of_nothing {
             continue;
         }
-        let parsed = (HeaderName::try_from(name), HeaderValue::try_from(value));
-        if let (Ok(name), Ok(value)) = parsed {
-            headers.entry(name).or_insert(value);
+
+        let (header, value) = as_header(&name, value)?;
+        if name.starts_with("x-amz-") {
+            headers.entry(header).or_insert(value);
+        } else {
+            // This header can be sent unsigned, and must not replace the signed condition.
+            headers.insert(header, value);
         }
     }
+
+    Ok(())
+}
+
+/// The same for SigV2, which signs them as headers. A parameter that was added to the URL later
+/// therefore fails the signature check, unless it has no effect.
+pub fn unhoist_v2(query: &Query, headers: &mut HeaderMap) -> Result<(), Error> {
+    if !query.has("Signature") {
+        return Ok(());
+    }
+
+    for (name, value) in query.iter() {
+        if super::headers::has_effect(&name.to_ascii_lowercase()) {
+            let (header, value) = as_header(name, value)?;
+            headers.entry(header).or_insert(value);
+        }
+    }
+
+    Ok(())
+}
+
+fn as_header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), Error> {
+    let header = HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
+    header.ok_or_else(|| Error::argument("query", format!("{name:?} cannot be a header")))
 }
 
 #[cfg(test)]
@@ -211,6 +255,9 @@ mod tests {
 
     const V4: &str = "AWS4-HMAC-SHA256 Credential=A/20260101/us-east-1/s3/aws4_request, \
                       SignedHeaders=host;x-amz-date, Signature=0";
+
+    const PRESIGNED: &str = "X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=A&X-Amz-Date=1&\
+                             X-Amz-SignedHeaders=host&X-Amz-Signature=0";
 
     const HOST: (&str, &str) = ("host", "localhost");
 
@@ -248,10 +295,7 @@ mod tests {
 
     #[test]
     fn an_unsigned_copy_source_on_a_presigned_put_is_refused() {
-        let query = Query::parse(
-            "X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-SignedHeaders=host&X-Amz-Expires=60&X-Amz-Signature=0",
-        )
-        .unwrap();
+        let query = Query::parse(&format!("{PRESIGNED}&X-Amz-Expires=60")).unwrap();
         assert!(check(Operation::PutObject, &query, &headers(&[HOST])).is_ok());
         let copies = headers(&[HOST, ("x-amz-copy-source", "b/k")]);
         let error = check(Operation::CopyObject, &query, &copies).unwrap_err();
@@ -288,8 +332,7 @@ mod tests {
             ("-1", false),
             ("x", false),
         ] {
-            let text =
-                format!("X-Amz-SignedHeaders=host&X-Amz-Expires={expires}&X-Amz-Signature=0");
+            let text = format!("{PRESIGNED}&X-Amz-Expires={expires}");
             let query = Query::parse(&text).unwrap();
             assert_eq!(
                 check(Operation::GetObject, &query, &headers(&[HOST])).is_ok(),
@@ -313,7 +356,7 @@ mod tests {
             Query::parse("X-Amz-Signature=0&x-amz-meta-A=b&x-amz-checksum-mode=ENABLED&x-amz-checksum-crc32=AAAAAA%3D%3D\
              &x-amz-sdk-checksum-algorithm=CRC32&x-amz-object-annotation-directive=EXCLUDE").unwrap();
         let mut headers = headers(&[]);
-        unhoist(&query, &mut headers);
+        unhoist(&query, &mut headers).unwrap();
         assert_eq!(headers.get("x-amz-meta-a").unwrap(), "b");
         assert_eq!(headers.get("x-amz-checksum-mode").unwrap(), "ENABLED");
         assert_eq!(headers.get("x-amz-object-annotation-directive").unwrap(), "EXCLUDE");

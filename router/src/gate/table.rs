@@ -300,8 +300,8 @@ fn begins_with(name: &str, start: &str) -> bool {
     name.get(..start.len()).is_some_and(|own| own.eq_ignore_ascii_case(start))
 }
 
-/// Whether a parameter is a header that presigners of SigV2 copy into the query. It has no effect
-/// there: the client sends the header too, and the signature covers that.
+/// Whether a parameter is a header that presigners of SigV2 copy into the query. The signature
+/// covers the header, which the gate restores if it begins with `x-amz-` and was not sent.
 pub fn copied_by_v2(name: &str) -> bool {
     let lower = name.to_ascii_lowercase();
     lower.starts_with("x-amz-") || ["content-md5", "content-type"].contains(&lower.as_str())
@@ -311,6 +311,8 @@ pub fn copied_by_v2(name: &str) -> bool {
 /// gate moves it back.
 pub fn hoisted(name: &str) -> bool {
     const NAMES: &[&str] = &[
+        "if-match",
+        "if-none-match",
         "x-amz-acl",
         "x-amz-checksum-algorithm",
         "x-amz-checksum-crc32",

@@ -88,9 +88,9 @@ fn archives_small(call: &Call) -> Result<bool, Error> {
     match call.header(SMALLEST_TRANSITION) {
         None | Some(NO_SMALL_ONES) => Ok(false),
         Some(SMALL_ONES_TO_ARCHIVES) => Ok(true),
-        Some(_) => Err(Error::argument(
-            SMALLEST_TRANSITION,
-            format!("must be {NO_SMALL_ONES} or {SMALL_ONES_TO_ARCHIVES}"),
+        Some(_) => Err(Error::with(
+            Code::InvalidRequest,
+            format!("{SMALLEST_TRANSITION} must be {NO_SMALL_ONES} or {SMALL_ONES_TO_ARCHIVES}"),
         )),
     }
 }
@@ -337,15 +337,7 @@ fn filter(
         Some(Ok(size)) => Ok(Some(size)),
         Some(Err(_)) => Err(invalid("An object size in a filter must not be negative.")),
     };
-    let all = match filter.and {
-        Some(and) => and,
-        None => dto::LifecycleRuleAndOperator {
-            object_size_greater_than: filter.object_size_greater_than,
-            object_size_less_than: filter.object_size_less_than,
-            prefix: filter.prefix,
-            tags: filter.tag.map(|tag| vec![tag]),
-        },
-    };
+    let all = conditions(filter)?;
     let found = LifecycleFilter {
         prefix: all.prefix,
         tags: tags::of_xml(all.tags.unwrap_or_default(), Tagged::Object)?,
@@ -360,6 +352,46 @@ fn filter(
         )),
         _ => Ok(found),
     }
+}
+
+/// The conditions within `And` and beside it. Some clients always send an empty `And`, `Prefix` or `Tag`.
+/// A rule that lost a condition would expire more objects than it names.
+fn conditions(filter: dto::LifecycleRuleFilter) -> Result<dto::LifecycleRuleAndOperator, Error> {
+    fn only<T: PartialEq>(within: Option<T>, beside: Option<T>) -> Result<Option<T>, Error> {
+        if within.is_some() && beside.is_some() && within != beside {
+            return Err(malformed());
+        }
+
+        Ok(within.or(beside))
+    }
+
+    fn is_blank(tag: &dto::Tag) -> bool {
+        [&tag.key, &tag.value].iter().all(|text| text.as_deref().is_none_or(str::is_empty))
+    }
+
+    let has_and = filter.and.is_some();
+    let and = filter.and.unwrap_or_default();
+    let prefix = match (and.prefix, filter.prefix) {
+        (Some(empty), Some(prefix)) | (Some(prefix), Some(empty)) if empty.is_empty() => {
+            Some(prefix)
+        }
+        (within, beside) => only(within, beside)?,
+    };
+
+    let mut tags = and.tags.unwrap_or_default();
+    let adds_nothing = |tag: &dto::Tag| tags.contains(tag) || has_and && is_blank(tag);
+    let beside = filter.tag.filter(|tag| !adds_nothing(tag));
+    tags.extend(beside);
+
+    Ok(dto::LifecycleRuleAndOperator {
+        object_size_greater_than: only(
+            and.object_size_greater_than,
+            filter.object_size_greater_than,
+        )?,
+        object_size_less_than: only(and.object_size_less_than, filter.object_size_less_than)?,
+        prefix,
+        tags: Some(tags),
+    })
 }
 
 fn shown(rule: LifecycleRule) -> dto::LifecycleRule {

@@ -70,7 +70,9 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         // Once every shard knows the change, whatever changes from now on is reported.
         bucket_policy::set_access(ctx, &call, set).await?;
     }
-    if let Some(webhooks) = &ctx.settings.webhooks {
+    let skip = call.header("x-amz-skip-destination-validation");
+    let sends_test_event = !skip.is_some_and(|skip| skip.eq_ignore_ascii_case("true"));
+    if sends_test_event && let Some(webhooks) = &ctx.settings.webhooks {
         let names = new.iter().map(|rule| rule.webhook.as_str());
         webhooks.greet(names.collect(), &bucket, &call.id).await;
     }

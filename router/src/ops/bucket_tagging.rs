@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::reply::{self, Reply};
-use crate::tags::{self, Tagged};
+use crate::tags::{self, Tagged, Tagging};
 use crate::{access, audit, commit};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
@@ -26,8 +26,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             return reply::xml(&dto::GetBucketTaggingOutput { tag_set: tags::to_xml(tags) });
         }
         Operation::PutBucketTagging => {
-            let tagging: dto::Tagging = xml::required(ctx, &mut call).await?;
-            tags::of_xml(tagging.tag_set, Tagged::Bucket)?
+            let Tagging(tag_set) = xml::required(ctx, &mut call).await?;
+            tags::of_xml(tag_set, Tagged::Bucket)?
         }
         // `s3.rs` sends no other operation but the deletion here.
         _ => Vec::new(),

@@ -8,6 +8,7 @@ use vaultaire_proto::response::PutOutcome;
 use vaultaire_proto::row::{Bucket, Upload, UploadPart};
 use vaultaire_proto::{ETag, ObjectKey, Operation, Response};
 
+use crate::body::part_list::PartList;
 use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::checksum::ChecksumFields;
@@ -18,7 +19,7 @@ use crate::error::map::unexpected;
 use crate::lookup::Manifest;
 use crate::ops::put_object::describe_version;
 use crate::reply::Reply;
-use crate::{access, checksum, condition, encryption, limits, lookup};
+use crate::{access, checksum, condition, encryption, lifecycle, limits, lookup};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -31,10 +32,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let scope = scope(&call)?;
     // S3 has one error for a missing body, a missing list and an empty list.
     let request = checksum::unnamed_in_xml(&xml::bytes(ctx, &mut call).await?);
-    let request: dto::CompletedMultipartUpload = xml::parse(request.as_bytes())?;
-    let listed = request.parts.filter(|parts| !parts.is_empty());
-    let listed = listed.ok_or_else(|| Error::new(Code::MalformedXML))?;
-    if listed.len() > usize::from(limits::PART_NUMBER_MAX) {
+    let PartList(listed) = xml::parse(request.as_bytes())?;
+    if listed.is_empty() || listed.len() > usize::from(limits::PART_NUMBER_MAX) {
         return Err(Error::new(Code::MalformedXML));
     }
     let page = (0, usize::from(limits::PART_NUMBER_MAX));
@@ -85,6 +84,10 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     )?;
     describe_version(&mut answer, &put);
     encryption::describe(answer.headers_mut(), &call.headers, encryption);
+    if let Some(attributes) = &attributes {
+        lifecycle::describe_write(ctx, (&bucket, &key), &put, attributes, &mut answer).await;
+    }
+
     Ok(answer)
 }
 

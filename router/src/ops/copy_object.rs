@@ -11,7 +11,7 @@ use vaultaire_proto::object::{
     Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, Sealing, Version,
 };
 use vaultaire_proto::response::PutOutcome;
-use vaultaire_proto::row::named_key;
+use vaultaire_proto::row::{Versioning, named_key};
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::pipeline::compress::CONTENT_BYTES_MIN;
 
@@ -23,8 +23,10 @@ use crate::copy::{self, CopySource};
 use crate::error::Error;
 use crate::new_version::{NewVersion, Source};
 use crate::ops::put_object::{self, StoredObject, WrittenVersion, describe_version};
-use crate::reply::Reply;
-use crate::{access, acl, attributes, checksum, condition, encryption, http_date};
+use crate::reply::{self, Reply};
+use crate::{
+    access, acl, attributes, checksum, condition, encryption, headers, http_date, lifecycle,
+};
 
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -36,7 +38,8 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     let NewOwner { owner, acl } = acl::of_new(ctx, &call, &bucket).await?;
     attributes.guards.acl = acl;
     let mut version =
-        NewVersion::decide(ctx, (&bucket, &key), attributes, Source::Request(&call)).await?;
+        NewVersion::decide(ctx, (&bucket, &key), attributes.clone(), Source::Request(&call))
+            .await?;
     in_place::refuse_no_change(&call, &source, &version)?;
 
     let replaced = in_place::replace_metadata(ctx, &call, &source, (&version, owner), &condition);
@@ -53,7 +56,13 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     let mut answer =
         checksum::named_in_xml(&describe(&put), put.checksum.as_ref().map(|sum| sum.algorithm))?;
     describe_version(&mut answer, &put);
+    // Unlike PutObject, a copy names a null version.
+    if put.null && bucket.versioning != Versioning::Off {
+        reply::set_header(&mut answer, headers::VERSION_ID, "null");
+    }
+
     source.describe(&mut answer);
+    lifecycle::describe_write(ctx, (&bucket, &key), &put, &attributes, &mut answer).await;
     encryption::describe(answer.headers_mut(), &call.headers, encryption.as_ref());
     Ok(answer)
 }

@@ -7,8 +7,8 @@ use s3s::dto;
 use s3s::xml::{DeError, DeResult, Deserialize, Deserializer};
 use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::object::guards::Acl;
-use vaultaire_proto::row::BucketPhase;
 use vaultaire_proto::row::rules::{BucketRules, ObjectLock, ObjectOwnership};
+use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{Operation, Rejection, Response, UserId};
 
@@ -44,7 +44,7 @@ impl<'xml> Deserialize<'xml> for Configuration {
                 match name {
                     b"LocationConstraint" => configuration.region = xml.content()?,
                     b"Tags" => configuration.tags = xml.list_content("Tag")?,
-                    // These are for directory buckets.
+                    // These are for directory buckets, and are refused unless they are empty.
                     b"Location" => drop(xml.content::<dto::LocationInfo>()?),
                     b"Bucket" => drop(xml.content::<dto::BucketInfo>()?),
                     _ => return Err(DeError::UnexpectedTagName),
@@ -77,7 +77,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let acl = acl_of(ctx, &call, owner, &rules).await?;
     let is_ruled = acl.is_some() || has_effect(ctx, &rules).await?;
     let rules = is_ruled.then_some((rules, acl));
-    let new = NewBucket { name: name.clone(), owner, region: region.clone(), tags, rules };
+    let new =
+        NewBucket { name: name.clone(), owner, region: region.clone(), tags: tags.clone(), rules };
     let create = audit::of_bucket(ctx, &call, Operation::CreateBucket(new)).await?;
     let response =
         commit::commit(ctx, vaultaire_proto::GroupId::CONTROL, call.request_id(), create).await?;
@@ -86,7 +87,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         Response::Rejected(Rejection::BucketAlreadyOwnedByYou) => {
             let bucket = access::reload(ctx, &name, Wanted::of(&call)).await?;
             let is_lenient = region == US_EAST_1 && bucket.region == US_EAST_1;
-            (bucket, is_lenient)
+            let is_allowed = is_lenient && has_tags(ctx, &bucket, &tags).await?;
+            (bucket, is_allowed)
         }
         Response::Rejected(rejection) => {
             return Err(Error::from(rejection).detail("BucketName", name.as_str()));
@@ -104,6 +106,20 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let mut answer = reply::empty(StatusCode::OK);
     reply::set_header(&mut answer, LOCATION, format!("/{name}"));
     Ok(answer)
+}
+
+/// Creating a bucket again does not tag it, so it must not succeed with new tags.
+async fn has_tags(
+    ctx: &Context,
+    bucket: &Bucket,
+    tags: &[(String, String)],
+) -> Result<bool, Error> {
+    if tags.is_empty() {
+        return Ok(true);
+    }
+
+    let stored = access::rules::extras(ctx, bucket.id).await?.tags;
+    Ok(tags.iter().all(|tag| stored.contains(tag)))
 }
 
 /// Whether the rules of a new bucket have to be stored.

@@ -6,10 +6,11 @@ use crate::access;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::ops::put_object_tagging;
-use crate::reply::{self, Reply};
+use crate::reply::Reply;
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
-    put_object_tagging::set(ctx, &call, &bucket, Vec::new()).await?;
-    Ok(reply::empty(StatusCode::NO_CONTENT))
+    let mut answer = put_object_tagging::set(ctx, &call, &bucket, Vec::new()).await?;
+    *answer.status_mut() = StatusCode::NO_CONTENT;
+    Ok(answer)
 }

@@ -42,6 +42,9 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let (is_so, other) = match call.operation {
         Operation::PutBucketRequestPayment => {
             let asked: dto::RequestPaymentConfiguration = xml::required(ctx, &mut call).await?;
+            if ![dto::Payer::BUCKET_OWNER, dto::Payer::REQUESTER].contains(&asked.payer.as_str()) {
+                return Err(Error::new(Code::MalformedXML));
+            }
             let is_so = asked.payer.as_str() == dto::Payer::BUCKET_OWNER;
             (is_so, "Requester Pays is not supported; send BucketOwner.")
         }

@@ -1,16 +1,21 @@
 //! GetBucketLocation. us-east-1 is the region without a name, as at AWS.
 
-use s3s::dto;
-
 use crate::access;
 use crate::call::{Call, Context};
 use crate::error::Error;
+use crate::markup::{Markup, NAMESPACE};
 use crate::reply::{self, Reply};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
-    let named = Some(bucket.region).filter(|region| region != "us-east-1");
-    reply::xml(&dto::GetBucketLocationOutput {
-        location_constraint: named.map(dto::BucketLocationConstraint::from),
-    })
+
+    // Scripts match this short document as text, so it has AWS's exact form.
+    let mut xml = Markup::new();
+    if bucket.region == "us-east-1" {
+        xml.verbatim(&format!("<LocationConstraint xmlns=\"{NAMESPACE}\"/>"));
+    } else {
+        xml.open_root("LocationConstraint").text(&bucket.region).close("LocationConstraint");
+    }
+
+    Ok(reply::raw_xml(xml.finish()))
 }

@@ -87,9 +87,7 @@ fn write_parts(
     let truncated = page.len() < rest.len();
     xml.open("ObjectParts").element("PartsCount", &parts.len().to_string());
     xml.element("PartNumberMarker", &marker.to_string());
-    if let Some(last) = page.last().filter(|_| truncated) {
-        xml.element("NextPartNumberMarker", &last.number.to_string());
-    }
+    xml.element("NextPartNumberMarker", &page.last().map_or(0, |last| last.number).to_string());
     xml.element("MaxParts", &limit.to_string())
         .element("IsTruncated", if truncated { "true" } else { "false" });
     for part in page {

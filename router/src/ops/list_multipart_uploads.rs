@@ -42,7 +42,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         };
         uploads.push(line(listed, encoding, owner));
     }
-    let (next_key, last) = listing::next(&page, |listed| &listed.key);
+    let (next_key, last) = next(&page);
     reply::xml(&dto::ListMultipartUploadsOutput {
         bucket: Some(bucket.name.as_str().to_owned()),
         common_prefixes: listing::prefixes(&page, encoding),
@@ -51,13 +51,23 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         is_truncated: Some(page.truncated),
         key_marker: Some(encoding.name(&key_marker)),
         max_uploads: listing::int(limit),
-        next_key_marker: next_key.map(|key| encoding.name(&key)),
-        next_upload_id_marker: last.map(|listed| listed.id.to_string()),
+        next_key_marker: Some(encoding.name(&next_key.unwrap_or_default())),
+        next_upload_id_marker: Some(last.map(|listed| listed.id.to_string()).unwrap_or_default()),
         prefix: Some(encoding.name(&prefix)),
         request_charged: None,
         upload_id_marker: Some(marker_text.unwrap_or_default().to_owned()),
         uploads: Some(uploads),
     })
+}
+
+/// Unlike in other listings, AWS sends the markers on the last page too.
+fn next(page: &ListPage<ListedUpload>) -> (Option<String>, Option<&ListedUpload>) {
+    if page.truncated {
+        return listing::next(page, |listed| &listed.key);
+    }
+
+    let last = listing::entries(page).last();
+    (last.map(|listed| listed.key.as_str().to_owned()), last)
 }
 
 /// Reads one page. A page of limit 0 is not truncated.

@@ -7,6 +7,7 @@ use vaultaire_proto::row::Bucket;
 
 use crate::call::{Call, Context};
 use crate::error::Error;
+use crate::headers::BUCKET_REGION;
 use crate::listing::{self, Encoding};
 use crate::reply::{self, Reply};
 use crate::{access, archive, limits};
@@ -28,7 +29,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let contents: Vec<_> = contents.collect();
     // Without a delimiter S3 sends no marker, and clients use the last key.
     let next = listing::next(&page, |entry| &entry.key).0.filter(|_| !delimiter.is_empty());
-    reply::xml(&dto::ListObjectsOutput {
+    let mut answer = reply::xml(&dto::ListObjectsOutput {
         name: Some(bucket.name.as_str().to_owned()),
         // S3 does not encode the prefix here, and clients expect that.
         prefix: Some(prefix),
@@ -41,7 +42,10 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         next_marker: next.map(|next| encoding.name(&next)),
         encoding_type: encoding.echo(),
         request_charged: None,
-    })
+    })?;
+
+    reply::set_header(&mut answer, BUCKET_REGION, bucket.region);
+    Ok(answer)
 }
 
 /// The catalog's query for a page.

@@ -4,6 +4,7 @@ use s3s::dto;
 
 use crate::call::{Call, Context};
 use crate::error::Error;
+use crate::headers::BUCKET_REGION;
 use crate::listing::{self, Encoding};
 use crate::ops::list_objects::{list_query, page};
 use crate::reply::{self, Reply};
@@ -38,7 +39,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     });
     let contents: Vec<_> = contents.collect();
     let (next, _) = listing::next(&page, |entry| &entry.key);
-    reply::xml(&dto::ListObjectsV2Output {
+    let mut answer = reply::xml(&dto::ListObjectsV2Output {
         name: Some(bucket.name.as_str().to_owned()),
         prefix: Some(encoding.name(&prefix)),
         max_keys: listing::int(limit),
@@ -52,5 +53,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         encoding_type: encoding.echo(),
         start_after: start_after.map(|key| encoding.name(&key)),
         request_charged: None,
-    })
+    })?;
+
+    reply::set_header(&mut answer, BUCKET_REGION, bucket.region);
+    Ok(answer)
 }

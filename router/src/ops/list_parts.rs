@@ -26,7 +26,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let truncated = parts.len() > limit && limit > 0;
     parts.truncate(limit);
     let owner = listing::owner(ctx, upload.owner).await?;
-    let next = parts.last().filter(|_| truncated).map(|last| i32::from(last.part.number));
+    // AWS sends the marker on the last page too, and minio-java requires it.
+    let next = parts.last().map_or(0, |last| i32::from(last.part.number));
     let algorithm = upload.checksum.map(|(algorithm, _)| algorithm);
     let encryption = upload.attributes.guards.encryption.as_ref();
     let shown = algorithm.filter(|_| encryption::may_see_checksums(ctx, &call, encryption));
@@ -47,7 +48,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         is_truncated: Some(truncated),
         key: Some(key.as_str().to_owned()),
         max_parts: listing::int(limit),
-        next_part_number_marker: next,
+        next_part_number_marker: Some(next),
         owner: Some(owner),
         part_number_marker: Some(i32::from(after)),
         parts: Some(parts.iter().map(|part| line(part, shown)).collect()),

@@ -3,12 +3,12 @@
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
-use http::header::{ETAG, HeaderMap, HeaderName, HeaderValue, LOCATION};
+use http::header::{ETAG, HeaderMap, HeaderName, HeaderValue, InvalidHeaderValue, LOCATION};
 use http::request::Parts;
 use http::{Method, StatusCode, Uri};
 use http_body::Frame;
 use http_body_util::StreamBody;
-use s3s::{Body, StdError, dto};
+use s3s::{Body, StdError};
 use vaultaire_proto::response::PutOutcome;
 
 use crate::access::facts;
@@ -26,7 +26,7 @@ use crate::gate::{self, ParsedRequest};
 use crate::markup::Markup;
 use crate::ops::put_object;
 use crate::reply::{self, Reply};
-use crate::tags::{self, Tagged};
+use crate::tags::{self, Tagged, Tagging};
 use crate::{access, attributes, headers, limits};
 
 /// Fields of S3's own that say something about the object.
@@ -127,7 +127,7 @@ fn asked(fields: &FormFields) -> Result<HeaderMap, Error> {
         if !amz && !attributes::CONTENT_HEADERS.contains(&name) {
             continue;
         }
-        let pair = (HeaderName::try_from(name), HeaderValue::from_bytes(value.as_bytes()));
+        let pair = (HeaderName::try_from(name), header_value(name, value));
         let (Ok(header), Ok(value)) = pair else {
             return Err(Error::with(
                 Code::InvalidArgument,
@@ -150,8 +150,8 @@ fn asked(fields: &FormFields) -> Result<HeaderMap, Error> {
     }
     gate::headers::check(&Method::POST, &checked)?;
     if let Some(tagging) = fields.get("tagging") {
-        let tagging: dto::Tagging = xml::parse(tagging.as_bytes())?;
-        let pairs: Vec<String> = tags::of_xml(tagging.tag_set, Tagged::Object)?
+        let Tagging(tag_set) = xml::parse_request(tagging.as_bytes())?;
+        let pairs: Vec<String> = tags::of_xml(tag_set, Tagged::Object)?
             .iter()
             .map(|(key, value)| {
                 format!("{}={}", attributes::url_encode(key), attributes::url_encode(value))
@@ -162,6 +162,14 @@ fn asked(fields: &FormFields) -> Result<HeaderMap, Error> {
         }
     }
     Ok(kept)
+}
+
+/// Metadata from a text area has line breaks. As at AWS, it is returned as an encoded word.
+fn header_value(name: &str, value: &str) -> Result<HeaderValue, InvalidHeaderValue> {
+    match HeaderValue::try_from(value) {
+        Err(_) if name.starts_with("x-amz-meta-") => headers::encoded_word(value).try_into(),
+        outcome => outcome,
+    }
 }
 
 /// The file as a body that fails if it is shorter or longer than the policy allows.

@@ -27,7 +27,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let versioning = match asked.status.as_ref().map(dto::BucketVersioningStatus::as_str) {
         Some(dto::BucketVersioningStatus::ENABLED) => Versioning::Enabled,
         Some(dto::BucketVersioningStatus::SUSPENDED) => Versioning::Suspended,
-        Some(_) | None => {
+        None => return Err(Error::new(Code::IllegalVersioningConfigurationException)),
+        Some(_) => {
             return Err(Error::with(Code::MalformedXML, "Status must be Enabled or Suspended."));
         }
     };

@@ -19,13 +19,20 @@ use crate::error::Error;
 use crate::error::map::unexpected;
 use crate::new_version::{NewVersion, Source};
 use crate::reply::{self, Reply};
-use crate::{access, attributes, checksum, condition, encryption, extraction, headers};
+use crate::{access, attributes, checksum, condition, encryption, extraction, headers, lifecycle};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let stored = put(ctx, &mut call, &bucket).await?;
     let mut answer = reply::empty(StatusCode::OK);
     stored.describe(&mut answer, &call.headers);
+
+    if lifecycle::has_rules(&bucket) {
+        let object = (&bucket, call.object_key()?);
+        let attributes = attributes::of_any_class(&call.headers)?;
+        lifecycle::describe_write(ctx, object, &stored.put, &attributes, &mut answer).await;
+    }
+
     Ok(answer)
 }
 

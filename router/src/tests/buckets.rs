@@ -162,12 +162,12 @@ async fn a_bucket_is_in_the_region_that_its_maker_names() {
     make.clone().await.expect(200);
     make.await.refused(409, "BucketAlreadyOwnedByYou");
     world.put("/photos").await.refused(409, "BucketAlreadyOwnedByYou");
-    for (bucket, region, location) in
-        [("photos", "eu-central-1", "eu-central-1"), ("home", "us-east-1", "")]
-    {
+    for (bucket, region, end) in [
+        ("photos", "eu-central-1", ">eu-central-1</LocationConstraint>"),
+        ("home", "us-east-1", "\"/>"),
+    ] {
         let response = world.get(&format!("/{bucket}?location")).await.expect(200);
-        let end = format!(">{location}</LocationConstraint>");
-        assert!(response.text().ends_with(&end), "{}", response.text());
+        assert!(response.text().ends_with(end), "{}", response.text());
         let key = format!("/{bucket}/k");
         for response in [
             world.head(&format!("/{bucket}")).await.expect(200),

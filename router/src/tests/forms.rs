@@ -149,3 +149,32 @@ async fn forms_are_refused_for_what_is_wrong_with_them() {
     post(&world, &unsigned, "hello").await.refused(400, "InvalidArgument");
     assert!(world.get("/photos").await.expect(200).tags("Key").is_empty());
 }
+
+#[tokio::test]
+async fn metadata_with_a_line_break_is_kept_as_an_encoded_word() {
+    let world = World::with_bucket("photos").await;
+    let policy = policy(&format!(r#"{CONDITIONS}, ["starts-with", "$x-amz-meta-note", ""]"#));
+    let fields = [v2(&world.ann, &policy), pairs(&[("key", "f"), ("x-amz-meta-note", "a\nb")])];
+
+    post(&world, &fields.concat(), "hello").await.expect(204);
+    assert_eq!(world.head("/photos/f").await.header("x-amz-meta-note"), "=?UTF-8?B?YQpi?=");
+}
+
+#[tokio::test]
+async fn a_form_that_proves_nothing_is_denied() {
+    let world = World::with_bucket("photos").await;
+    let signed = policy(CONDITIONS);
+
+    let forged = pairs(&[("AWSAccessKeyId", "AKANN"), ("policy", &signed), ("signature", "AA==")]);
+    let response = post(&world, &forged, "hello").await.refused(403, "SignatureDoesNotMatch");
+    assert_eq!(response.tag("StringToSign").unwrap(), signed);
+    assert_eq!(response.tag("SignatureProvided").unwrap(), "AA==");
+
+    for fields in [
+        pairs(&[("policy", &signed)]),
+        v2(&world.ann, &policy(r#"["eq", "key", "f"]"#)),
+        v2(&world.ann, &policy(r#"["content-length-range", "small", "9"]"#)),
+    ] {
+        post(&world, &fields, "hello").await.refused(403, "AccessDenied");
+    }
+}

@@ -18,7 +18,7 @@ fn configuration(rules: &str) -> String {
     )
 }
 
-fn rule(content: &str) -> String {
+pub fn rule(content: &str) -> String {
     configuration(&format!("<Rule><Status>Enabled</Status>{content}</Rule>"))
 }
 
@@ -120,7 +120,7 @@ async fn rules_that_aws_refuses_are_refused_with_its_reason() {
 }
 
 #[tokio::test]
-async fn objects_tell_when_they_expire_once_the_rules_are_active() {
+async fn objects_tell_when_they_expire_unless_the_rules_are_held() {
     let world = World::with_bucket("photos").await;
     let body = rule(
         "<ID>a \"b\"</ID><Filter><Prefix>logs/</Prefix></Filter><Expiration><Date>2031-01-01T00:00:00Z</Date></Expiration>",
@@ -133,17 +133,17 @@ async fn objects_tell_when_they_expire_once_the_rules_are_active() {
         let head = world.head(&format!("/photos/{key}")).await.expect(200);
         head.headers.get("x-amz-expiration").map(|value| value.to_str().unwrap().to_owned())
     };
-    assert_eq!(told("logs/k").await, None);
+    let expected = "expiry-date=\"Wed, 01 Jan 2031 00:00:00 GMT\", rule-id=\"a%20%22b%22\"";
+    assert_eq!(told("logs/k").await.as_deref(), Some(expected));
+    assert_eq!(told("k").await, None);
 
     let query = Query::Bucket(BucketName::parse("photos").unwrap());
     let found = world.catalog.query(query, Consistency::Linearizable).await.unwrap();
     let Answer::Bucket(Some(row)) = found else { panic!("{found:?}") };
-    let (bucket, generation, state) = (row.id, row.generation, LifecycleState::Active);
+    let (bucket, generation, state) = (row.id, row.generation, LifecycleState::Held);
     let change = BucketChange::CheckLifecycle { generation, state };
     let changed = world.control(Operation::ChangeBucket { bucket, change }).await;
     let Response::Bucket(row) = changed else { panic!("{changed:?}") };
     settle_bucket(&*world.catalog, row).await.unwrap();
-    let expected = "expiry-date=\"Wed, 01 Jan 2031 00:00:00 GMT\", rule-id=\"a%20%22b%22\"";
-    assert_eq!(told("logs/k").await.as_deref(), Some(expected));
-    assert_eq!(told("k").await, None);
+    assert_eq!(told("logs/k").await, None);
 }

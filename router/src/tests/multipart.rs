@@ -16,7 +16,7 @@ async fn part(world: &World, key: &str, id: &str, number: u32, body: Bytes) -> T
     world.put(&format!("/photos/{key}?uploadId={id}&partNumber={number}")).body(body).await
 }
 
-fn listed(parts: &[(u32, &str)]) -> String {
+pub fn listed(parts: &[(u32, &str)]) -> String {
     let lines = parts.iter().map(|(number, etag)| {
         format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>")
     });

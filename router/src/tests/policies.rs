@@ -142,15 +142,42 @@ async fn an_unsigned_upload_is_stored_as_its_sender_means_it_or_not_at_all() {
     allow_public_policies(&world).await;
     set(&world, &[statement("Allow", "*", "s3:PutObject", "photos/*")]).await.expect(204);
     world.put("/photos/k").by_nobody().body("plain").await.expect(200);
-    let chunked = world.put("/photos/k").by_nobody().body("5\r\nplain\r\n0\r\n\r\n");
-    for (name, value) in [
-        ("x-amz-content-sha256", "STREAMING-UNSIGNED-PAYLOAD-TRAILER"),
-        ("content-encoding", "aws-chunked"),
-        ("x-amz-decoded-content-length", "5"),
+
+    // These are the headers that boto3 sends over TLS.
+    let chunked = |payload: &str, trailers: &str| {
+        let request = world.put("/photos/k").by_nobody().with_headers(&[
+            ("content-encoding", "aws-chunked"),
+            ("x-amz-decoded-content-length", "5"),
+            ("x-amz-trailer", "x-amz-checksum-crc32"),
+        ]);
+        request.body(format!("{:x}\r\n{payload}\r\n0\r\n{trailers}\r\n", payload.len()))
+    };
+    let trailer = format!("x-amz-checksum-crc32:{}\r\n", super::objects::crc32(b"hello"));
+    let signed_chunks = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD";
+
+    for (request, status, code) in [
+        (chunked("jello", &trailer), 400, "BadDigest"),
+        (chunked("hell", &trailer), 400, "IncompleteBody"),
+        (chunked("hello", ""), 400, "InvalidRequest"),
+        (chunked("hello", &trailer.repeat(100)), 400, "InvalidRequest"),
+        (chunked("hello", &trailer).body("hello"), 400, "IncompleteBody"),
+        (
+            chunked("hello", &trailer).header("x-amz-content-sha256", signed_chunks),
+            403,
+            "AccessDenied",
+        ),
     ] {
-        chunked.clone().header(name, value).await.refused(403, "AccessDenied");
+        request.await.refused(status, code);
     }
     assert_eq!(world.get("/photos/k").await.expect(200).bytes(), "plain");
+
+    let unsigned_chunks = "STREAMING-UNSIGNED-PAYLOAD-TRAILER";
+    chunked("hello", &trailer).header("x-amz-content-sha256", unsigned_chunks).await.expect(200);
+    chunked("hello", &trailer).await.expect(200);
+
+    let stored = world.get("/photos/k").await.expect(200);
+    assert_eq!(stored.bytes(), "hello");
+    assert!(!stored.headers.contains_key("content-encoding"));
 }
 
 #[tokio::test]

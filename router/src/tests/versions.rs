@@ -95,9 +95,7 @@ async fn what_was_there_before_is_the_null_version() {
     let response = world.post("/photos?delete").body(body).await.expect(200);
     assert_eq!(response.tags("DeleteMarker"), ["true"], "{}", response.text());
     world.get("/photos/k?versionId=null").await.refused(404, "NoSuchVersion");
-    for bad in ["<VersioningConfiguration/>", "nonsense"] {
-        world.put("/photos?versioning").body(bad).await.refused(400, "MalformedXML");
-    }
+    world.put("/photos?versioning").body("nonsense").await.refused(400, "MalformedXML");
 }
 
 /// The kinds, keys and version ids of the entries, in the order of the document.
@@ -202,7 +200,7 @@ async fn old_versions_and_markers_keep_a_bucket() {
 #[tokio::test]
 async fn versioning_is_on_or_suspended_and_nothing_else() {
     let world = World::with_bucket("photos").await;
-    for body in ["<VersioningConfiguration/>", &ON.replace("Enabled", "Off"), "<Versioning"] {
+    for body in [ON.replace("Enabled", "Off").as_str(), "<Versioning"] {
         let response = world.put("/photos?versioning").body(body.to_owned()).await;
         response.refused(400, "MalformedXML");
     }

@@ -69,6 +69,9 @@ def website(case):
         ("/app/deep", {}, (302, f"http://{host}/index.html")),
     ):
         equal(visit(path, **headers), expected, f"{path} {headers}")
+    put(here, "404.html", b"", WebsiteRedirectLocation="/docs/")
+    equal(visit("/nothing"), (301, "/docs/"), "an error document that redirects")
+    put(here, "404.html", PAGES["404.html"].encode(), ContentType="text/html")
     lane = case.lane(here)
     for path, title in (("/manual", "lost"), ("/manual/", "docs with script")):
         page = rendered(lane, f"http://{host}{path}")
