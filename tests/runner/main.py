@@ -5,7 +5,7 @@
   tests/run end-to-end [FILTER]  Rust tests of real processes
   tests/run suites [FILTER]      real clients, applications and faults
   tests/run --all                every check of CI
-  tests/run --soak [FILTER]      long fault campaigns, s3-tests and upgrades from real releases
+  tests/run --soak [FILTER]      long fault campaigns, outside S3 suites and upgrades from real releases
 
 The last line is `N passed, N failed, N skipped`. The exit code is 1 if anything failed.
 """

@@ -50,6 +50,14 @@ def test_s3_tests(job):
     job.run(sys.executable, "tests/s3-tests/run", checkout, "--binary", job.server, timeout_s=TIMEOUT_S)
 
 
+def test_localstack(job):
+    checkout = os.environ.get("VAULTAIRE_LOCALSTACK")
+    if not checkout:
+        job.cannot_run("set VAULTAIRE_LOCALSTACK to a checkout of localstack/localstack at commit 8b9a79f0")
+
+    job.run(sys.executable, "tests/localstack/run", checkout, "--binary", job.server, timeout_s=TIMEOUT_S)
+
+
 @pytest.mark.parametrize("name", CAMPAIGNS)
 def test_campaign(job, name):
     job.name = name
