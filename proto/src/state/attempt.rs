@@ -33,10 +33,13 @@ pub(super) fn admit(context: &mut Context<'_>, command: &Command) -> Result<(), 
 
     // First attempts are nearly all requests, and leave no row.
     if attempt.is_retry() {
-        let Attempt { number, signed_at, .. } = attempt;
+        let Attempt { mut number, mut signed_at, .. } = attempt;
         let expires_at = context.now.plus_ms(RETRY_KEPT_MS);
 
+        // The slow retry of another process must not end the protection of this one's.
         if let Some(former) = latest {
+            number = number.max(former.number);
+            signed_at = signed_at.max(former.signed_at);
             context.tables.delete(&key::expiry(former.expires_at, &row_key));
         }
         context.tables.put(key::expiry(expires_at, &row_key), Vec::new());

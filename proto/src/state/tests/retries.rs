@@ -123,6 +123,18 @@ fn only_an_attempt_that_was_signed_before_a_later_one_is_late() {
 }
 
 #[test]
+fn a_slow_retry_of_another_process_admits_no_late_attempt() {
+    let mut shard = Shard::new(Versioning::Off);
+    for (id, signed_at) in [(1, 5000), (2, 3000)] {
+        let retry = put(&mut shard, id, attempt(2, signed_at));
+        assert!(matches!(shard.propose(&retry), Response::Put(_)));
+    }
+
+    let late = put(&mut shard, 3, attempt(1, 4000));
+    assert_eq!(shard.propose(&late), Response::Rejected(Rejection::LateAttempt));
+}
+
+#[test]
 fn a_rejected_retry_also_ends_the_attempts_before_it() {
     let mut shard = Shard::new(Versioning::Off);
     let mut conditional = shard.put_of("k");
