@@ -389,16 +389,16 @@ fn denied(wanted: Wanted<'_>) -> Error {
 }
 
 fn expect_owner(call: &Call, header: &str, bucket: &Bucket) -> Result<(), Error> {
-    let Some(expected) = call.header(header) else { return Ok(()) };
-    let names = |user: u64| expected == user.to_string() || expected == account_text(user);
-
-    if names(bucket.owner.0) {
-        return Ok(());
+    match call.headers.get(header) {
+        Some(expected)
+            if *expected != bucket.owner.to_string()
+                && *expected != account_text(bucket.owner.0) =>
+        {
+            Err(Error::with(
+                Code::AccessDenied,
+                format!("Access Denied: {header} names another owner."),
+            ))
+        }
+        Some(_) | None => Ok(()),
     }
-
-    if !expected.parse().is_ok_and(names) {
-        return Err(Error::new(Code::InvalidBucketOwnerAWSAccountID));
-    }
-
-    Err(Error::with(Code::AccessDenied, format!("Access Denied: {header} names another owner.")))
 }

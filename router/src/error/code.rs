@@ -61,7 +61,6 @@ codes! {
     InvalidAction = BAD_REQUEST "The action is not valid.";
     InvalidArgument = BAD_REQUEST "Invalid Argument";
     InvalidBucketAclWithObjectOwnership = BAD_REQUEST "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting";
-    InvalidBucketOwnerAWSAccountID = BAD_REQUEST "The expected bucket owner must be an account ID of 12 digits, or a user ID.";
     InvalidBucketState = CONFLICT "The request is not valid with the current state of the bucket.";
     InvalidBucketName = BAD_REQUEST "The specified bucket is not valid.";
     InvalidDigest = BAD_REQUEST "The Content-MD5 or checksum value that you specified is not valid base64 of the right length.";

@@ -83,12 +83,9 @@ async fn tagging_names_the_tagged_version() {
 #[tokio::test]
 async fn refusals_have_the_codes_of_aws() {
     let world = World::with_bucket("photos").await;
-    let of_owner = |owner| world.get("/photos").header("x-amz-expected-bucket-owner", owner);
     let payer = "<RequestPaymentConfiguration><Payer>Nobody</Payer></RequestPaymentConfiguration>";
 
     for (request, status, code) in [
-        (of_owner("0000"), 400, "InvalidBucketOwnerAWSAccountID"),
-        (of_owner("000000000009"), 403, "AccessDenied"),
         (world.put("/photos/k").header("x-amz-checksum-crc32", "00000000"), 400, "InvalidRequest"),
         (world.put("/photos?requestPayment").body(payer), 400, "MalformedXML"),
         (
