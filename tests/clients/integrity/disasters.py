@@ -120,6 +120,9 @@ def recover(site, early, late):
     for bucket in (SINGLE, PACKED):
         say(site, "catalog", "salvage", f"s3://{bucket}/", "--replace-older", "--assemble-parts")
 
+    for cell in late:
+        cell.accept_salvaged_etag(site.here.s3)
+
     recovered = early + [cell for cell in late if cell.encoding.is_salvageable]
     site.check_identical(recovered)
 

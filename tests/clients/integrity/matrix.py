@@ -108,9 +108,14 @@ class Cell:
         same(answer["Body"].read(), self.content, self.url)
         check(settings(answer) == self.settings, f"{self.url} has {settings(answer)}, and had {self.settings}")
 
+    def accept_salvaged_etag(self, s3):
+        """Salvage writes the object again, and each write under a named key has its own ETag."""
+        if "SSEKMSKeyId" in self.encoding.request:
+            self.settings["ETag"] = s3.head_object(**self.name)["ETag"]
+
 
 def settings(answer):
-    return [answer.get(name) for name in SETTINGS]
+    return {name: answer.get(name) for name in SETTINGS}
 
 
 def cells(prefix, journey):
