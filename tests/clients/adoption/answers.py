@@ -44,7 +44,8 @@ def some(dice, chance, **choices):
 
 def read_of_object(dice, versions, uploads, etags):
     key = dice.choice([*KEYS, "missing"])
-    dates = [email.utils.formatdate(time.time() + shift, usegmt=True) for shift in (-9000, 9000)]
+    # Vaultaire, like AWS, ignores an If-Modified-Since beyond the permitted clock skew.
+    dates = [email.utils.formatdate(time.time() + shift, usegmt=True) for shift in (-9000, 600)]
     headers = some(
         dice, 0.15, range=["bytes=0-0", "bytes=5-", "bytes=-7", "bytes=2-9999", "bytes=9999-", "bytes=9-2"], if_match=etags, if_none_match=etags,
         if_modified_since=dates, if_unmodified_since=dates, x_amz_checksum_mode=["ENABLED"],

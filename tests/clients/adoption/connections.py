@@ -104,12 +104,12 @@ def tls_options(case):
     here.cli(*remote, *key_options(here, store.endpoint), *by_proxy)
     equal(here.cli("remote", "list")["remotes"][0]["connection"], shown, "the options of the remote")
 
-    # The store answers the test event with 501, which shows that the handshake has succeeded.
+    # The store answers the test event with 412, which shows that the handshake has succeeded.
     here.cli("webhook", "set", "hook", "--url", "https://hook.invalid/events", *by_proxy)
     equal(here.cli("webhook", "list")["webhooks"][0]["connection"], shown, "the options of the webhook")
     here.s3.create_bucket(Bucket="watched")
     here.s3.put_bucket_notification_configuration(Bucket="watched", NotificationConfiguration=NOTIFICATION)
-    check(counted(here, "requests", role="webhook", outcome="server_error"), "the webhook was not reached")
+    check(counted(here, "requests", role="webhook", outcome="client_error"), "the webhook was not reached")
     hosts = {line.split()[1] for line in proxy.seen}
     equal(hosts, {"store.invalid:443", "remote.invalid:443", "hook.invalid:443"}, "the tunnels")
 
