@@ -5,7 +5,7 @@ use http::StatusCode;
 use vaultaire_proto::catalog::{ListItem, ListUploads, ListVersions};
 use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{Operation, Response};
+use vaultaire_proto::{Operation, Response, TimeMs};
 
 use crate::access;
 use crate::call::{Call, Context};
@@ -20,14 +20,23 @@ use crate::{audit, limits};
 /// How often an empty bucket is deleted. If it is open again each time, clients write to it.
 const ATTEMPTS_MAX: usize = 3;
 
+/// The time in a signature is rounded down to a second.
+const SIGNING_PRECISION_MS: u64 = 1000;
+
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
+
+    // Only the control group can reject a late attempt. Until it has accepted this one, an upload
+    // that began after the request may belong to a new bucket of the same name.
+    let numbered = call.request_id().scope.attempt();
+    let mut keep_from = numbered.map(|attempt| attempt.signed_at.plus_ms(SIGNING_PRECISION_MS));
+
     for _ in 0..ATTEMPTS_MAX {
         // Most deletions that must fail do so here, without blocking writes to the bucket.
         if has_versions(ctx, &bucket).await? {
             return Err(Error::new(Code::BucketNotEmpty).detail("BucketName", bucket.name.as_str()));
         }
-        abort_uploads(ctx, &bucket, &call).await?;
+        abort_uploads(ctx, &bucket, &call, keep_from.take()).await?;
         match attempt(ctx, &call, &bucket).await? {
             BucketPhase::Deleted => return Ok(reply::empty(StatusCode::NO_CONTENT)),
             // An object or an upload has arrived since the check.
@@ -62,8 +71,13 @@ async fn has_versions(ctx: &Context, bucket: &Bucket) -> Result<bool, Error> {
 
 /// Reads the first page again each time, since its uploads are gone by then. If the pages exceed
 /// the limit, uploads begin as fast as they are aborted, and the shards will report a bucket that
-/// is not empty.
-async fn abort_uploads(ctx: &Context, bucket: &Bucket, call: &Call) -> Result<(), Error> {
+/// is not empty. Stops at an upload that began at `keep_from` or later.
+async fn abort_uploads(
+    ctx: &Context,
+    bucket: &Bucket,
+    call: &Call,
+    keep_from: Option<TimeMs>,
+) -> Result<(), Error> {
     for _ in 0..limits::DELETE_BUCKET_PAGES_MAX {
         let first = ListUploads {
             bucket: bucket.id,
@@ -76,6 +90,10 @@ async fn abort_uploads(ctx: &Context, bucket: &Bucket, call: &Call) -> Result<()
         let page = list_multipart_uploads::page(ctx, first).await?;
         for item in &page.items {
             let ListItem::Entry(listed) = item else { continue };
+            if keep_from.is_some_and(|time| listed.upload.created >= time) {
+                return Ok(());
+            }
+
             let command = ObjectCommand::of(call, bucket, &listed.key);
             let abort = |target| Operation::AbortUpload { target, upload: listed.id };
             match commit::on_object(ctx, command, abort).await {

@@ -87,6 +87,22 @@ async fn an_attempt_that_arrives_after_its_retry_undoes_no_later_write() {
 }
 
 #[tokio::test]
+async fn a_late_deletion_aborts_no_upload_of_a_new_bucket() {
+    let world = World::with_bucket("photos").await;
+    attempt(world.delete("/photos"), 2).await.expect(204);
+
+    world.put("/photos").await.expect(200);
+    let created = world.post("/photos/k?uploads").await.expect(200);
+    let upload = format!("/photos/k?uploadId={}", created.tag("UploadId").unwrap());
+
+    attempt(signed_earlier(world.delete("/photos")), 1).await.refused(503, "SlowDown");
+    world.get(&upload).await.expect(200);
+
+    // A client whose clock is behind can still delete the bucket.
+    attempt(signed_earlier(world.delete("/photos")), 2).await.expect(204);
+}
+
+#[tokio::test]
 async fn a_retry_state_that_cannot_be_read_is_ignored() {
     let world = World::with_bucket("photos").await;
     attempt(world.put("/photos/k"), 2).await.expect(200);
