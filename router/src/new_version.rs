@@ -43,8 +43,9 @@ pub struct NewVersion<'a> {
     key: &'a ObjectKey,
     attributes: Attributes,
     sealing_key: Option<MasterKey>,
-    /// Whether the ETag comes from another cluster or store.
-    inherits_etag: bool,
+    /// Whether the ETag stays as it is under encryption: it comes from another cluster or store, or
+    /// the client may compare it with the MD5.
+    keeps_etag: bool,
     tier: Option<&'a str>,
     /// None: the version is written now.
     earlier: Option<Envelope>,
@@ -71,8 +72,8 @@ impl<'a> NewVersion<'a> {
 
         source.lock(ctx, bucket, &mut attributes.guards)?;
 
-        let inherits_etag = source.has_etag();
-        Ok(Self { bucket, key, attributes, sealing_key, inherits_etag, tier: None, earlier: None })
+        let keeps_etag = source.keeps_etag();
+        Ok(Self { bucket, key, attributes, sealing_key, keeps_etag, tier: None, earlier: None })
     }
 
     /// The version that was decided when a multipart upload began.
@@ -85,15 +86,11 @@ impl<'a> NewVersion<'a> {
         let sealing_key = encryption::of_part(ctx, call, upload).await?;
         let attributes = upload.attributes.clone();
 
-        Ok(Self {
-            bucket,
-            key,
-            attributes,
-            sealing_key,
-            inherits_etag: false,
-            tier: None,
-            earlier: None,
-        })
+        // An upload does not record whether its client asked for SSE-KMS.
+        let may_be_default = bucket.rules.encrypts && !names_encryption(call);
+        let keeps_etag = may_be_default && call.headers.contains_key("content-md5");
+
+        Ok(Self { bucket, key, attributes, sealing_key, keeps_etag, tier: None, earlier: None })
     }
 
     /// The same for the upload of a replica. The parts of an SSE-C object arrive without their key.
@@ -109,7 +106,7 @@ impl<'a> NewVersion<'a> {
             key,
             attributes,
             sealing_key: None,
-            inherits_etag: true,
+            keeps_etag: true,
             tier: None,
             earlier: None,
         };
@@ -172,7 +169,7 @@ impl<'a> NewVersion<'a> {
 
     fn conceal_md5(&self, ctx: &Context, written: &mut UncommittedBlob, part_label: &str) {
         let has_opaque_etag = match self.attributes.guards.encryption {
-            Some(Encryption::Customer(_) | Encryption::Named { .. }) => !self.inherits_etag,
+            Some(Encryption::Customer(_) | Encryption::Named { .. }) => !self.keeps_etag,
             Some(Encryption::Cluster) | None => false,
         };
         if let Some(key) = self.sealing_key.as_ref().filter(|_| has_opaque_etag) {
@@ -245,10 +242,12 @@ impl<'a> NewVersion<'a> {
 }
 
 impl Source<'_> {
-    fn has_etag(self) -> bool {
+    fn keeps_etag(self) -> bool {
         match self {
             Self::Replica { .. } | Self::Migration { .. } => true,
-            Self::Request(_) | Self::Salvage { .. } => false,
+            // This client expects an MD5. rclone deletes an upload with another ETag as corrupt.
+            Self::Request(call) => !names_encryption(call),
+            Self::Salvage { .. } => false,
         }
     }
 
@@ -395,6 +394,11 @@ async fn keep_encrypted(ctx: &Context, bucket: &Bucket) -> Result<NewEncryption,
 
 fn customer_key_needed() -> Error {
     Error::with(Code::InvalidArgument, "It is encrypted with a customer-provided key (SSE-C).")
+}
+
+fn names_encryption(call: &Call) -> bool {
+    let names = [encryption::ALGORITHM, encryption::customer::OF_OBJECT.key];
+    names.iter().any(|name| call.headers.contains_key(*name))
 }
 
 #[cfg(test)]

@@ -45,6 +45,32 @@ async fn no_listing_confirms_a_guess_of_the_content() {
 }
 
 #[tokio::test]
+async fn a_client_that_relies_on_the_default_of_the_bucket_gets_the_md5() {
+    let world = world().await;
+    let rule = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
+        <SSEAlgorithm>aws:kms</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule>\
+        </ServerSideEncryptionConfiguration>";
+    world.put("/photos?encryption").body(rule).await.expect(200);
+    let md5 = format!("\"{MD5}\"");
+
+    let stored = world.put("/photos/k").body(CONTENT).await.expect(200);
+    assert_eq!((stored.header(ALGORITHM), stored.header("etag")), ("aws:kms", md5.as_str()));
+
+    let copied = world.put("/photos/copy").header("x-amz-copy-source", "photos/k").await;
+    assert_eq!(copied.tag("ETag"), Some(md5.clone()));
+
+    let id = world.post("/photos/k?uploads").await.expect(200).tag("UploadId").unwrap();
+    let path = format!("/photos/k?uploadId={id}&partNumber=1");
+    let part = world.put(&path).header("content-md5", "XUFAKrxLKna5cZ2REBfFkg==").body(CONTENT);
+    assert_eq!(part.await.expect(200).header("etag"), md5);
+
+    for encrypted in [with_kms, with_customer_key] {
+        let stored = encrypted(world.put("/photos/k")).body(CONTENT).await.expect(200);
+        assert_ne!(stored.header("etag"), md5);
+    }
+}
+
+#[tokio::test]
 async fn a_copy_without_kms_has_its_md5_again() {
     let world = world().await;
     with_kms(world.put("/photos/k")).body(CONTENT).await.expect(200);
