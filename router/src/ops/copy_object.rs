@@ -11,10 +11,11 @@ use vaultaire_proto::object::{
     Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, Sealing, Version,
 };
 use vaultaire_proto::response::PutOutcome;
-use vaultaire_proto::row::{Versioning, named_key};
+use vaultaire_proto::row::{Bucket, Versioning, named_key};
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::pipeline::compress::CONTENT_BYTES_MIN;
 
+use self::in_place::Replacement;
 use crate::acl::NewOwner;
 use crate::body::store::{self, BlobSource, UncommittedBlob};
 use crate::call::{Call, Context};
@@ -28,28 +29,48 @@ use crate::{
     access, acl, attributes, checksum, condition, encryption, headers, http_date, lifecycle,
 };
 
+/// How often a change of metadata looks for the current version before it copies the data instead.
+const LOOKUPS_MAX: usize = 4;
+
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
+
+    let mut lookups = 1;
+    loop {
+        if let Some(answer) = try_copy(ctx, &call, &bucket, lookups == LOOKUPS_MAX).await? {
+            return Ok(answer);
+        }
+        lookups += 1;
+    }
+}
+
+/// Returns `None` if a concurrent request has replaced the source, unless this is the last try.
+async fn try_copy(
+    ctx: &Arc<Context>,
+    call: &Call,
+    bucket: &Bucket,
+    is_last: bool,
+) -> Result<Option<Reply>, Error> {
     let key = call.object_key()?.clone();
     let condition = condition::parse_write(&call.headers)?;
-    let source = copy::find(ctx, &call, &bucket).await?;
+    let source = copy::find(ctx, call, bucket).await?;
     copy::check_size(source.version.size_bytes)?;
-    let mut attributes = new_attributes(&call, &source.version)?;
-    let NewOwner { owner, acl } = acl::of_new(ctx, &call, &bucket).await?;
+    let mut attributes = new_attributes(call, &source.version)?;
+    let NewOwner { owner, acl } = acl::of_new(ctx, call, bucket).await?;
     attributes.guards.acl = acl;
     let mut version =
-        NewVersion::decide(ctx, (&bucket, &key), attributes.clone(), Source::Request(&call))
-            .await?;
-    in_place::refuse_no_change(&call, &source, &version)?;
+        NewVersion::decide(ctx, (bucket, &key), attributes.clone(), Source::Request(call)).await?;
+    in_place::refuse_no_change(call, &source, &version)?;
 
-    let replaced = in_place::replace_metadata(ctx, &call, &source, (&version, owner), &condition);
+    let replaced = in_place::replace_metadata(ctx, call, &source, (&version, owner), &condition);
     let StoredObject { put, encryption } = match replaced.await? {
-        Some(stored) => stored,
-        None => {
-            let written = write(ctx, &call, &source, &mut version).await?;
+        Replacement::Done(stored) => stored,
+        Replacement::Superseded if !is_last => return Ok(None),
+        Replacement::Superseded | Replacement::NeedsCopy => {
+            let written = write(ctx, call, &source, &mut version).await?;
             let encryption = version.attributes().guards.encryption.clone();
             let written = WrittenVersion { version, owner, written, condition };
-            StoredObject { put: put_object::commit_version(ctx, &call, written).await?, encryption }
+            StoredObject { put: put_object::commit_version(ctx, call, written).await?, encryption }
         }
     };
 
@@ -62,9 +83,9 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     }
 
     source.describe(&mut answer);
-    lifecycle::describe_write(ctx, (&bucket, &key), &put, &attributes, &mut answer).await;
+    lifecycle::describe_write(ctx, (bucket, &key), &put, &attributes, &mut answer).await;
     encryption::describe(answer.headers_mut(), &call.headers, encryption.as_ref());
-    Ok(answer)
+    Ok(Some(answer))
 }
 
 pub fn replaces(call: &Call, name: &'static str) -> Result<bool, Error> {

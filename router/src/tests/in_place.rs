@@ -1,5 +1,7 @@
 //! Copies of an object onto itself: which of them store data again.
 
+use std::sync::Arc;
+
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::settle::settle_bucket;
@@ -10,6 +12,7 @@ use super::encryption::{by_customer, with_key};
 use super::multipart::{PART, filled, put_parts};
 use super::versions::versioned;
 use crate::encryption::ALGORITHM;
+use crate::test_support::slow_catalog::SlowCatalog;
 use crate::test_support::world::{TestRequest, TestResponse, World};
 
 const SOURCE_KEY: &str = "x-amz-copy-source-server-side-encryption-customer";
@@ -49,6 +52,20 @@ async fn new_metadata_keeps_the_data_the_etag_and_the_tags() {
     assert_eq!(copied.tag("ETag").as_deref(), Some(before.header("etag")));
 
     replacing(&world).header("if-match", "\"0\"").await.refused(412, "PreconditionFailed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_changes_of_metadata_keep_the_data() {
+    let world = World::with_bucket("photos").await;
+    put_parts(&world, "k", &[filled(1, PART), filled(2, 10)]).await;
+    let before = world.head("/photos/k").await;
+
+    let slow = world.beside(2, Arc::new(SlowCatalog(Arc::clone(&world.catalog))));
+    let change = || stores(&world, replacing(&slow));
+    let (first, second) = tokio::join!(change(), change());
+
+    assert_eq!((first.0, second.0), (false, false));
+    assert_eq!(world.head("/photos/k").await.header("etag"), before.header("etag"));
 }
 
 #[tokio::test]

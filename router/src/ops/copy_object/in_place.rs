@@ -51,16 +51,22 @@ pub fn refuse_no_change(
     ))
 }
 
-/// Returns `None` if the data has to be copied.
+pub enum Replacement {
+    Done(StoredObject),
+    /// The source is no longer current, or is moving to another tier.
+    Superseded,
+    NeedsCopy,
+}
+
 pub async fn replace_metadata(
     ctx: &Context,
     call: &Call,
     source: &CopySource,
     (new, owner): (&NewVersion<'_>, UserId),
     condition: &Preconditions,
-) -> Result<Option<StoredObject>, Error> {
+) -> Result<Replacement, Error> {
     if !ctx.catalog.supports(REPLACE_METADATA_LEVEL) || !can_keep_data(call, source, new)? {
-        return Ok(None);
+        return Ok(Replacement::NeedsCopy);
     }
 
     // Data that is encrypted stays so, even if the request does not ask for it.
@@ -81,10 +87,10 @@ pub async fn replace_metadata(
 
     match committed.await {
         Ok(Response::Put(put)) => {
-            Ok(Some(StoredObject { put, encryption: attributes.guards.encryption }))
+            Ok(Replacement::Done(StoredObject { put, encryption: attributes.guards.encryption }))
         }
         Ok(_) => Err(unexpected("replace metadata")),
-        Err(error) if error.is_rejection(Rejection::Superseded) => Ok(None),
+        Err(error) if error.is_rejection(Rejection::Superseded) => Ok(Replacement::Superseded),
         Err(error) => Err(error),
     }
 }
