@@ -10,13 +10,15 @@ use async_trait::async_trait;
 
 use crate::command::{Command, VersionSelector};
 use crate::id::{
-    BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, UploadId, UserId, VersionId,
+    BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, RequestId, UploadId, UserId,
+    VersionId,
 };
 use crate::name::{BucketName, ObjectKey};
 use crate::object::parts::{PartRange, PartSelection};
 use crate::object::{Blob, Location, Version, VersionEntry};
 use crate::response::Response;
 use crate::row::audit::AuditRecord;
+use crate::row::completed_call::CompletedCall;
 use crate::row::custody::{Deviation, OriginTotals, Stray, WritePermit};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::identity::{ChangeRecord, Entity, SsoAccount, SsoBinding};
@@ -135,6 +137,8 @@ pub enum Query {
     StoredKey(String),
     /// The last deleted user that had this name.
     DeletedUser(String),
+    /// The row may have expired. Nodes below `COMPLETED_CALLS_LEVEL` do not know this query.
+    CompletedCall(RequestId),
     /// 0: the entity does not exist.
     Revision(Entity),
     /// When identities were changed or deleted.
@@ -362,6 +366,7 @@ pub enum Answer {
     AccessKeys(Vec<AccessKey>),
     User(Option<User>),
     Users(Vec<User>),
+    CompletedCall(Option<CompletedCall>),
     UserRules {
         row: UserRules,
         /// Those that the user is in.
@@ -471,6 +476,7 @@ impl Query {
             | Self::UserRules(_)
             | Self::StoredKey(_)
             | Self::DeletedUser(_)
+            | Self::CompletedCall(_)
             | Self::Revision(_)
             | Self::ChangeRecords { .. }
             | Self::Sites(_)

@@ -256,6 +256,11 @@ pub enum Operation {
         number: u32,
         sealed_key: Vec<u8>,
     },
+    /// Stores the response of an admin call for repeats with its idempotency key.
+    CompleteCall {
+        call: RequestId,
+        sealed_response: Vec<u8>,
+    },
     /// Somebody has a copy of all keys of the ring up to this one.
     NoteKeyExport {
         number: u32,

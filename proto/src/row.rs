@@ -4,6 +4,7 @@
 
 pub mod archive;
 pub mod audit;
+pub mod completed_call;
 pub mod custody;
 pub mod disk;
 pub mod endpoint;

@@ -18,6 +18,7 @@ pub mod backend;
 pub mod blob;
 pub mod bucket;
 pub mod cluster_status;
+mod completed_call;
 pub mod context;
 pub mod copy;
 pub mod dedupe;
@@ -256,6 +257,9 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         }
         Operation::DeleteNamedKey { name } => named_key::delete(context, name),
         Operation::AddRingKey { number, sealed_key } => key_ring::add(context, *number, sealed_key),
+        Operation::CompleteCall { call, sealed_response } => {
+            Ok(completed_call::store(context, *call, sealed_response))
+        }
         Operation::NoteKeyExport { number } => Ok(key_ring::note_export(context, *number)),
         Operation::PutBackend { name, kind, state, node } => {
             backend::put(context, name, kind, *state, *node)

@@ -12,12 +12,14 @@ use crate::row::identity::{ChangeRecord, Entity, SsoAccount, SsoBinding};
 
 use crate::id::form::{BlobForm, Extent, MEMBERS_MAX};
 use crate::id::{
-    BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, UploadId, UserId, VersionId,
+    BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, RequestId, UploadId, UserId,
+    VersionId,
 };
 use crate::name::{BucketName, ObjectKey};
 use crate::object::parts::{PartRange, PartSelection};
 use crate::object::{Blob, Location, VersionEntry};
 use crate::row::audit::AuditRecord;
+use crate::row::completed_call::CompletedCall;
 use crate::row::custody::{Deviation, OriginTotals, Stray, WritePermit};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::inventory::Inventory;
@@ -108,6 +110,8 @@ typed_queries! {
         = Query::UserRules(user);
     stored_key(access_key: String) -> AccessKey(Option<AccessKey>) = Query::StoredKey(access_key);
     deleted_user(name: String) -> User(Option<User>) = Query::DeletedUser(name);
+    completed_call(call: RequestId) -> CompletedCall(Option<CompletedCall>)
+        = Query::CompletedCall(call);
     revision(entity: Entity) -> Revision(u64) = Query::Revision(entity);
     change_records(after: Option<Entity>, limit: usize) -> ChangeRecords(Vec<ChangeRecord>)
         = Query::ChangeRecords { after, limit };

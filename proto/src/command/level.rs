@@ -62,6 +62,9 @@ pub const MIGRATED_VERSIONS_LEVEL: u32 = 22;
 /// From this level on, a command says which retries get its stored response.
 pub const RETRY_SCOPE_LEVEL: u32 = 23;
 
+/// From this level on, the responses of admin calls with an idempotency key are stored.
+pub const COMPLETED_CALLS_LEVEL: u32 = 23;
+
 /// From this level on, the metadata of an object can be replaced without copying its data.
 pub const REPLACE_METADATA_LEVEL: u32 = 23;
 

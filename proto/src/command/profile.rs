@@ -109,6 +109,8 @@ impl Operation {
                 .with_bytes(rules_bytes(change)),
             Self::AddRingKey { .. }        => row(7, Control, Harmless),
             Self::NoteKeyExport { .. }     => row(7, Control, Harmless),
+            Self::CompleteCall { sealed_response, .. } => row(23, Control, Harmless)
+                .with_bytes(sealed_response.len()),
             Self::SetBucketTags { tags, .. } => row(6, Control, Remembered)
                 .with_bytes(pairs_bytes(tags)),
             Self::SetPolicy { policy, .. } => row(6, Control, Remembered).with_bytes(policy.len()),

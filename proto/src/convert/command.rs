@@ -113,6 +113,7 @@ choice!(
         SetMoveFailures { moves },
         IfRevision { entity, revision, operation },
         Deduplicated { scope, operation },
+        CompleteCall { call, sealed_response },
         NoteKeyUses { uses },
         RewrapNamedKey { number, former, sealed_key },
         RecoverBackend { backend, name, kind, node },

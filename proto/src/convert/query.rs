@@ -40,6 +40,7 @@ choice!(
         UserRules in UserRules { user },
         StoredKey in StoredKey { access_key },
         DeletedUser in DeletedUser { name },
+        CompletedCall in CompletedCall { call },
     },
     records {
         Buckets { owner, after, prefix, limit },
@@ -103,6 +104,7 @@ choice!(
         AccessKeys in OfAccessKeys { rows },
         User in OfUser { row },
         Users in OfUsers { rows },
+        CompletedCall in OfCompletedCall { row },
         Backends in OfBackends { rows },
         Nodes in OfNodes { rows },
         ClusterStatus in OfClusterStatus { row },

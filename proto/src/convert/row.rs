@@ -2,6 +2,7 @@
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::row::archive::ArchiveRules;
+use crate::row::completed_call::CompletedCall;
 use crate::row::disk::ListedDisk;
 use crate::row::function::Function;
 use crate::row::import::{ImportRecord, ImportedSettings};
@@ -47,6 +48,12 @@ record!(
 record!(
     Function, "function",
     { name, module, sha256, content_type, memory_bytes_max, time_ms_max, public_arguments, input }
+);
+record!(
+    CompletedCall,
+    "completed call",
+    { sealed_response },
+    renamed { expires_at: expires_at_ms }
 );
 record!(ArchiveRules, "rules for archives", { restores, days, speed, wait_s });
 record!(

@@ -106,6 +106,7 @@ codecs! {
     manifests: Manifest,
     manifest_indexes: crate::object::parts::ManifestIndex,
     latest_retries: crate::command::retries::LatestRetry,
+    completed_calls: crate::row::completed_call::CompletedCall,
     buckets: Bucket,
     shard_buckets: ShardBucket,
     backends: BackendRow,

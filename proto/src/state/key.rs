@@ -32,6 +32,8 @@ pub enum Prefix {
     Expiry = 0x05,
     /// Digest of a client's call -> its latest retry.
     LatestRetry = 0x06,
+    /// Digest of an admin call and its idempotency key -> its response.
+    CompletedCall = 0x07,
 
     // Control group.
     Bucket = 0x10,
@@ -512,6 +514,10 @@ pub fn clock() -> Vec<u8> {
 
 pub fn answered(request: RequestId) -> Vec<u8> {
     joined(Prefix::Answered, &[&request.0])
+}
+
+pub fn completed_call(call: RequestId) -> Vec<u8> {
+    joined(Prefix::CompletedCall, &[&call.0])
 }
 
 pub fn latest_retry(call: [u8; 16]) -> Vec<u8> {

@@ -40,6 +40,9 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
             Answer::AccessKeys(access_keys(reader, *user, after.as_deref(), *limit))
         }
         Query::User(id) => Answer::User(user::for_display(reader, *id)),
+        Query::CompletedCall(call) => {
+            Answer::CompletedCall(rows::get(reader, &key::completed_call(*call)))
+        }
         Query::DeletedUser(name) => Answer::User(user::last_deleted(reader, name)),
         Query::StoredKey(id) => Answer::AccessKey(rows::get(reader, &key::access_key(id))),
         Query::Revision(entity) => Answer::Revision(revision::of(reader, entity)),

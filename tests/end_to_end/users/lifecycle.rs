@@ -191,6 +191,31 @@ async fn stale_and_repeated_changes_grant_nothing() {
 }
 
 #[tokio::test]
+async fn a_repeated_change_does_not_reach_a_new_user_with_the_same_name() {
+    let site = Site::start().await;
+    let grant = "user policy bob --file @read --request-id 1";
+    let create_key = "key create --name bob --request-id 2";
+    let delete = "user delete bob --request-id 3";
+
+    site.json("user create bob");
+    for command in [grant, create_key, delete, delete, grant] {
+        site.json(command);
+    }
+    site.run(create_key).refused(1, &["already created"]);
+    site.run("user show bob").refused(1, &["bob"]);
+
+    site.json("user create bob");
+    let key = site.json("key create --name bob");
+    site.json(grant);
+    site.json(delete);
+    site.run(create_key).refused(1, &["already created"]);
+
+    let get = site.client(&key).get_object().bucket("dev").key("k").send().await;
+    assert_eq!(get.unwrap_err().into_service_error().meta().code(), Some("AccessDenied"));
+    assert_eq!(texts(&site.json("key list --name bob")["keys"], "name").len(), 1);
+}
+
+#[tokio::test]
 async fn links_are_checked_limited_and_suspended() {
     let site = Site::start().await;
     site.json("user create bob --policy @read");

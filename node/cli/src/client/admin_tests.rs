@@ -196,6 +196,35 @@ async fn a_repeated_deletion_is_done_and_takes_no_other_bucket() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_call_gets_the_first_response_and_undoes_no_later_change() {
+    let running = Running::start().await;
+    let client = running.client().await;
+    let mut keyed = running.client().await;
+    keyed.1.request_id = Some("7f".parse().unwrap());
+
+    let key = admin::CreateKeyRequest { user: "users/alice".to_owned(), ..Default::default() };
+    client.try_call(&key).await.unwrap();
+    client.try_call(&bucket_of("alice", "photos")).await.unwrap();
+
+    let name = "buckets/photos".to_owned();
+    let copies =
+        |copies| admin::SetBucketCopiesRequest { name: name.clone(), copies, ..Default::default() };
+    let first = keyed.try_call(&copies(1)).await.unwrap().into_inner();
+    let later = client.try_call(&copies(3)).await.unwrap().into_inner();
+    assert_eq!(keyed.try_call(&copies(1)).await.unwrap().into_inner(), first);
+
+    let get = admin::GetBucketRequest { name: name.clone() };
+    let current = keyed.try_call(&get).await.unwrap().into_inner();
+    assert_eq!(current.bucket.unwrap().copies, later.bucket.unwrap().copies);
+
+    let sign_in = admin::CreateSignInCodeRequest { user: "users/alice".to_owned(), valid_ms: 0 };
+    let code = async |client: &Client| client.try_call(&sign_in).await.unwrap().into_inner().code;
+    assert_eq!(code(&keyed).await, code(&keyed).await);
+    assert_ne!(code(&keyed).await, code(&client).await);
+    running.node.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn every_answer_and_every_refusal_has_an_id() {
     let running = Running::start().await;
     let client = running.client().await;

@@ -223,6 +223,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::Links { bucket: Some(_), .. }
         | Query::Version { .. }
         | Query::SelectedParts { .. }
+        | Query::CompletedCall(_)
         | Query::TombstoneOf { .. }
         | Query::PlacesOf { .. }
         | Query::Upload { .. }

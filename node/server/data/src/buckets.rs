@@ -6,9 +6,7 @@ pub mod object_pages;
 use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
-use vaultaire_cluster::catalog::commands::{
-    Proposer, accepted, is_repeatable, rejected, request_id, unexpected,
-};
+use vaultaire_cluster::catalog::commands::{Proposer, accepted, rejected, request_id, unexpected};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::NewBucket;
@@ -17,16 +15,13 @@ use vaultaire_proto::object::guards::RetentionMode;
 use vaultaire_proto::row::lifecycle::LifecycleState;
 use vaultaire_proto::row::{Bucket, BucketPhase, CopyPolicy, Spread, Versioning};
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{
-    BucketId, BucketName, Consistency, GroupId, Operation, Rejection, Response, UserId,
-};
+use vaultaire_proto::{BucketName, Consistency, GroupId, Operation, Rejection, Response, UserId};
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_router::targets::BackendSelector;
 use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_runtime::grpc::handler::{Effect, reads};
 use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::grpc::pages::{bad_token, page_size};
-use vaultaire_runtime::grpc::recent_requests::RecentRequests;
 use vaultaire_runtime::{admin, handlers};
 
 use crate::backends::redundancy::DiskCount;
@@ -40,9 +35,6 @@ pub struct BucketsContext {
     pub proposer: Proposer,
     pub control: ControlPlane,
     pub targets: Arc<BackendSelector>,
-    /// The bucket that each of the latest requests deleted. Without this, a repeated request would
-    /// fail since the bucket is gone, or delete another bucket that has its name by now.
-    pub deletions: RecentRequests<BucketId>,
     pub reader: ObjectReader,
     /// Ends long streams when the node stops.
     pub stop: CancellationToken,
@@ -247,17 +239,7 @@ async fn delete(
     ctx: &BucketsContext,
     request: admin::DeleteBucketRequest,
 ) -> Result<admin::DeleteBucketResponse, Error> {
-    let id = request_id("DeleteBucket", &request.name, &request.request_id);
-    let row = match ctx.deletions.outcome(id) {
-        Some(bucket) => find_by_id(ctx, &request.name, bucket).await?,
-        None => names::find_bucket(&ctx.proposer, &request.name).await?,
-    };
-    if row.phase == BucketPhase::Deleted {
-        return Ok(admin::DeleteBucketResponse {});
-    }
-    if is_repeatable(&request.request_id) {
-        ctx.deletions.remember(id, row.id);
-    }
+    let row = names::find_bucket(&ctx.proposer, &request.name).await?;
     let subject = format!("bucket {}", row.name);
     // A bucket ID is never reused, so a repeat is harmless. A stored response could be that of an
     // earlier call, which found objects.
@@ -289,12 +271,6 @@ pub async fn all(proposer: &Proposer) -> Result<Vec<Bucket>, Error> {
         after = Some(last.name.clone());
         all.extend(page.into_iter().filter(|row| row.phase != BucketPhase::Deleted));
     }
-}
-
-async fn find_by_id(ctx: &BucketsContext, name: &str, id: BucketId) -> Result<Bucket, Error> {
-    let found =
-        queries::bucket_by_id(ctx.proposer.catalog(), Consistency::Linearizable, id).await?;
-    found.ok_or_else(|| rejected(name, Rejection::NoSuchBucket))
 }
 
 pub fn expect_bucket(response: Response) -> Result<Bucket, Error> {

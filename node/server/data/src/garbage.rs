@@ -48,7 +48,7 @@ handlers! {
     PauseDeletionsRequest => pause,
         |request| Effect::on(if request.paused { "stopped" } else { "let go on" });
     ReleaseBackendRequest => release, |request| {
-        Effect::on(&request.name).with_id(&request.request_id).unless(request.validate_only)
+        Effect::on(&request.name).with_id(&request.request_id).running_again().unless(request.validate_only)
     };
 }
 

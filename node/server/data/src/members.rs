@@ -62,10 +62,11 @@ handlers! {
     ListMembersRequest => list, reads;
     CreateJoinTokenRequest => invite, |_| Effect::on("a node to come");
     SetRoleRequest => set_role, |request| Effect::on(&request.name).with_id(&request.request_id);
-    RemoveMemberRequest => remove,
-        |request| Effect::on(&request.name).with_id(&request.request_id).unless(request.validate_only);
-    TransferLeaderRequest => transfer_leader, |request| Effect::on(&request.name);
-    TakeSnapshotRequest => take_snapshot, |_| Effect::on("this node");
+    RemoveMemberRequest => remove, |request| {
+        Effect::on(&request.name).with_id(&request.request_id).running_again().unless(request.validate_only)
+    };
+    TransferLeaderRequest => transfer_leader, |request| Effect::on(&request.name).running_again();
+    TakeSnapshotRequest => take_snapshot, |_| Effect::on("this node").running_again();
 }
 
 async fn list(

@@ -40,8 +40,10 @@ const CONCURRENCY: usize = 64;
 
 handlers! {
     context: IdentityContext;
-    CreateShareRequest => create,
-        |request| Effect::on(&format!("s3://{}/{}", request.bucket.trim_start_matches(names::BUCKETS), request.key));
+    CreateShareRequest => create, |request| {
+        let bucket = request.bucket.trim_start_matches(names::BUCKETS);
+        Effect::on(&format!("s3://{bucket}/{}", request.key)).with_secret_of("a link")
+    };
     ListSharesRequest => list, reads;
     RestoreShareRequest => restore, |request| Effect::on(&format!("link {} of {}", request.id, request.user));
     DeleteShareRequest => delete, |request| Effect::on(&format!("link {} of {}", request.id, request.user));

@@ -5,6 +5,7 @@
 pub mod method;
 pub mod handler;
 pub mod conditions;
+pub mod completed_calls;
 pub mod recent_requests;
 pub mod names;
 pub mod pages;

@@ -50,7 +50,7 @@ handlers! {
     context: StatusContext;
     GetStatusRequest => status, reads;
     ListWorkersRequest => workers, reads;
-    RunWorkerRequest => run_worker, |request| Effect::on(&request.name);
+    RunWorkerRequest => run_worker, |request| Effect::on(&request.name).running_again();
 }
 
 async fn status(

@@ -186,7 +186,8 @@ impl NodeParts<'_> {
             observe::status::routes(&status),
         ];
         let routes = routes.into_iter().flatten().collect();
-        let api = Arc::new(AdminApi::new(routes, admin::PATHS, self.control.clone()));
+        let sealer = Arc::clone(&self.engine.sealer);
+        let api = Arc::new(AdminApi::new(routes, admin::PATHS, self.control.clone(), sealer));
 
         let console = ConsoleContext {
             api: Arc::clone(&api),
@@ -224,7 +225,6 @@ impl NodeParts<'_> {
             proposer: self.control.proposer.clone(),
             control: self.control.clone(),
             targets: Arc::clone(&self.engine.watch.targets),
-            deletions: RecentRequests::default(),
             reader: self.service.reader(),
             stop: self.stop.clone(),
         })

@@ -5,11 +5,12 @@ use super::samples::{BUCKET, entry, location, sealed_blob, version_id};
 use crate::command::members::MemberChange;
 use crate::command::retries::{Attempt, LatestRetry, RetryScope};
 use crate::command::{CreateUpload, Operation, Preconditions, PutCopy, ReplaceMetadata, Target};
-use crate::id::{NodeId, UserId};
+use crate::id::{NodeId, RequestId, UserId};
 use crate::name::ObjectKey;
 use crate::object::Attributes;
 use crate::object::guards::Encryption;
 use crate::object::parts::ManifestIndex;
+use crate::row::completed_call::CompletedCall;
 use crate::row::{JoinToken, NodeRole};
 use crate::time::TimeMs;
 
@@ -20,6 +21,8 @@ pub fn check(golden: &mut Golden) {
     let token = JoinToken { expires_at, used: true, many: false, admitted: Some(NodeId(3)) };
     golden.check("join_token.admitted", &token);
 
+    golden.check("completed_call", &CompletedCall { sealed_response: vec![1, 2], expires_at });
+
     let index = ManifestIndex { end_offsets: vec![700, 900], last_numbers: vec![32, 40] };
     golden.check("manifest_index", &index);
 
@@ -29,7 +32,7 @@ pub fn check(golden: &mut Golden) {
     }
 }
 
-fn operations() -> [(&'static str, Operation); 7] {
+fn operations() -> [(&'static str, Operation); 8] {
     let target =
         Target { bucket: BUCKET, bucket_generation: 2, key: ObjectKey::parse("k").unwrap() };
     let owner = UserId(1);
@@ -61,6 +64,9 @@ fn operations() -> [(&'static str, Operation); 7] {
         role: NodeRole::Gateway,
     };
 
+    let complete =
+        Operation::CompleteCall { call: RequestId([7; 16]), sealed_response: vec![1, 2] };
+
     [
         ("raise_kinds_to_23", Operation::RaiseKinds { kinds: 23 }),
         ("deduplicated.attempt", scoped(RetryScope::Proposal { attempt })),
@@ -69,5 +75,6 @@ fn operations() -> [(&'static str, Operation); 7] {
         ("create_upload.context", Operation::CreateUpload(create)),
         ("put_copy.content_md5", Operation::PutCopy(copy)),
         ("admit", Operation::ChangeMembers(admit)),
+        ("complete_call", complete),
     ]
 }

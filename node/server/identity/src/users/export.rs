@@ -41,7 +41,7 @@ const PAGES_MAX: usize = 1000;
 
 handlers! {
     context: IdentityContext;
-    ExportUsersRequest => export, |_| Effect::on("all users");
+    ExportUsersRequest => export, |_| Effect::on("all users").running_again();
 }
 
 /// An export as it lies on a disk.

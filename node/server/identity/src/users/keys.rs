@@ -33,7 +33,7 @@ handlers! {
     ListKeysRequest => list_keys, reads;
     GetKeyRequest => get_key, reads;
     CreateKeyRequest => generate_key,
-        |request| Effect::on(&request.user).with_id(&request.request_id);
+        |request| Effect::on(&request.user).with_id(&request.request_id).with_secret_of("an access key");
     AddKeyRequest => add_key, |request| Effect::on(&request.user);
     SetKeyStatusRequest => set_status, |request| {
         let status = if request.is_inactive { "inactive" } else { "active" };

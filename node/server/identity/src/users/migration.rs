@@ -27,7 +27,8 @@ use crate::users::{IdentityContext, directory, revisions, rules};
 handlers! {
     context: IdentityContext;
     MigrateIdentitiesRequest => migrate, |request| {
-        Effect::on(&format!("the identities of {}", request.source)).unless(request.validate_only)
+        let subject = format!("the identities of {}", request.source);
+        Effect::on(&subject).running_again().unless(request.validate_only)
     };
 }
 

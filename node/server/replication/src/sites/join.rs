@@ -39,7 +39,8 @@ const WAIT_PAUSE: Duration = Duration::from_millis(200);
 
 handlers! {
     context: ReplicationContext;
-    JoinSitesRequest => join, |request| Effect::on("site replication").unless(request.validate_only);
+    JoinSitesRequest => join,
+        |request| Effect::on("site replication").running_again().unless(request.validate_only);
 }
 
 async fn join(

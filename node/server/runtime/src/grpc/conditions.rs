@@ -4,6 +4,7 @@
 use tonic::metadata::MetadataMap;
 use vaultaire_cluster::catalog::idempotency;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::RequestId;
 use vaultaire_proto::row::audit::Attribution;
 
 /// The metadata that carries [`CallConditions`] over gRPC.
@@ -49,13 +50,17 @@ impl CallConditions {
             )));
         }
 
-        let user = caller.user.unwrap_or_default().0.to_be_bytes();
-        let fields = [self.request_id.as_bytes(), &user, caller.action.as_bytes(), message];
-        let id = (!self.request_id.is_empty()).then(|| idempotency::derive(&fields));
-
+        let id = call_id(&self.request_id, caller, message);
         let handler = CALLER_KEY.scope(caller.access_key.clone(), handler);
         idempotency::scope(id, REVISION.scope(self.revision, handler)).await
     }
+}
+
+/// Identifies a call and all its repeats. None: the call has no idempotency key.
+pub(super) fn call_id(key: &str, caller: &Attribution, message: &[u8]) -> Option<RequestId> {
+    let user = caller.user.unwrap_or_default().0.to_be_bytes();
+    let fields = [key.as_bytes(), &user, caller.action.as_bytes(), message];
+    (!key.is_empty()).then(|| idempotency::derive(&fields))
 }
 
 /// The revision that the running call expects.

@@ -9,11 +9,13 @@ use tonic::metadata::MetadataValue;
 use tonic::{Response, Status};
 use ulid::Ulid;
 use vaultaire_cluster::catalog::attribution;
+use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::status::{self, Reply};
 use vaultaire_proto::row::audit::Attribution;
 
-use crate::grpc::conditions::CallConditions;
+use crate::grpc::completed_calls::{CompletedCalls, OnRepeat};
+use crate::grpc::conditions::{CallConditions, call_id};
 use crate::grpc::control::ControlPlane;
 use crate::grpc::method::{Answer, Answers, Method, decode};
 
@@ -48,6 +50,7 @@ pub struct Effect {
     /// The id by which the caller may repeat the call.
     request_id: String,
     checks_revision: bool,
+    on_repeat: OnRepeat,
 }
 
 impl Effect {
@@ -62,6 +65,17 @@ impl Effect {
     /// The handler passes the expected revision on, with `users::revisions`.
     pub fn with_revision(self) -> Self {
         Self { checks_revision: true, ..self }
+    }
+
+    /// The response has a secret that is shown only once, so a repeat fails.
+    pub fn with_secret_of(self, resource: &'static str) -> Self {
+        Self { on_repeat: OnRepeat::AlreadyCreated(resource), ..self }
+    }
+
+    /// A repeat runs the handler again. This suits calls that act on the answering node or need no
+    /// quorum, and calls whose response can report a refusal.
+    pub fn running_again(self) -> Self {
+        Self { on_repeat: OnRepeat::RunsAgain, ..self }
     }
 
     pub fn changes(&self) -> bool {
@@ -99,6 +113,10 @@ impl Route {
         let prepare = move |message: Bytes| -> Result<PreparedCall, Status> {
             let request: M = decode(message)?;
             let effect = effect(&request);
+
+            // A stream ends after its handler, and is too long to store.
+            let effect = if M::Answer::IS_STREAM { effect.running_again() } else { effect };
+
             let ctx = Arc::clone(&ctx);
             let pending = async move { answer(ctx, request).await.map(Answer::into_messages) };
             Ok((effect, Box::pin(pending)))
@@ -116,16 +134,24 @@ impl Route {
 pub struct AdminApi {
     routes: Vec<Route>,
     control: ControlPlane,
+    completed: CompletedCalls,
 }
 
 impl AdminApi {
     /// Panics unless each of `paths` has exactly one route, which does not depend on any input.
-    pub fn new(routes: Vec<Route>, paths: &[&str], control: ControlPlane) -> Self {
+    pub fn new(
+        routes: Vec<Route>,
+        paths: &[&str],
+        control: ControlPlane,
+        sealer: Arc<Sealer>,
+    ) -> Self {
         for path in paths {
             let handlers = routes.iter().filter(|route| route.path == *path).count();
             assert_eq!(handlers, 1, "{path} needs exactly one handler in `start::contexts`");
         }
-        Self { routes, control }
+
+        let completed = CompletedCalls::new(control.clone(), sealer);
+        Self { routes, control, completed }
     }
 
     pub fn route(&self, path: &str) -> Result<Route, Status> {
@@ -152,14 +178,31 @@ impl AdminApi {
                 return reply(caller, effect, Err(refusal));
             }
 
-            let pending = conditions.scope(&caller, &message, pending);
-            let (outcome, unrecorded) =
-                attribution::scope(effect.changes().then(|| caller.clone()), pending).await;
-            if let Some(attribution) = unrecorded.filter(|_| outcome.is_ok()) {
-                self.control.audit(attribution).await;
-            }
+            let call = call_id(&conditions.request_id, &caller, &message)
+                .or_else(|| call_id(&effect.request_id, &caller, &message))
+                .filter(|_| effect.changes());
+            let attribution = effect.changes().then(|| caller.clone());
+            let handler = self.audited(attribution, conditions.scope(&caller, &message, pending));
+
+            let outcome = match call {
+                Some(call) => self.completed.run_once(call, effect.on_repeat, handler).await,
+                None => handler.await,
+            };
             reply(caller, effect, outcome)
         })
+    }
+
+    /// Runs a handler, and records its change if none of its commands has.
+    async fn audited(
+        &self,
+        attribution: Option<Attribution>,
+        handler: impl Future<Output = Result<Answers<Bytes>, Error>>,
+    ) -> Result<Answers<Bytes>, Error> {
+        let (outcome, unrecorded) = attribution::scope(attribution, handler).await;
+        if let Some(attribution) = unrecorded.filter(|_| outcome.is_ok()) {
+            self.control.audit(attribution).await;
+        }
+        outcome
     }
 }
 
