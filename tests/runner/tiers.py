@@ -15,12 +15,20 @@ END_TO_END = ["--workspace", "--test=end_to_end"]
 RACE_TEST = "reads_racing_with_overwrites"
 
 # The tests of these packages only compute, so they run optimised and need no prompt scheduling.
-COMPUTE = ["vaultaire-proto", "vaultaire-learner", "vaultaire-simulation", "vaultaire-model"]
+COMPUTE = ["vaultaire-learner", "vaultaire-simulation", "vaultaire-model"]
+
+# Its tests take ten minutes to optimise. `--all` runs them unoptimised, with this share of the cases.
+STATE_MACHINE = "vaultaire-proto"
+STATE_MACHINE_PERCENT = 4
+
+# `--all` leaves these searches over many simulations to `--soak`, and the marked tests of these files.
+SOAK_TESTS = ["disasters_cost_nothing", "what_is_planted"]
+SOAK_SUITES = ["tests/suites/soak.py", "tests/suites/test_campaigns.py", "tests/suites/test_cases.py"]
 
 # The default tier leaves these packages to `--all`, because they add minutes to a first build.
 COSTLY_TO_BUILD = ["vaultaire-functions", "vaultaire-jepsen", "vaultaire-benches"]
 
-# Too slow without optimisation at any case count. Only `--all` runs them.
+# Too slow without optimisation at any case count.
 SLOW_PACKAGES = ["vaultaire-learner", "vaultaire-model"]
 SLOW_TESTS = [
     "journal::tests::damage::",
@@ -101,7 +109,8 @@ def everything(session: Session) -> None:
         return
 
     session.start("lints without test features", checks.without_test_features)
-    session.step("unit tests", lambda: rust.test(session, Queue("unit", _tests_except(COMPUTE))))
+    unit = Queue("unit", _tests_except([STATE_MACHINE, *COMPUTE]))
+    session.step("unit tests", lambda: rust.test(session, unit))
 
     if not (_build_server(session, OPTIMISED, []) and installing.result()):
         return
@@ -111,12 +120,13 @@ def everything(session: Session) -> None:
         return
 
     # The tests that compute use the time in which real processes wait.
-    compute = Queue("compute", selection, OPTIMISED, threads=CORES, low_priority=True)
+    session.start("state machine", lambda: rust.test(session, _state_machine(session)))
+    compute = Queue("compute", selection, OPTIMISED, skip=SOAK_TESTS, threads=CORES, low_priority=True)
     session.start("simulations and properties", lambda: rust.test(session, compute))
 
     # The suites keep two cores busy, and would slow the end-to-end tests towards their timeouts.
     session.step("end-to-end tests", lambda: rust.test(session, Queue("end-to-end", END_TO_END, server=OPTIMISED)))
-    session.step("clients and faults", lambda: suites.test(session, OPTIMISED, ["tests/suites"]))
+    session.step("clients and faults", lambda: suites.test(session, OPTIMISED, ["tests/suites", "-m", "not soak"]))
 
 
 def soak(session: Session, keywords: Sequence[str]) -> None:
@@ -129,10 +139,20 @@ def soak(session: Session, keywords: Sequence[str]) -> None:
         race = Queue("compute", [*cargo.packages(["vaultaire-router"]), "--tests"], only=[RACE_TEST], variables=reads)
         session.step("100,000 racing reads", lambda: rust.test(session, race))
 
+        compute = Queue("compute", [*cargo.packages([STATE_MACHINE, *COMPUTE]), "--tests"], OPTIMISED)
+        session.step("simulations and properties", lambda: rust.test(session, compute))
+
     programs = cargo.programs("vaultaire-simulate", "vaultaire-model")
     if session.step("build simulators", lambda: cargo.build(session, OPTIMISED, programs)):
-        tests = ["tests/suites/soak.py"]
+        tests = [*SOAK_SUITES, "-m", "soak"]
         _run_suites(session, OPTIMISED, list(installs.INSTALLERS), tests, workers=1, only=keywords)
+
+
+def _state_machine(session: Session) -> Queue:
+    percent = max(1, session.cases_percent * STATE_MACHINE_PERCENT // 100)
+    selection = [*cargo.packages([STATE_MACHINE]), "--tests"]
+    variables = [("VAULTAIRE_CASES_PERCENT", str(percent))]
+    return Queue("state-machine", selection, threads=1, low_priority=True, variables=variables)
 
 
 def _cheap_checks(session: Session) -> bool:

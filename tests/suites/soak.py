@@ -7,6 +7,8 @@ import pytest
 
 from runner import releases
 
+pytestmark = pytest.mark.soak
+
 TIMEOUT_S = 4 * 3600
 
 CAMPAIGNS = {

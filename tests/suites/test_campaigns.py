@@ -5,6 +5,7 @@ import pytest
 pytestmark = pytest.mark.xdist_group("campaigns")
 
 
+@pytest.mark.soak
 def test_load_balancer(job):
     job.behind_haproxy("balancer.py")
 
@@ -17,6 +18,7 @@ def test_faults_on_a_cluster(job):
     job.faults("", durations_s=[90, 180])
 
 
+@pytest.mark.soak
 def test_bad_day(job):
     job.tool("namespaces")
     job.behind_haproxy("bad_day.py")
@@ -26,8 +28,9 @@ def test_faults_on_regions(job):
     job.faults("--clusters 2", durations_s=[12, 60])
 
 
+@pytest.mark.soak
 def test_recovery_of_regions(job):
-    # The soak tier runs all scenarios.
+    # `soak.py` runs all scenarios, on three regions.
     scenarios = "--scenario days-pass --scenario disable-rules --scenario restore --scenario rebuild"
     job.faults(f"--clusters 2 --changes {scenarios}", durations_s=[1, 120])
 

@@ -9,6 +9,28 @@ from runner.processes import ROOT
 # These cases change a node's clock with libfaketime.
 NEED_FAKETIME = {"two-months", "copy-up", "overdue", "wrong-clock", "site-partition", "rejoin", "disk-savings"}
 
+# These cases are long, or repeat another case with a further store. `--all` leaves them to `--soak`.
+SOAK = {
+    "adoption": ["two-months", "container"],
+    "integrity": ["unreachable-services", "corrupt-indexes"],
+    "stores": [
+        "azurite-faults",
+        "disk-savings",
+        "hosting-own-disks",
+        "hosting-own-disks-and-cloud",
+        "minio-mass-removal",
+        "minio-metered-cluster",
+        "moto",
+        "own-store",
+        "replace-seaweedfs",
+        "seaweedfs-faults",
+        "seaweedfs-migration",
+        "seaweedfs-versions",
+    ],
+    "regions": ["mass-deletion", "terraform"],
+    "questions": ["half-a-year", "terraform"],
+}
+
 
 def cases(subject, without=()):
     """Reads a script's `CASES` from its source, because its imports need another environment."""
@@ -17,7 +39,11 @@ def cases(subject, without=()):
     assert len(assignments) == 1, f"{subject}/run must list all cases in one `CASES = runner.by_name(...)`"
 
     names = [function.attr.replace("_", "-") for function in assignments[0].value.args]
-    return pytest.mark.parametrize("case", [name for name in names if name not in without])
+    long = SOAK.get(subject, [])
+    assert set(long) <= set(names), f"{subject}/run lacks a case that SOAK names"
+
+    marked = [pytest.param(name, marks=pytest.mark.soak if name in long else ()) for name in names]
+    return pytest.mark.parametrize("case", [case for case in marked if case.values[0] not in without])
 
 
 def run_case(job, python, subject, case, *options):
@@ -55,7 +81,7 @@ def test_regions(job, case):
     run_case(job, "clients-python", "regions", case, "--haproxy", job.tool("haproxy"))
 
 
-# `lost-changes` is in the soak tier.
+# `lost-changes` needs the longer time limit of `soak.py`.
 @cases("questions", without=["lost-changes"])
 def test_questions(job, case):
     for tool in ("postgres", "opentofu", "fault-tools", "node-modules"):
