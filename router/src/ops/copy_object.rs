@@ -3,10 +3,12 @@
 
 mod in_place;
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use futures::future::try_join_all;
 use s3s::dto;
+use vaultaire_proto::id::VersionId;
 use vaultaire_proto::object::{
     Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, Sealing, Version,
 };
@@ -22,6 +24,7 @@ use crate::call::{Call, Context};
 use crate::checksum::ChecksumFields;
 use crate::copy::{self, CopySource};
 use crate::error::Error;
+use crate::error::code::Code;
 use crate::new_version::{NewVersion, Source};
 use crate::ops::put_object::{self, StoredObject, WrittenVersion, describe_version};
 use crate::reply::{self, Reply};
@@ -29,28 +32,32 @@ use crate::{
     access, acl, attributes, checksum, condition, encryption, headers, http_date, lifecycle,
 };
 
-/// How often a change of metadata looks for the current version before it copies the data instead.
-const LOOKUPS_MAX: usize = 4;
+/// How often a change of metadata may lose against concurrent writes.
+const TRIES_MAX: usize = 16;
 
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
 
-    let mut lookups = 1;
-    loop {
-        if let Some(answer) = try_copy(ctx, &call, &bucket, lookups == LOOKUPS_MAX).await? {
-            return Ok(answer);
+    let mut superseded = None;
+    for _ in 0..TRIES_MAX {
+        match try_copy(ctx, &call, &bucket, superseded).await? {
+            ControlFlow::Break(answer) => return Ok(answer),
+            ControlFlow::Continue(version) => superseded = Some(version),
         }
-        lookups += 1;
     }
+
+    // Copying the data instead would overwrite a newer version with an older one.
+    Err(Error::new(Code::SlowDown))
 }
 
-/// Returns `None` if a concurrent request has replaced the source, unless this is the last try.
+/// Continues with the source's ID if its metadata could not be replaced. A source that is still current
+/// in the next try is moving to another tier, and its data is copied.
 async fn try_copy(
     ctx: &Arc<Context>,
     call: &Call,
     bucket: &Bucket,
-    is_last: bool,
-) -> Result<Option<Reply>, Error> {
+    superseded: Option<VersionId>,
+) -> Result<ControlFlow<Reply, VersionId>, Error> {
     let key = call.object_key()?.clone();
     let condition = condition::parse_write(&call.headers)?;
     let source = copy::find(ctx, call, bucket).await?;
@@ -65,7 +72,9 @@ async fn try_copy(
     let replaced = in_place::replace_metadata(ctx, call, &source, (&version, owner), &condition);
     let StoredObject { put, encryption } = match replaced.await? {
         Replacement::Done(stored) => stored,
-        Replacement::Superseded if !is_last => return Ok(None),
+        Replacement::Superseded if superseded != Some(source.version.id) => {
+            return Ok(ControlFlow::Continue(source.version.id));
+        }
         Replacement::Superseded | Replacement::NeedsCopy => {
             let written = write(ctx, call, &source, &mut version).await?;
             let encryption = version.attributes().guards.encryption.clone();
@@ -85,7 +94,7 @@ async fn try_copy(
     source.describe(&mut answer);
     lifecycle::describe_write(ctx, (bucket, &key), &put, &attributes, &mut answer).await;
     encryption::describe(answer.headers_mut(), &call.headers, encryption.as_ref());
-    Ok(Some(answer))
+    Ok(ControlFlow::Break(answer))
 }
 
 pub fn replaces(call: &Call, name: &'static str) -> Result<bool, Error> {

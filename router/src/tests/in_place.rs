@@ -62,9 +62,9 @@ async fn concurrent_changes_of_metadata_keep_the_data() {
 
     let slow = world.beside(2, Arc::new(SlowCatalog(Arc::clone(&world.catalog))));
     let change = || stores(&world, replacing(&slow));
-    let (first, second) = tokio::join!(change(), change());
+    let changes = futures::future::join_all((0..8).map(|_| change())).await;
 
-    assert_eq!((first.0, second.0), (false, false));
+    assert!(changes.iter().all(|(has_stored, _)| !has_stored));
     assert_eq!(world.head("/photos/k").await.header("etag"), before.header("etag"));
 }
 
