@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use percent_encoding::percent_decode_str;
 
 use crate::download;
+use crate::html::parts::hidden;
 use crate::html::words::folder_of;
 use crate::pages::batch::{self, COUNTED_MAX, Job};
 use crate::problem::{Outcome, Problem, optional};
@@ -13,6 +14,9 @@ use crate::s3::lists::{ListScope, Listed, PAGE_MAX, SHOWN_MAX};
 use crate::visit::Visit;
 
 pub const MISSING: &str = "The selected objects no longer exist.";
+
+/// The field with the time of the confirmation page. Later objects are not what the user confirmed.
+const LISTED_AT: &str = "listed_at";
 
 pub struct Selection<'a> {
     bucket: &'a str,
@@ -59,10 +63,12 @@ impl<'a> Selection<'a> {
     }
 
     pub async fn amount(&self, s3: &S3) -> Outcome<String> {
-        match self.objects(s3, "", COUNTED_MAX).await?.as_slice() {
-            [] => Err(Problem::absent(MISSING)),
-            objects => Ok(batch::amount(objects)),
-        }
+        Ok(batch::amount(&self.counted(s3).await?))
+    }
+
+    async fn counted(&self, s3: &S3) -> Outcome<Vec<Listed>> {
+        let objects = self.objects(s3, "", COUNTED_MAX).await?;
+        if objects.is_empty() { Err(Problem::absent(MISSING)) } else { Ok(objects) }
     }
 }
 
@@ -92,18 +98,23 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
             Ok(_) => "Versioning is not enabled, so the deletion cannot be undone.",
             Err(_) => "Unless versioning is enabled, the deletion cannot be undone.",
         };
-        let amount = selection.amount(&visit.s3).await?;
+        let counted = selection.counted(&visit.s3).await?;
+
+        // The node that stamped an object may have a clock that is ahead of this one.
+        let listed_at =
+            counted.iter().map(|object| object.modified_ms).fold(visit.now_ms(), u64::max);
         return visit.confirm(
-            &format!("Delete {amount}?"),
+            &format!("Delete {}?", batch::amount(&counted)),
             "Delete",
-            html! { (names(&selection)) p { (afterwards) } },
+            html! { (names(&selection)) p { (afterwards) } (hidden(LISTED_AT, &listed_at.to_string())) },
         );
     }
     let (objects, mut jobs) = (
         selection.objects(&visit.s3, visit.field("after"), PAGE_MAX).await?,
         Vec::<Job<'_>>::new(),
     );
-    for object in &objects {
+    let listed_at = visit.number(LISTED_AT)?.unwrap_or(u64::MAX);
+    for object in objects.iter().filter(|object| object.modified_ms <= listed_at) {
         jobs.push((&object.key, Box::pin(remove(visit, object))));
     }
     batch::run(visit, jobs).await?.answer(
