@@ -22,7 +22,7 @@ use vaultaire_cluster::data_dir::identity;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
-use vaultaire_runtime::grpc::conditions::{IDEMPOTENCY_KEY, IF_MATCH};
+use vaultaire_runtime::grpc::conditions::{IDEMPOTENCY_FINGERPRINT, IDEMPOTENCY_KEY, IF_MATCH};
 use vaultaire_runtime::grpc::method::{Answer, Answers, Method, RawCodec, encode};
 
 use crate::applied::SentChange;
@@ -65,6 +65,9 @@ pub struct Conditions {
     /// An idempotency key. A command repeated with the same ID within 48 hours takes effect once.
     #[arg(long, global = true, value_name = "ID")]
     pub request_id: Option<MetadataValue<Ascii>>,
+    /// Identifies a change whose request includes current settings, and so differs in a repeat.
+    #[arg(skip)]
+    pub fingerprint: Option<MetadataValue<Ascii>>,
 }
 
 /// Which node.
@@ -149,12 +152,15 @@ impl Client {
         message: Bytes,
     ) -> Result<Response<Streaming<Bytes>>, Status> {
         let mut request = Request::new(message);
-        let Conditions { if_revision, request_id } = self.1.clone();
+        let Conditions { if_revision, request_id, fingerprint } = self.1.clone();
         if let Some(revision) = if_revision {
             request.metadata_mut().insert(IF_MATCH, revision.into());
         }
         if let Some(id) = request_id {
             request.metadata_mut().insert(IDEMPOTENCY_KEY, id);
+        }
+        if let Some(fingerprint) = fingerprint {
+            request.metadata_mut().insert(IDEMPOTENCY_FINGERPRINT, fingerprint);
         }
 
         let mut grpc = self.0.clone();

@@ -125,6 +125,10 @@ async fn settings(
             lifetime_max_ms: args.max_lifetime.unwrap_or(former.lifetime_max_ms),
         });
         conditions.if_revision.get_or_insert(current.revision);
+
+        let asked = json!([hex::encode(&bucket), args.disable, args.enable, args.max_lifetime]);
+        conditions.fingerprint = Some(asked.to_string().parse().expect("this JSON is ASCII"));
+
         client.with(conditions).call(admin::SetShareSettingsRequest { bucket, settings }).await?;
         current = client.call(read).await?;
     }

@@ -92,13 +92,41 @@ impl Visit<'_> {
 
     /// The same without a right to the cluster: for the person's own user, and for what S3 has just shown.
     pub async fn ask_about_own<H: Method>(&self, request: H) -> Outcome<H::Answer> {
+        let conditions = self.conditions(&request)?;
+        self.call_as_user(conditions, request).await
+    }
+
+    /// The same for a request whose lifetime depends on the time or on settings. A form that is
+    /// submitted twice makes one such call for each `subject`.
+    pub async fn create_once<H: Method>(&self, subject: &str, request: H) -> Outcome<H::Answer> {
+        let mut hasher = FieldHasher::default();
+        hasher.text(subject);
+        for (name, value) in &self.form {
+            hasher.text(name);
+            hasher.text(value);
+        }
+
+        let fingerprint = hex::encode(hasher.digest());
+        let request_id = if self.has(REQUEST_ID) { fingerprint.clone() } else { String::new() };
+        let conditions = CallConditions {
+            request_id,
+            fingerprint: Some(fingerprint),
+            revision: self.revision()?,
+        };
+        self.call_as_user(conditions, request).await
+    }
+
+    async fn call_as_user<H: Method>(
+        &self,
+        conditions: CallConditions,
+        request: H,
+    ) -> Outcome<H::Answer> {
         let identity = self.s3.0.identity();
         let caller = Attribution {
             user: identity.user,
             access_key: identity.access_key.clone(),
             ..session::caller(self)
         };
-        let conditions = self.conditions(&request)?;
         call_if(&self.console.admin, caller, conditions, request).await
     }
 
@@ -121,7 +149,7 @@ impl Visit<'_> {
 
         let request_id =
             if self.has(REQUEST_ID) { hex::encode(hasher.digest()) } else { String::new() };
-        Ok(CallConditions { request_id, revision: self.revision()? })
+        Ok(CallConditions { request_id, fingerprint: None, revision: self.revision()? })
     }
 
     /// The revision that the submitted form showed.

@@ -1,6 +1,7 @@
 """The console's forms for users, keys and policies."""
 
 import functools
+import time
 
 from accounts import READ, allow, arns, deny, new_user, policy, policy_file, sdk
 from case import each, equal, put, refused
@@ -74,7 +75,9 @@ def own_keys(case):
     s3.head_object(Bucket=BUCKET, Key="a")
 
     expiring = alice.open("/account").press("Create access key", days=1).key()
-    Console(region, expiring).open("/account").press("Rotate", expiring[0]).says("expires no later")
+    page = Console(region, expiring).open("/account")
+    page.press("Rotate", expiring[0]).says("expires no later")
+    page.press("Rotate", expiring[0]).says(status=409)
     Console(region, new_user(region, "plain")).post("/account/keys").says("vaultaire:ManageOwnKeys", status=403)
 
 
@@ -119,3 +122,14 @@ def stale_forms(case):
 
     equal(first.open("/people/user", name="alice").text.count("Rotate"), 2, "her keys")
     equal(first.open("/links").text.count("Revoke"), 1, "the links")
+
+    put(region, "in/old", b"x")
+    confirmation = first.post(f"/folder/delete?bucket={BUCKET}", chosen="in/").says("Delete 1 object")
+
+    # Listings may round modification times down to seconds.
+    time.sleep(1.1)
+    put(region, "in/new", b"x")
+
+    confirmation.press("Delete").says("Deleted 1 object")
+    confirmation.press("Delete").says("Deleted 0 objects")
+    first.open("/object", bucket=BUCKET, key="in/new").says()

@@ -188,6 +188,25 @@ async fn stale_and_repeated_changes_grant_nothing() {
     site.json("share create s3://dev/k --request-id 4");
     site.run("share create s3://dev/k --request-id 4").refused(1, &["already created"]);
     assert_eq!(texts(&site.json("share list")["shares"], "key"), ["k"]);
+
+    site.json("share settings --enable --request-id 5");
+    site.json("share settings --disable --max-lifetime 1h --request-id 5");
+    assert_eq!(site.json("share settings --enable --request-id 5")["is_disabled"], true);
+}
+
+#[tokio::test]
+async fn a_call_that_did_not_succeed_stays_with_the_user_that_it_found() {
+    let site = Site::start().await;
+    let join = "user groups bob admins --request-id 1";
+    site.json("user create bob");
+    site.run(join).refused(1, &["group"]);
+
+    site.json("group policy admins --file @read");
+    site.json("user delete bob");
+    site.json("user create bob");
+
+    site.run(join).refused(1, &["bob"]);
+    assert_eq!(site.json("user show bob")["groups"], serde_json::json!([]));
 }
 
 #[tokio::test]

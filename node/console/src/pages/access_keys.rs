@@ -143,7 +143,8 @@ pub async fn create(visit: &Visit<'_>) -> Outcome {
     let cap_ms = lifetime_max_ms(visit)
         .filter(|max_ms| old.is_some() && !(1..=*max_ms).contains(&request.valid_ms));
     request.valid_ms = cap_ms.unwrap_or(request.valid_ms);
-    let created = visit.ask_about_own(request).await?;
+    let subject = format!("{} {}", owner.user, visit.field("old"));
+    let created = visit.create_once(&subject, request).await?;
 
     let name = bare(&owner.user);
     visit.page("New access key", &format!("vaultaire access-key create --name {}", quoted(name)), html! {

@@ -164,7 +164,8 @@ async fn create_one(visit: &Visit<'_>, scope: Scope<'_>, valid_ms: u64) -> Outco
         version_id: visit.text("version"),
         valid_ms,
     };
-    let created = visit.ask_about_own(request).await?;
+    let subject = format!("{}/{}?{}", request.bucket, request.key, request.version_id);
+    let created = visit.create_once(&subject, request).await?;
     let share = created.share.unwrap_or_default();
 
     Ok(html! {

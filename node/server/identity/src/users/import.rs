@@ -78,7 +78,7 @@ async fn carry_out(
     grant_time: GrantTime,
 ) -> Result<(), Error> {
     let user = async |name: &str| {
-        names::find_user(&ctx.proposer, &format!("{}{name}", names::USERS)).await
+        names::find_current_user(&ctx.proposer, &format!("{}{name}", names::USERS)).await
     };
     let replay = |change, at_ms| ctx.control.propose(subject, imported(change, at_ms));
     let is_upgraded = revisions::is_upgraded(ctx).await?;

@@ -2,13 +2,15 @@
 //!
 //! The handler must not run again: it would look up names and settings anew, and so change a user or
 //! bucket that was created since. A call reports success only once its response is stored. If it ends
-//! earlier, a repeat runs the handler, and `idempotency` keeps each command from applying twice.
+//! earlier, a repeat runs the handler. Its names then mean the same resources as in the first run, and
+//! `idempotency` keeps each command from applying twice.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use vaultaire_cluster::catalog::commands::{accepted, rejected};
+use vaultaire_cluster::catalog::{attribution, idempotency};
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
@@ -21,6 +23,10 @@ use crate::grpc::method::Answers;
 /// Only the reports of large imports are longer.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
+tokio::task_local! {
+    static RUNNING: (CompletedCalls, RequestId);
+}
+
 /// What a repeat gets after a call has succeeded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnRepeat {
@@ -31,7 +37,7 @@ pub enum OnRepeat {
     RunsAgain,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct CompletedCalls {
     control: ControlPlane,
     /// Responses can contain tokens.
@@ -57,37 +63,62 @@ impl CompletedCalls {
             return handler.await;
         }
 
-        let completed = queries::completed_call(catalog, Consistency::Linearizable, call).await?;
-        let now = self.control.proposer.clock().now();
-        if let Some(row) = completed.filter(|row| row.expires_at >= now) {
-            let response = self.sealer.decrypt(&subject_of(call), &row.sealed_response);
+        if let Some(sealed) = self.load(call).await? {
+            let response = self.sealer.decrypt(&subject_of(call), &sealed);
             return response.map(|bytes| unary(bytes.into())).ok_or_else(|| not_stored(on_repeat));
         }
 
-        let message = handler.await?.message().await;
+        let message = RUNNING.scope((self.clone(), call), handler).await?.message().await;
         let response =
             message.ok().flatten().ok_or(Error::UnexpectedAnswer { question: "call" })?;
 
-        self.store(call, on_repeat, &response).await?;
+        let is_stored = on_repeat == OnRepeat::SameResponse && response.len() <= RESPONSE_BYTES_MAX;
+        self.store(call, is_stored.then_some(&response[..])).await?;
         Ok(unary(response))
     }
 
-    async fn store(
-        &self,
-        call: RequestId,
-        on_repeat: OnRepeat,
-        response: &[u8],
-    ) -> Result<(), Error> {
-        let is_stored = on_repeat == OnRepeat::SameResponse && response.len() <= RESPONSE_BYTES_MAX;
-        let sealed_response =
-            if is_stored { self.sealer.encrypt(&subject_of(call), response) } else { Vec::new() };
+    async fn load(&self, call: RequestId) -> Result<Option<Vec<u8>>, Error> {
+        let proposer = &self.control.proposer;
+        let row =
+            queries::completed_call(proposer.catalog(), Consistency::Linearizable, call).await?;
+        let now = proposer.clock().now();
+        Ok(row.filter(|row| row.expires_at >= now).map(|row| row.sealed_response))
+    }
 
-        let operation = Operation::CompleteCall { call, sealed_response };
+    async fn store(&self, call: RequestId, response: Option<&[u8]>) -> Result<(), Error> {
+        let sealed = response.map(|bytes| self.sealer.encrypt(&subject_of(call), bytes));
+        let operation =
+            Operation::CompleteCall { call, sealed_response: sealed.unwrap_or_default() };
         self.control.ensure_supported(&operation).await?;
 
-        let stored = self.control.proposer.commit_anew(GroupId::CONTROL, operation).await?;
-        accepted("the response of this call", stored).map(drop)
+        // This command is not the caller's change, so it must not leave the audit record.
+        let commit = self.control.proposer.commit_anew(GroupId::CONTROL, operation);
+        let (stored, _) = attribution::scope(None, commit).await;
+        accepted("the response of this call", stored?).map(drop)
     }
+
+    /// Stores a lookup like a call of its own, whose first response stays.
+    async fn first_id(
+        &self,
+        lookup: RequestId,
+        current: Option<u64>,
+    ) -> Result<Option<u64>, Error> {
+        if let Some(id) = current {
+            self.store(lookup, Some(&id.to_be_bytes())).await?;
+        }
+
+        let Some(sealed) = self.load(lookup).await? else { return Ok(current) };
+        let bytes = self.sealer.decrypt(&subject_of(lookup), &sealed);
+        let id = bytes.and_then(|bytes| bytes.try_into().ok()).map(u64::from_be_bytes);
+        id.map(Some).ok_or(Error::UnexpectedAnswer { question: "lookup of a name" })
+    }
+}
+
+/// The ID that a resource name had when the running call, or an earlier run of it, first found one.
+pub(super) async fn first_id(name: &str, current: Option<u64>) -> Result<Option<u64>, Error> {
+    let Ok((calls, call)) = RUNNING.try_with(Clone::clone) else { return Ok(current) };
+    let lookup = idempotency::derive(&[&call.0, name.as_bytes()]);
+    calls.first_id(lookup, current).boxed().await
 }
 
 fn subject_of(call: RequestId) -> String {

@@ -9,6 +9,7 @@ use vaultaire_proto::row::audit::Attribution;
 
 /// The metadata that carries [`CallConditions`] over gRPC.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
+pub const IDEMPOTENCY_FINGERPRINT: &str = "idempotency-fingerprint";
 pub const IF_MATCH: &str = "if-match";
 
 const REQUEST_ID_LEN_MAX: usize = 128;
@@ -22,6 +23,8 @@ tokio::task_local! {
 pub struct CallConditions {
     /// The same call with the same id takes effect once. Empty: none.
     pub request_id: String,
+    /// Identifies the call instead of its message, which the caller builds from the current state.
+    pub fingerprint: Option<String>,
     /// The revision that the call's subject must have. 0: it must not exist.
     pub revision: Option<u64>,
 }
@@ -34,7 +37,21 @@ impl CallConditions {
         let revision = text(IF_MATCH).map(|text| text.parse()).transpose().map_err(|_| {
             Error::Usage(format!("`{IF_MATCH}` must be a revision, as a decimal number"))
         })?;
-        Ok(Self { request_id: text(IDEMPOTENCY_KEY).unwrap_or_default(), revision })
+        let request_id = text(IDEMPOTENCY_KEY).unwrap_or_default();
+        Ok(Self { request_id, fingerprint: text(IDEMPOTENCY_FINGERPRINT), revision })
+    }
+
+    /// Identifies a call and all its repeats. None: the idempotency key is empty.
+    pub(super) fn call_id(
+        &self,
+        key: &str,
+        caller: &Attribution,
+        message: &[u8],
+    ) -> Option<RequestId> {
+        let user = caller.user.unwrap_or_default().0.to_be_bytes();
+        let request = self.fingerprint.as_ref().map_or(message, String::as_bytes);
+        let fields = [key.as_bytes(), &user, caller.action.as_bytes(), request];
+        (!key.is_empty()).then(|| idempotency::derive(&fields))
     }
 
     /// Runs the handler of `message` under these conditions.
@@ -50,17 +67,10 @@ impl CallConditions {
             )));
         }
 
-        let id = call_id(&self.request_id, caller, message);
+        let id = self.call_id(&self.request_id, caller, message);
         let handler = CALLER_KEY.scope(caller.access_key.clone(), handler);
         idempotency::scope(id, REVISION.scope(self.revision, handler)).await
     }
-}
-
-/// Identifies a call and all its repeats. None: the call has no idempotency key.
-pub(super) fn call_id(key: &str, caller: &Attribution, message: &[u8]) -> Option<RequestId> {
-    let user = caller.user.unwrap_or_default().0.to_be_bytes();
-    let fields = [key.as_bytes(), &user, caller.action.as_bytes(), message];
-    (!key.is_empty()).then(|| idempotency::derive(&fields))
 }
 
 /// The revision that the running call expects.

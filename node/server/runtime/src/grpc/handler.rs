@@ -15,7 +15,7 @@ use vaultaire_cluster::status::{self, Reply};
 use vaultaire_proto::row::audit::Attribution;
 
 use crate::grpc::completed_calls::{CompletedCalls, OnRepeat};
-use crate::grpc::conditions::{CallConditions, call_id};
+use crate::grpc::conditions::CallConditions;
 use crate::grpc::control::ControlPlane;
 use crate::grpc::method::{Answer, Answers, Method, decode};
 
@@ -178,8 +178,9 @@ impl AdminApi {
                 return reply(caller, effect, Err(refusal));
             }
 
-            let call = call_id(&conditions.request_id, &caller, &message)
-                .or_else(|| call_id(&effect.request_id, &caller, &message))
+            let call = conditions
+                .call_id(&effect.request_id, &caller, &message)
+                .or_else(|| conditions.call_id(&conditions.request_id, &caller, &message))
                 .filter(|_| effect.changes());
             let attribution = effect.changes().then(|| caller.clone());
             let handler = self.audited(attribution, conditions.scope(&caller, &message, pending));

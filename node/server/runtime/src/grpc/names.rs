@@ -9,6 +9,7 @@ use vaultaire_proto::{BackendId, BucketName, Consistency, NodeId, Rejection, Use
 use vaultaire_router::targets::BackendSelector;
 use vaultaire_storage::error::Error as StorageError;
 
+use crate::grpc::completed_calls;
 use crate::grpc::labels::{full_backend, listed, short_backend};
 
 pub const BUCKETS: &str = "buckets/";
@@ -86,13 +87,24 @@ pub async fn find_any_bucket(proposer: &Proposer, name: &str) -> Result<Bucket, 
     let own = bucket(name)?;
     let subject = format!("bucket {own}");
     let found = queries::bucket(proposer.catalog(), Consistency::Linearizable, own).await?;
+    let found = found.filter(|row| row.phase != BucketPhase::Deleted);
+
+    let meant = completed_calls::first_id(name, found.as_ref().map(|row| row.id.0)).await?;
     match found {
-        Some(row) if row.phase != BucketPhase::Deleted => Ok(row),
+        Some(row) if Some(row.id.0) == meant => Ok(row),
         Some(_) | None => Err(rejected(&subject, Rejection::NoSuchBucket)),
     }
 }
 
+/// A repeated call gets the user of its first run, who may have been deleted since.
 pub async fn find_user(proposer: &Proposer, name: &str) -> Result<UserId, Error> {
+    let found = queries::user_by_name(proposer.catalog(), user(name)?).await?;
+    let meant = completed_calls::first_id(name, found.map(|user| user.id.0)).await?;
+    meant.map(UserId).ok_or_else(|| rejected(name, Rejection::NoSuchUser))
+}
+
+/// For calls that plan from the current state, and may replace a user themselves.
+pub async fn find_current_user(proposer: &Proposer, name: &str) -> Result<UserId, Error> {
     let found = queries::user_by_name(proposer.catalog(), user(name)?).await?;
     found.map(|user| user.id).ok_or_else(|| rejected(name, Rejection::NoSuchUser))
 }
