@@ -5,7 +5,7 @@ import time
 
 from accounts import READ, allow, arns, deny, new_user, policy, policy_file, sdk
 from case import each, equal, put, refused
-from cluster import ACCESS_KEY, BUCKET
+from cluster import ACCESS_KEY, BUCKET, SECRET_KEY
 from web import Console
 
 RACES = 3
@@ -133,3 +133,30 @@ def stale_forms(case):
     confirmation.press("Delete").says("Deleted 1 object")
     confirmation.press("Delete").says("Deleted 0 objects")
     first.open("/object", bucket=BUCKET, key="in/new").says()
+
+    check_forms_after_writes(region, first)
+
+
+def check_forms_after_writes(region, console):
+    """A form for a version or a bucket does not reach data that was written after its page opened."""
+    s3 = sdk(region, (ACCESS_KEY, SECRET_KEY))
+    s3.create_bucket(Bucket="plain")
+    s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    s3.put_object(Bucket="plain", Key="k", Body=b"old")
+    shown = s3.put_object(Bucket="locked", Key="k", Body=b"old")["VersionId"]
+
+    version_page = console.post("/object/remove?bucket=plain&key=k&version=null").says("Permanently")
+    bucket_page = console.post("/buckets/delete?bucket=plain").says("1 object")
+    object_page = console.open("/object", bucket="locked", key="k")
+
+    time.sleep(1.1)
+    for bucket in ("plain", "locked"):
+        s3.put_object(Bucket=bucket, Key="k", Body=b"new")
+
+    version_page.press("Delete version").says(status=409)
+    bucket_page.press("Delete permanently", typed="plain").says("not deleted", status=409)
+    equal(s3.get_object(Bucket="plain", Key="k")["Body"].read(), b"new", "the object")
+
+    object_page.press("Place legal hold").says("Saved.")
+    equal(s3.head_object(Bucket="locked", Key="k", VersionId=shown)["ObjectLockLegalHoldStatus"], "ON", "the hold")
+    equal(s3.head_object(Bucket="locked", Key="k").get("ObjectLockLegalHoldStatus"), None, "the new version's hold")

@@ -164,6 +164,7 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
         return visit.confirm(&format!("Delete the bucket {name}?"), "Delete permanently", html! {
             p { "The bucket has " (counted(bucket.objects, "object")) " and uses " (size(bucket.size_bytes)) ", including all versions. The deletion cannot be undone." }
             (hidden("id", &bucket.bucket_id.to_string()))
+            (batch::listed_at_field(visit, &versions))
             (input("Type the bucket name to confirm", "typed", ""))
         });
     }
@@ -172,6 +173,15 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
             "The name does not match, or the bucket was recreated. Nothing was deleted.",
         ));
     }
+
+    let listed_at = batch::listed_at(visit)?;
+    if versions.iter().any(|version| version.modified_ms > listed_at) {
+        return Err(Problem::new(
+            StatusCode::CONFLICT,
+            "The bucket has objects that were written after you were asked, so it was not deleted. Stop the applications that write to it, and start again.",
+        ));
+    }
+
     // Trying comes first, so that nobody empties a bucket who may not delete it.
     match visit.s3.bucket(Method::DELETE, name, "").send().await {
         Err(problem) if problem.code == "BucketNotEmpty" && !versions.is_empty() => {}

@@ -5,7 +5,6 @@ use maud::{Markup, html};
 use percent_encoding::percent_decode_str;
 
 use crate::download;
-use crate::html::parts::hidden;
 use crate::html::words::folder_of;
 use crate::pages::batch::{self, COUNTED_MAX, Job};
 use crate::problem::{Outcome, Problem, optional};
@@ -14,9 +13,6 @@ use crate::s3::lists::{ListScope, Listed, PAGE_MAX, SHOWN_MAX};
 use crate::visit::Visit;
 
 pub const MISSING: &str = "The selected objects no longer exist.";
-
-/// The field with the time of the confirmation page. Later objects are not what the user confirmed.
-const LISTED_AT: &str = "listed_at";
 
 pub struct Selection<'a> {
     bucket: &'a str,
@@ -99,21 +95,17 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
             Err(_) => "Unless versioning is enabled, the deletion cannot be undone.",
         };
         let counted = selection.counted(&visit.s3).await?;
-
-        // The node that stamped an object may have a clock that is ahead of this one.
-        let listed_at =
-            counted.iter().map(|object| object.modified_ms).fold(visit.now_ms(), u64::max);
         return visit.confirm(
             &format!("Delete {}?", batch::amount(&counted)),
             "Delete",
-            html! { (names(&selection)) p { (afterwards) } (hidden(LISTED_AT, &listed_at.to_string())) },
+            html! { (names(&selection)) p { (afterwards) } (batch::listed_at_field(visit, &counted)) },
         );
     }
     let (objects, mut jobs) = (
         selection.objects(&visit.s3, visit.field("after"), PAGE_MAX).await?,
         Vec::<Job<'_>>::new(),
     );
-    let listed_at = visit.number(LISTED_AT)?.unwrap_or(u64::MAX);
+    let listed_at = batch::listed_at(visit)?;
     for object in objects.iter().filter(|object| object.modified_ms <= listed_at) {
         jobs.push((&object.key, Box::pin(remove(visit, object))));
     }

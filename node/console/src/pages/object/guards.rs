@@ -18,6 +18,9 @@ pub const MODES: [(&str, &str); 2] = [("GOVERNANCE", "Governance"), ("COMPLIANCE
 
 pub const MODES_EXPLAINED: &str = "In Governance mode, users with `s3:BypassGovernanceRetention` can delete a locked version or shorten its retention. In Compliance mode, nobody can.";
 
+/// The version that the page showed as current. A lock must not reach a later one.
+const SHOWN_VERSION: &str = "shown";
+
 pub async fn section(
     visit: &Visit<'_>,
     permissions: &Permissions<'_>,
@@ -41,6 +44,7 @@ pub async fn section(
         "ON" => ("OFF", "Remove legal hold"),
         _ => ("ON", "Place legal hold"),
     };
+    let shown = (SHOWN_VERSION, header(headers, "x-amz-version-id"));
     Ok(html! {
         @if let Ok(tagging) = tagging {
             h2 { "Tags" }
@@ -49,8 +53,8 @@ pub async fn section(
         @if can_lock {
             h2 { "Object Lock" }
             p { (prose(MODES_EXPLAINED)) }
-            (enabled_if(may_retain, form(&visit.sibling("/object/retain"), "Set retention…", html! { (select("Retention mode", "mode", "", &MODES)) (input("Retention period (days)", "days", "")) })))
-            (enabled_if(may_hold, button(&link(&visit.sibling("/object/hold"), &[("status", hold)]), label)))
+            (enabled_if(may_retain, form(&link(&visit.sibling("/object/retain"), &[shown]), "Set retention…", html! { (select("Retention mode", "mode", "", &MODES)) (input("Retention period (days)", "days", "")) })))
+            (enabled_if(may_hold, button(&link(&visit.sibling("/object/hold"), &[("status", hold), shown]), label)))
         }
     })
 }
@@ -105,6 +109,8 @@ pub fn mode_name(mode: &str) -> Outcome<&'static str> {
 }
 
 async fn put(visit: &Visit<'_>, part: &str, document: Markup) -> Outcome {
-    on_object(visit, Method::PUT, part).body(document.0).send().await?;
+    let version = visit.field(if visit.has("version") { "version" } else { SHOWN_VERSION });
+    let request = visit.s3.object(Method::PUT, visit.bucket(), visit.field("key"), part);
+    request.version(version).body(document.0).send().await?;
     visit.done(&visit.sibling("/object"), "Saved.")
 }

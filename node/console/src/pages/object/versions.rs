@@ -3,7 +3,7 @@
 use axum::http::Method;
 use maud::{Markup, html};
 
-use crate::html::parts::{button, enabled_if, link, next_page, object_link, table};
+use crate::html::parts::{button, enabled_if, hidden, link, next_page, object_link, table};
 use crate::html::words::{size, time};
 use crate::pages::object::on_object;
 use crate::permissions::Permissions;
@@ -86,11 +86,20 @@ pub async fn bring_back(visit: &Visit<'_>) -> Outcome {
 
 pub async fn remove(visit: &Visit<'_>) -> Outcome {
     let version = version(visit).await?;
+
+    // Unless versioning is enabled, a write replaces the version with the ID `null`.
+    let head = on_object(visit, Method::HEAD, "").send().await?;
+    let content = ["etag", "last-modified"].map(|name| header(head.headers(), name)).join(" ");
     if !visit.is_confirmed() {
         return visit.confirm("Permanently delete this version?", "Delete version", html! {
             p { "This version of " bdi { (version.key) } " has " (size(version.size_bytes)) ". The deletion cannot be undone." }
+            (hidden("content", &content))
         });
     }
+    if visit.has("content") && visit.field("content") != content {
+        return Err(Problem::stale());
+    }
+
     on_object(visit, Method::DELETE, "").send().await?;
     visit.done(&object_link(visit.bucket(), &version.key), "The version is deleted.")
 }
