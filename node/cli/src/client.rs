@@ -23,6 +23,7 @@ use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::conditions::{IDEMPOTENCY_FINGERPRINT, IDEMPOTENCY_KEY, IF_MATCH};
+use vaultaire_runtime::grpc::handler::REPLAYED;
 use vaultaire_runtime::grpc::method::{Answer, Answers, Method, RawCodec, encode};
 
 use crate::applied::SentChange;
@@ -98,7 +99,14 @@ impl Client {
         if self.1 != Conditions::default() {
             self.refuse_older_release().await?;
         }
-        Ok(self.try_call(&request).await.map_err(refused)?.into_inner())
+
+        let response = self.try_call(&request).await.map_err(refused)?;
+        if response.metadata().contains_key(REPLAYED) {
+            eprintln!(
+                "warning: nothing was changed, because this command has already run with this --request-id. Use a new ID to apply it again"
+            );
+        }
+        Ok(response.into_inner())
     }
 
     /// Fails for a node that would silently ignore conditions and the limits of a key. It asks for

@@ -226,7 +226,7 @@ async fn a_repeated_change_does_not_reach_a_new_user_with_the_same_name() {
     site.json("user create bob");
     let key = site.json("key create --name bob");
     site.json(grant);
-    site.json(delete);
+    assert!(site.run(delete).done().stderr.contains("nothing was changed"));
     site.run(create_key).refused(1, &["already created"]);
 
     let get = site.client(&key).get_object().bucket("dev").key("k").send().await;

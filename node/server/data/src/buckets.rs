@@ -124,18 +124,15 @@ async fn create(
     request: admin::CreateBucketRequest,
 ) -> Result<admin::CreateBucketResponse, Error> {
     let name = names::new_bucket(&request.name)?;
-    let owner = names::user(&request.owner)?;
+    let owner = names::find_user(&ctx.proposer, &request.owner).await?;
     let catalog = ctx.proposer.catalog();
-    let Some(owner) = queries::user_by_name(catalog, owner).await? else {
-        return Err(rejected(&request.owner, Rejection::NoSuchUser));
-    };
     let region = match request.region.as_str() {
         "" => catalog.cluster().region.clone(),
         region => region.to_owned(),
     };
     let subject = format!("bucket {name}");
     let id = request_id("CreateBucket", &request.name, &request.request_id);
-    let operation = Operation::CreateBucket(NewBucket::plain(name, owner.id, region));
+    let operation = Operation::CreateBucket(NewBucket::plain(name, owner, region));
     let response = ctx.proposer.commit_as(id, GroupId::CONTROL, operation).await?;
     let row = expect_bucket(accepted(&subject, response)?)?;
     // Only a settled bucket can be changed again.

@@ -1,14 +1,22 @@
 //! Creates users and access keys without an admin call, for start-up, replication and identity.
 
-use vaultaire_cluster::catalog::commands::{Proposer, accepted};
+use vaultaire_cluster::catalog::commands::{Proposer, accepted, rejected};
 use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{AccessKey, User};
 use vaultaire_proto::{GroupId, Operation, Rejection, Response, UserId};
 
+use crate::grpc::{completed_calls, names};
+
 /// Finds the user of this name, or creates it.
 pub async fn ensure_user(proposer: &Proposer, name: &str) -> Result<User, Error> {
+    let resource = format!("{}{name}", names::USERS);
+    let existing = queries::user_by_name(proposer.catalog(), name).await?;
+    if completed_calls::was_deleted(&resource, existing.map(|user| user.id.0)).await? {
+        return Err(rejected(&resource, Rejection::NoSuchUser));
+    }
+
     let operation = Operation::CreateUser { name: name.to_owned() };
     let found = match proposer.commit(GroupId::CONTROL, operation).await? {
         Response::User(user) => Some(user),
@@ -37,6 +45,7 @@ pub async fn create_key(
         access_key: access_key.clone(),
         sealed_secret: sealer.seal(access_key, secret_key),
     };
+    let operation = completed_calls::first_command(&subject, operation).await?;
     let response = proposer.commit_accepted(&subject, GroupId::CONTROL, operation).await?;
     let Response::AccessKey(row) = response else {
         return Err(Error::UnexpectedAnswer { question: "create access key" });

@@ -16,6 +16,7 @@ use vaultaire_proto::row::identity::{Entity, KeyLimits};
 use vaultaire_proto::{Catalog, Consistency, GroupId, Operation, Rejection, Response};
 use vaultaire_runtime::accounts::{create_key, ensure_user};
 use vaultaire_runtime::config::settings::check_chosen;
+use vaultaire_runtime::grpc::completed_calls;
 use vaultaire_runtime::grpc::handler::{Effect, reads};
 use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::grpc::pages::page_size;
@@ -214,11 +215,9 @@ async fn create_limited_key(
     let key = AccessKey { access_key: access_key.clone(), sealed_secret, ..key };
 
     let subject = format!("access key {access_key}");
-    match ctx
-        .control
-        .propose_anywhere(&subject, revisions::of_caller(IdentityChange::CreateKey { key }))
-        .await?
-    {
+    let operation = revisions::of_caller(IdentityChange::CreateKey { key });
+    let operation = completed_calls::first_command(&subject, operation).await?;
+    match ctx.control.propose_anywhere(&subject, operation).await? {
         Response::AccessKey(row) => Ok(row),
         other => Err(unexpected(&subject, "create access key", other)),
     }

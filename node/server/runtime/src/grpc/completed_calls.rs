@@ -2,7 +2,7 @@
 //!
 //! The handler must not run again: it would look up names and settings anew, and so change a user or
 //! bucket that was created since. A call reports success only once its response is stored. If it ends
-//! earlier, a repeat runs the handler. Its names then mean the same resources as in the first run, and
+//! earlier, a repeat runs the handler. It then fails if a resource of the first run has been deleted, and
 //! `idempotency` keeps each command from applying twice.
 
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::COMPLETED_CALLS_LEVEL;
+use vaultaire_proto::convert::Stored;
 use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, RequestId};
 
 use crate::grpc::control::ControlPlane;
@@ -49,23 +50,26 @@ impl CompletedCalls {
         Self { control, sealer }
     }
 
-    /// Runs the handler of a unary call, unless the call has already succeeded.
+    /// Runs the handler of a unary call, unless the call has already succeeded. Also returns whether
+    /// the response is a stored one.
     pub(super) async fn run_once(
         &self,
         call: RequestId,
         on_repeat: OnRepeat,
         handler: impl Future<Output = Result<Answers<Bytes>, Error>>,
-    ) -> Result<Answers<Bytes>, Error> {
+    ) -> Result<(Answers<Bytes>, bool), Error> {
         let catalog = self.control.proposer.catalog();
         if on_repeat == OnRepeat::RunsAgain
             || !queries::knows(catalog, COMPLETED_CALLS_LEVEL).await?
         {
-            return handler.await;
+            return Ok((handler.await?, false));
         }
 
         if let Some(sealed) = self.load(call).await? {
             let response = self.sealer.decrypt(&subject_of(call), &sealed);
-            return response.map(|bytes| unary(bytes.into())).ok_or_else(|| not_stored(on_repeat));
+            return response
+                .map(|bytes| (unary(bytes.into()), true))
+                .ok_or_else(|| not_stored(on_repeat));
         }
 
         let message = RUNNING.scope((self.clone(), call), handler).await?.message().await;
@@ -74,7 +78,7 @@ impl CompletedCalls {
 
         let is_stored = on_repeat == OnRepeat::SameResponse && response.len() <= RESPONSE_BYTES_MAX;
         self.store(call, is_stored.then_some(&response[..])).await?;
-        Ok(unary(response))
+        Ok((unary(response), false))
     }
 
     async fn load(&self, call: RequestId) -> Result<Option<Vec<u8>>, Error> {
@@ -97,28 +101,44 @@ impl CompletedCalls {
         accepted("the response of this call", stored?).map(drop)
     }
 
-    /// Stores a lookup like a call of its own, whose first response stays.
-    async fn first_id(
+    /// Stores a step like a call of its own, whose first response stays.
+    async fn first_value(
         &self,
-        lookup: RequestId,
-        current: Option<u64>,
-    ) -> Result<Option<u64>, Error> {
-        if let Some(id) = current {
-            self.store(lookup, Some(&id.to_be_bytes())).await?;
+        step: RequestId,
+        current: Option<&[u8]>,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        if current.is_some() {
+            self.store(step, current).await?;
         }
 
-        let Some(sealed) = self.load(lookup).await? else { return Ok(current) };
-        let bytes = self.sealer.decrypt(&subject_of(lookup), &sealed);
-        let id = bytes.and_then(|bytes| bytes.try_into().ok()).map(u64::from_be_bytes);
-        id.map(Some).ok_or(Error::UnexpectedAnswer { question: "lookup of a name" })
+        let Some(sealed) = self.load(step).await? else { return Ok(None) };
+        let value = self.sealer.decrypt(&subject_of(step), &sealed);
+        value.map(Some).ok_or(Error::UnexpectedAnswer { question: "step of a call" })
     }
 }
 
-/// The ID that a resource name had when the running call, or an earlier run of it, first found one.
-pub(super) async fn first_id(name: &str, current: Option<u64>) -> Result<Option<u64>, Error> {
-    let Ok((calls, call)) = RUNNING.try_with(Clone::clone) else { return Ok(current) };
-    let lookup = idempotency::derive(&[&call.0, name.as_bytes()]);
-    calls.first_id(lookup, current).boxed().await
+/// The first value that any run of the running call has had for a step. None: no run has had one, or
+/// the call has no idempotency key.
+async fn first_value(step: &str, current: Option<&[u8]>) -> Result<Option<Vec<u8>>, Error> {
+    let Ok((calls, call)) = RUNNING.try_with(Clone::clone) else { return Ok(None) };
+    let step = idempotency::derive(&[&call.0, step.as_bytes()]);
+    calls.first_value(step, current).boxed().await
+}
+
+/// Whether the resource that an earlier run of this call found under a name has been deleted since.
+pub async fn was_deleted(name: &str, current_id: Option<u64>) -> Result<bool, Error> {
+    let current = current_id.map(|id| id.to_be_bytes().to_vec());
+    let first = first_value(name, current.as_deref()).await?;
+    Ok(first.is_some() && first != current)
+}
+
+/// The command that the first run of this call built for `subject`. A command with a new nonce or
+/// expiry would not be recognized as a repeat.
+pub async fn first_command(subject: &str, operation: Operation) -> Result<Operation, Error> {
+    let Some(first) = first_value(subject, Some(&operation.encode())).await? else {
+        return Ok(operation);
+    };
+    Operation::decode(&first).map_err(|_| Error::UnexpectedAnswer { question: "step of a call" })
 }
 
 fn subject_of(call: RequestId) -> String {

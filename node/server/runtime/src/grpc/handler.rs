@@ -22,6 +22,9 @@ use crate::grpc::method::{Answer, Answers, Method, decode};
 /// Metadata of every answer and every error: the id under which the call is in the log.
 const REQUEST_ID: &str = "x-request-id";
 
+/// Metadata of a response that an earlier call with the same idempotency key has stored.
+pub const REPLAYED: &str = "idempotent-replayed";
+
 /// Enough for a bucket, a key and a tier.
 const SUBJECT_LEN_MAX: usize = 1500;
 
@@ -187,7 +190,7 @@ impl AdminApi {
 
             let outcome = match call {
                 Some(call) => self.completed.run_once(call, effect.on_repeat, handler).await,
-                None => handler.await,
+                None => handler.await.map(|answer| (answer, false)),
             };
             reply(caller, effect, outcome)
         })
@@ -211,7 +214,7 @@ impl AdminApi {
 fn reply(
     caller: Attribution,
     effect: Effect,
-    outcome: Result<Answers<Bytes>, Error>,
+    outcome: Result<(Answers<Bytes>, bool), Error>,
 ) -> Reply<Answers<Bytes>> {
     let Attribution { user, via, address, action: call, .. } = caller;
     let (user, id) = (user.map(|user| user.0), Ulid::new().to_string());
@@ -219,8 +222,11 @@ fn reply(
     // An id is letters and digits, which metadata takes.
     let value = MetadataValue::try_from(id.as_str()).ok();
     match outcome {
-        Ok(answer) => {
+        Ok((answer, is_replayed)) => {
             match subject {
+                Some(subject) if is_replayed => {
+                    tracing::info!(call, id, subject, "admin call repeated")
+                }
                 Some(subject) => tracing::info!(
                     call,
                     id,
@@ -235,6 +241,9 @@ fn reply(
             }
             let mut response = Response::new(answer);
             value.and_then(|value| response.metadata_mut().insert(REQUEST_ID, value));
+            if is_replayed {
+                response.metadata_mut().insert(REPLAYED, MetadataValue::from_static("true"));
+            }
             Ok(response)
         }
         Err(error) => {

@@ -89,18 +89,21 @@ pub async fn find_any_bucket(proposer: &Proposer, name: &str) -> Result<Bucket, 
     let found = queries::bucket(proposer.catalog(), Consistency::Linearizable, own).await?;
     let found = found.filter(|row| row.phase != BucketPhase::Deleted);
 
-    let meant = completed_calls::first_id(name, found.as_ref().map(|row| row.id.0)).await?;
+    let was_deleted =
+        completed_calls::was_deleted(name, found.as_ref().map(|row| row.id.0)).await?;
     match found {
-        Some(row) if Some(row.id.0) == meant => Ok(row),
+        Some(row) if !was_deleted => Ok(row),
         Some(_) | None => Err(rejected(&subject, Rejection::NoSuchBucket)),
     }
 }
 
-/// A repeated call gets the user of its first run, who may have been deleted since.
+/// A repeated call finds only the user of its first run.
 pub async fn find_user(proposer: &Proposer, name: &str) -> Result<UserId, Error> {
-    let found = queries::user_by_name(proposer.catalog(), user(name)?).await?;
-    let meant = completed_calls::first_id(name, found.map(|user| user.id.0)).await?;
-    meant.map(UserId).ok_or_else(|| rejected(name, Rejection::NoSuchUser))
+    let id = find_current_user(proposer, name).await?;
+    if completed_calls::was_deleted(name, Some(id.0)).await? {
+        return Err(rejected(name, Rejection::NoSuchUser));
+    }
+    Ok(id)
 }
 
 /// For calls that plan from the current state, and may replace a user themselves.
