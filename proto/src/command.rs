@@ -698,6 +698,8 @@ pub struct Preconditions {
     /// S3's `x-amz-if-match-last-modified-time` and `-size` on DELETE.
     pub if_modified_at: Option<TimeMs>,
     pub if_size_bytes: Option<u64>,
+    /// The `object::access::source_digest` of the version that a copy onto itself has read.
+    pub if_source: Option<u64>,
 }
 
 /// The value of an `If-Match` or `If-None-Match` header.

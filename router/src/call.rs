@@ -156,6 +156,8 @@ pub struct Call {
     /// Whether the node makes this request to read or write the tags that a copy inherits. Those need
     /// no permission beyond the copy's own.
     pub inherits_tags: bool,
+    /// For the PUT of a copy onto itself: the digest of the version that must still be current.
+    pub copied_source: Option<u64>,
 }
 
 impl Call {

@@ -149,6 +149,7 @@ pub fn parse_write(headers: &HeaderMap) -> Result<Preconditions, Error> {
         if_none_match: parse_match(headers, "if-none-match")?,
         if_modified_at: modified.transpose()?,
         if_size_bytes: size.transpose()?,
+        if_source: None,
     })
 }
 

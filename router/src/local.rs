@@ -352,6 +352,7 @@ impl LocalClient {
             row: None,
             address: ClientAddress { connection: self.connection, ..ClientAddress::default() },
             inherits_tags: false,
+            copied_source: None,
         }
     }
 }

@@ -137,6 +137,7 @@ pub(crate) fn admit(
         row,
         address,
         inherits_tags: false,
+        copied_source: None,
     })
 }
 

@@ -132,6 +132,7 @@ impl Visit<'_> {
             row: Some(self.bucket.clone()),
             address: self.address,
             inherits_tags: false,
+            copied_source: None,
         };
         s3::dispatch(self.ctx, call).await
     }

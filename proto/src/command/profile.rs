@@ -558,6 +558,10 @@ fn guarded(is_guarded: bool) -> u32 {
 }
 
 fn level_of_put(put: &PutVersion) -> u32 {
+    if put.condition.if_source.is_some() {
+        return 23;
+    }
+
     let algorithm = put.checksum.as_ref().map(|sum| sum.algorithm);
     level_of_object(&put.attributes, algorithm).max(guarded(put.is_guarded()))
 }

@@ -51,6 +51,18 @@ impl Attempt {
 }
 
 impl Operation {
+    /// Whether the command sets a value that an operator has chosen. An immediate repeat is harmless,
+    /// but the retry of an admin call could undo a later change.
+    pub fn overwrites_setting(&self) -> bool {
+        matches!(
+            self.innermost(),
+            Self::SetCopies { .. }
+                | Self::SetBackendState { .. }
+                | Self::PutTier(_)
+                | Self::PutPriceBook { .. }
+        )
+    }
+
     /// Requires `RETRY_SCOPE_LEVEL`.
     pub fn with_retry_scope(self, scope: RetryScope) -> Self {
         match self {

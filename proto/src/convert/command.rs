@@ -227,7 +227,8 @@ record!(BucketShare, "share of a bucket", { bucket, size_bytes, objects });
 record!(ShareQuota, "shares of a quota", { round, raises, shares });
 record!(Target, "target", { bucket, bucket_generation, key });
 record!(
-    Preconditions => wire::Condition, "condition", { if_match, if_none_match, if_size_bytes },
+    Preconditions => wire::Condition, "condition",
+    { if_match, if_none_match, if_size_bytes, if_source },
     renamed { if_modified_at: if_modified_at_ms },
     absent Some(Self::default())
 );

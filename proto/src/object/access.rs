@@ -1,6 +1,6 @@
-//! The properties of an object that access decisions depend on.
+//! Digests of the properties of an object that a request has read before it writes.
 
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use super::guards::{Grantee, Permission};
 use super::{Body, Version};
@@ -41,4 +41,16 @@ pub fn digest(version: Option<&Version>) -> [u8; 16] {
     }
 
     xxh3_128(&bytes).to_be_bytes()
+}
+
+/// A digest of everything that a copy takes from its source: of that, only the tags change under the
+/// same version ID. Commands in the log carry the digest, so its encoding must never change.
+pub fn source_digest(version: &Version) -> u64 {
+    let mut bytes = version.id.to_string().into_bytes();
+    for text in version.attributes.tags.iter().flat_map(|(name, value)| [name, value]) {
+        bytes.push(0xff);
+        bytes.extend(text.as_bytes());
+    }
+
+    xxh3_64(&bytes)
 }

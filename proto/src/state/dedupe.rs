@@ -167,11 +167,13 @@ fn is_final(response: &Response) -> bool {
 /// Identifies what the client asked for, without the fields that a retry may change. None: the
 /// answer is not remembered.
 fn digest_of(operation: &Operation) -> Option<[u8; 16]> {
+    let has_key = operation.retry_scope() == Some(RetryScope::IdempotencyKey);
     let operation = operation.innermost();
+
     match operation.profile().repeat {
-        RepeatRule::Harmless => None,
+        RepeatRule::Harmless if !(has_key && operation.overwrites_setting()) => None,
         RepeatRule::ByDigest(digest) => Some(*digest),
-        RepeatRule::Remembered => {
+        RepeatRule::Harmless | RepeatRule::Remembered => {
             let plain = operation.clone().without_generation();
             Some(xxhash_rust::xxh3::xxh3_128(&plain.encode()).to_be_bytes())
         }

@@ -3,7 +3,7 @@
 
 use crate::command::{ETagCondition, InitCluster, Preconditions, Target};
 use crate::id::form::BlobForm;
-use crate::object::{Blob, Location, Version};
+use crate::object::{Blob, Location, Version, access};
 use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
 use crate::response::Response;
@@ -146,17 +146,19 @@ pub(crate) fn condition(
     }
 }
 
-/// Decides for `condition`. The only other caller is the fault `ConditionAtProposer`.
+/// Decides for `condition`. Outside `apply`, a success is only valid while `current` is unchanged.
 pub fn holds(condition: &Preconditions, current: Option<&Version>) -> Result<(), Rejection> {
     let Some(version) = current else {
-        return if condition.if_match.is_some() { Err(Rejection::NoSuchKey) } else { Ok(()) };
+        let needs_object = condition.if_match.is_some() || condition.if_source.is_some();
+        return if needs_object { Err(Rejection::NoSuchKey) } else { Ok(()) };
     };
     // S3 compares in whole seconds: that is all that its headers carry.
     let second = |time: TimeMs| time.0.div_euclid(1000);
     let holds = condition.if_match.is_none_or(|wanted| matches(wanted, version))
         && condition.if_none_match.is_none_or(|unwanted| !matches(unwanted, version))
         && condition.if_modified_at.is_none_or(|at| second(at) == second(version.modified))
-        && condition.if_size_bytes.is_none_or(|size| size == version.size_bytes);
+        && condition.if_size_bytes.is_none_or(|size| size == version.size_bytes)
+        && condition.if_source.is_none_or(|digest| digest == access::source_digest(version));
     if holds { Ok(()) } else { Err(Rejection::PreconditionFailed) }
 }
 

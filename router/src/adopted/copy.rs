@@ -6,13 +6,15 @@ use std::sync::Arc;
 use http::header::{CONTENT_LENGTH, ETAG};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use s3s::{Body, dto};
-use vaultaire_proto::row::Bucket;
+use vaultaire_proto::command::level::REPLACE_METADATA_LEVEL;
+use vaultaire_proto::object::access::source_digest;
+use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_storage::origin::VIA;
 
 use super::permit::Permit;
 use super::request;
 use super::{answer, forwarded, keys, rights};
-use crate::access::{self, Wanted, actions, facts};
+use crate::access::{self, Wanted, actions, facts, rules};
 use crate::accesses::AccessKind;
 use crate::body::xml;
 use crate::call::{Call, Context};
@@ -21,7 +23,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::markup::Markup;
 use crate::operation::Operation;
-use crate::ops::copy_object::replaces;
+use crate::ops::copy_object::{TRIES_MAX, is_failed_condition, replaces};
 use crate::query::Query;
 use crate::reply::{self, Reply};
 use crate::{attributes, checksum, headers, http_date, limits, s3};
@@ -91,7 +93,50 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
 
     // The GET that reads the source does not show how the copy was signed.
     access::reload(ctx, &named.bucket, wanted).await?;
+
+    let replaces_source = call.operation == Operation::CopyObject
+        && named.bucket == bucket.name
+        && call.key.as_ref() == Some(&named.key)
+        && (named.version.is_none() || bucket.versioning == Versioning::Off);
+    if replaces_source
+        && !bucket.rules.is_forwarded()
+        && ctx.catalog.supports(REPLACE_METADATA_LEVEL)
+    {
+        return Box::pin(onto_itself(ctx, &call, &bucket, &named)).await;
+    }
     through_node(ctx, call, &named).await
+}
+
+/// Starts again after a concurrent change of the object, which the copy would otherwise undo.
+async fn onto_itself(
+    ctx: &Arc<Context>,
+    call: &Call,
+    bucket: &Bucket,
+    named: &SourceName,
+) -> Result<Reply, Error> {
+    let current = async || {
+        let version = rules::existing(ctx, bucket.id, &named.key, None).await?;
+        Ok::<_, Error>(version.as_ref().map(source_digest))
+    };
+
+    for _ in 0..TRIES_MAX {
+        let Some(digest) = current().await? else {
+            // The read fails for an absent object, and indexes one that a listing has missed.
+            read(ctx, call, named).await?;
+            continue;
+        };
+
+        let attempt = Call {
+            headers: call.headers.clone(),
+            copied_source: Some(digest),
+            ..about(call, named, call.operation, call.query.clone())
+        };
+        match through_node(ctx, attempt, named).await {
+            Err(error) if is_failed_condition(&error) && current().await? != Some(digest) => {}
+            outcome => return outcome,
+        }
+    }
+    Err(Error::new(Code::SlowDown))
 }
 
 async fn check_source(ctx: &Context, source: &Bucket, wanted: Wanted<'_>) -> Result<(), Error> {
@@ -163,6 +208,7 @@ fn about(call: &Call, named: &SourceName, operation: Operation, query: Query) ->
         row: None,
         address: call.address,
         inherits_tags: operation == Operation::GetObjectTagging,
+        copied_source: None,
     }
 }
 

@@ -180,6 +180,7 @@ fn call() -> Call {
         row: Some(bucket(1, 2, 1)),
         address: crate::host::ClientAddress::default(),
         inherits_tags: false,
+        copied_source: None,
     }
 }
 

@@ -3,21 +3,19 @@
 
 mod in_place;
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use futures::future::try_join_all;
 use s3s::dto;
-use vaultaire_proto::id::VersionId;
 use vaultaire_proto::object::{
     Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, Sealing, Version,
 };
 use vaultaire_proto::response::PutOutcome;
 use vaultaire_proto::row::{Bucket, Versioning, named_key};
+use vaultaire_proto::{Preconditions, Rejection, UserId};
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::pipeline::compress::CONTENT_BYTES_MIN;
 
-use self::in_place::Replacement;
 use crate::acl::NewOwner;
 use crate::body::store::{self, BlobSource, UncommittedBlob};
 use crate::call::{Call, Context};
@@ -32,32 +30,26 @@ use crate::{
     access, acl, attributes, checksum, condition, encryption, headers, http_date, lifecycle,
 };
 
-/// How often a change of metadata may lose against concurrent writes.
-const TRIES_MAX: usize = 16;
+/// How often a copy onto itself may lose against concurrent writes.
+pub const TRIES_MAX: usize = 16;
 
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
 
-    let mut superseded = None;
     for _ in 0..TRIES_MAX {
-        match try_copy(ctx, &call, &bucket, superseded).await? {
-            ControlFlow::Break(answer) => return Ok(answer),
-            ControlFlow::Continue(version) => superseded = Some(version),
+        if let Some(answer) = try_copy(ctx, &call, &bucket).await? {
+            return Ok(answer);
         }
     }
-
-    // Copying the data instead would overwrite a newer version with an older one.
     Err(Error::new(Code::SlowDown))
 }
 
-/// Continues with the source's ID if its metadata could not be replaced. A source that is still current
-/// in the next try is moving to another tier, and its data is copied.
+/// Returns `None` if the source of a copy onto itself has changed before the commit.
 async fn try_copy(
     ctx: &Arc<Context>,
     call: &Call,
     bucket: &Bucket,
-    superseded: Option<VersionId>,
-) -> Result<ControlFlow<Reply, VersionId>, Error> {
+) -> Result<Option<Reply>, Error> {
     let key = call.object_key()?.clone();
     let condition = condition::parse_write(&call.headers)?;
     let source = copy::find(ctx, call, bucket).await?;
@@ -65,22 +57,16 @@ async fn try_copy(
     let mut attributes = new_attributes(call, &source.version)?;
     let NewOwner { owner, acl } = acl::of_new(ctx, call, bucket).await?;
     attributes.guards.acl = acl;
-    let mut version =
+    let version =
         NewVersion::decide(ctx, (bucket, &key), attributes.clone(), Source::Request(call)).await?;
     in_place::refuse_no_change(call, &source, &version)?;
 
-    let replaced = in_place::replace_metadata(ctx, call, &source, (&version, owner), &condition);
-    let StoredObject { put, encryption } = match replaced.await? {
-        Replacement::Done(stored) => stored,
-        Replacement::Superseded if superseded != Some(source.version.id) => {
-            return Ok(ControlFlow::Continue(source.version.id));
-        }
-        Replacement::Superseded | Replacement::NeedsCopy => {
-            let written = write(ctx, call, &source, &mut version).await?;
-            let encryption = version.attributes().guards.encryption.clone();
-            let written = WrittenVersion { version, owner, written, condition };
-            StoredObject { put: put_object::commit_version(ctx, call, written).await?, encryption }
-        }
+    let unchanged = in_place::source_condition(ctx, &source, &version, &condition).await?;
+    let replaces_source = unchanged.is_some();
+    let stored = store_copy(ctx, call, &source, (version, owner), unchanged.unwrap_or(condition));
+    let StoredObject { put, encryption } = match stored.await {
+        Err(error) if replaces_source && is_failed_condition(&error) => return Ok(None),
+        stored => stored?,
     };
 
     let mut answer =
@@ -94,7 +80,29 @@ async fn try_copy(
     source.describe(&mut answer);
     lifecycle::describe_write(ctx, (bucket, &key), &put, &attributes, &mut answer).await;
     encryption::describe(answer.headers_mut(), &call.headers, encryption.as_ref());
-    Ok(ControlFlow::Break(answer))
+    Ok(Some(answer))
+}
+
+async fn store_copy(
+    ctx: &Arc<Context>,
+    call: &Call,
+    source: &CopySource,
+    (mut version, owner): (NewVersion<'_>, UserId),
+    condition: Preconditions,
+) -> Result<StoredObject, Error> {
+    let replaced = in_place::replace_metadata(ctx, call, source, (&version, owner), &condition);
+    if let Some(stored) = replaced.await? {
+        return Ok(stored);
+    }
+
+    let written = write(ctx, call, source, &mut version).await?;
+    let encryption = version.attributes().guards.encryption.clone();
+    let written = WrittenVersion { version, owner, written, condition };
+    Ok(StoredObject { put: put_object::commit_version(ctx, call, written).await?, encryption })
+}
+
+pub fn is_failed_condition(error: &Error) -> bool {
+    error.is_rejection(Rejection::PreconditionFailed) || error.is_rejection(Rejection::NoSuchKey)
 }
 
 pub fn replaces(call: &Call, name: &'static str) -> Result<bool, Error> {

@@ -121,5 +121,6 @@ fn condition_of(object: &dto::ObjectIdentifier) -> Result<Preconditions, Error> 
         if_none_match: None,
         if_modified_at: modified.transpose()?,
         if_size_bytes: size.transpose()?,
+        if_source: None,
     })
 }

@@ -80,6 +80,7 @@ pub async fn handle(
         row,
         address: parsed.address,
         inherits_tags: false,
+        copied_source: None,
     };
     if call.row.is_none() {
         call.row = access::read(ctx, call.bucket_name()?).await?;

@@ -56,7 +56,8 @@ pub async fn put(ctx: &Context, call: &mut Call, bucket: &Bucket) -> Result<Stor
     extraction::check(ctx, call, bucket).await?;
 
     let key = call.object_key()?.clone();
-    let condition = condition::parse_write(&call.headers)?;
+    let condition =
+        Preconditions { if_source: call.copied_source, ..condition::parse_write(&call.headers)? };
     let mut attributes = attributes::of_any_class(&call.headers)?;
     let NewOwner { owner, acl } = acl::of_new(ctx, call, bucket).await?;
     attributes.guards.acl = acl;

@@ -12,7 +12,7 @@ use super::encryption::{by_customer, with_key};
 use super::multipart::{PART, filled, put_parts};
 use super::versions::versioned;
 use crate::encryption::ALGORITHM;
-use crate::test_support::slow_catalog::SlowCatalog;
+use crate::test_support::slow_catalog::{COMMIT, SlowCatalog};
 use crate::test_support::world::{TestRequest, TestResponse, World};
 
 const SOURCE_KEY: &str = "x-amz-copy-source-server-side-encryption-customer";
@@ -66,6 +66,41 @@ async fn concurrent_changes_of_metadata_keep_the_data() {
 
     assert!(changes.iter().all(|(has_stored, _)| !has_stored));
     assert_eq!(world.head("/photos/k").await.header("etag"), before.header("etag"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_onto_itself_undoes_no_concurrent_change() {
+    const TAGS: &str =
+        "<Tagging><TagSet><Tag><Key>t</Key><Value>1</Value></Tag></TagSet></Tagging>";
+
+    for world in [World::with_bucket("photos").await, versioned().await] {
+        let slow = world.beside(2, Arc::new(SlowCatalog(Arc::clone(&world.catalog))));
+
+        // Another algorithm than the stored one makes the request copy the data.
+        for algorithm in ["CRC64NVME", "SHA256"] {
+            for step in 0..12 {
+                let after_race = async |change: TestRequest<'_>| {
+                    world.put("/photos/k").body("old").await.expect(200);
+                    let copy = replacing(&slow).header("x-amz-checksum-algorithm", algorithm);
+                    let delayed = async {
+                        tokio::time::sleep(COMMIT * step + COMMIT / 2).await;
+                        change.await
+                    };
+
+                    let (copied, changed) = tokio::join!(copy.into_future(), delayed);
+                    assert!(changed.status == 200 || changed.status == 204);
+                    assert!(copied.status == 200 || changed.status == 204);
+                    world.get("/photos/k").await
+                };
+
+                assert_eq!(after_race(world.put("/photos/k").body("new")).await.text(), "new");
+                after_race(world.delete("/photos/k")).await.expect(404);
+
+                let tagged = after_race(world.put("/photos/k?tagging").body(TAGS)).await;
+                assert_eq!(tagged.header("x-amz-tagging-count"), "1", "{algorithm}, step {step}");
+            }
+        }
+    }
 }
 
 #[tokio::test]

@@ -589,6 +589,7 @@ fn object() -> Vec<(&'static str, Operation)> {
         if_none_match: Some(ETagCondition::Never),
         if_modified_at: Some(NOW),
         if_size_bytes: Some(12),
+        if_source: None,
     };
     let delete = DeleteVersion {
         target: target(),

@@ -1,15 +1,18 @@
 //! A copy of an object onto itself. If only its metadata changes and no second version results, the new
 //! version takes over the stored data, with its ETag, checksum and tier.
 
-use vaultaire_proto::command::ReplaceMetadata;
 use vaultaire_proto::command::level::REPLACE_METADATA_LEVEL;
+use vaultaire_proto::command::{ETagCondition, ReplaceMetadata, VersionSelector};
+use vaultaire_proto::object::access::source_digest;
 use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::{Body, ChecksumScope, Version};
 use vaultaire_proto::row::{Bucket, Versioning};
+use vaultaire_proto::state::guard;
 use vaultaire_proto::{Operation, Preconditions, Rejection, Response, UserId};
 use vaultaire_storage::pipeline::compress::CONTENT_BYTES_MIN;
 
 use super::replaces;
+use crate::access::rules;
 use crate::call::{Call, Context};
 use crate::checksum;
 use crate::commit::{self, ObjectCommand};
@@ -51,22 +54,56 @@ pub fn refuse_no_change(
     ))
 }
 
-pub enum Replacement {
-    Done(StoredObject),
-    /// The source is no longer current, or is moving to another tier.
-    Superseded,
-    NeedsCopy,
+/// The condition under which a copy may replace its own source. Without one, the copy would undo a write
+/// that was acknowledged after the source was read. `None`: the copy does not replace its source.
+pub async fn source_condition(
+    ctx: &Context,
+    source: &CopySource,
+    new: &NewVersion<'_>,
+    requested: &Preconditions,
+) -> Result<Option<Preconditions>, Error> {
+    if !is_same_object(source, new) || restores_version(ctx, source).await? {
+        return Ok(None);
+    }
+
+    let version = &source.version;
+    guard::holds(requested, Some(version))?;
+
+    // During an upgrade, the ETag and the date are all that every node can compare.
+    let has_digest = ctx.catalog.supports(REPLACE_METADATA_LEVEL);
+    Ok(Some(Preconditions {
+        if_match: Some(ETagCondition::ETag(version.etag)),
+        if_modified_at: Some(version.modified),
+        if_source: has_digest.then(|| source_digest(version)),
+        ..Preconditions::default()
+    }))
 }
 
+/// Whether the request names a version that is to become current, whichever is current now.
+async fn restores_version(ctx: &Context, source: &CopySource) -> Result<bool, Error> {
+    if source.named.version.is_none() || source.bucket.versioning == Versioning::Off {
+        return Ok(false);
+    }
+    if !source.version.null || source.bucket.versioning == Versioning::Enabled {
+        return Ok(true);
+    }
+
+    // While versioning is suspended, every write replaces the null version.
+    let read = |selector| rules::existing(ctx, source.bucket.id, &source.named.key, selector);
+    let is_noncurrent = read(None).await?.is_none_or(|current| !current.null);
+    Ok(is_noncurrent && read(Some(VersionSelector::Null)).await?.is_some())
+}
+
+/// Returns `None` if the data has to be copied.
 pub async fn replace_metadata(
     ctx: &Context,
     call: &Call,
     source: &CopySource,
     (new, owner): (&NewVersion<'_>, UserId),
     condition: &Preconditions,
-) -> Result<Replacement, Error> {
+) -> Result<Option<StoredObject>, Error> {
     if !ctx.catalog.supports(REPLACE_METADATA_LEVEL) || !can_keep_data(call, source, new)? {
-        return Ok(Replacement::NeedsCopy);
+        return Ok(None);
     }
 
     // Data that is encrypted stays so, even if the request does not ask for it.
@@ -87,10 +124,11 @@ pub async fn replace_metadata(
 
     match committed.await {
         Ok(Response::Put(put)) => {
-            Ok(Replacement::Done(StoredObject { put, encryption: attributes.guards.encryption }))
+            Ok(Some(StoredObject { put, encryption: attributes.guards.encryption }))
         }
         Ok(_) => Err(unexpected("replace metadata")),
-        Err(error) if error.is_rejection(Rejection::Superseded) => Ok(Replacement::Superseded),
+        // The source is noncurrent, or is moving to another tier.
+        Err(error) if error.is_rejection(Rejection::Superseded) => Ok(None),
         Err(error) => Err(error),
     }
 }
