@@ -2,6 +2,7 @@
 
 pub mod xml;
 pub mod lists;
+mod deletion;
 pub mod copy;
 pub mod history;
 pub mod cors;

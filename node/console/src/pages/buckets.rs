@@ -178,7 +178,7 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
     if versions.iter().any(|version| version.modified_ms > listed_at) {
         return Err(Problem::new(
             StatusCode::CONFLICT,
-            "The bucket has objects that were written after you were asked, so it was not deleted. Stop the applications that write to it, and start again.",
+            "The bucket has objects that were written after you were asked, so it was not deleted. Older objects may already be deleted. Stop the applications that write to the bucket, and start again.",
         ));
     }
 
@@ -192,9 +192,7 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
     }
     let mut jobs: Vec<batch::Job<'_>> = Vec::new();
     for listed in &versions {
-        let delete =
-            visit.s3.object(Method::DELETE, name, &listed.key, "").version(&listed.version);
-        jobs.push((&listed.key, Box::pin(async { delete.send().await.map(drop) })));
+        jobs.push((&listed.key, Box::pin(visit.s3.delete_unchanged(name, listed))));
     }
     batch::run(visit, jobs).await?.answer(visit, "Deleted", Some(""))
 }

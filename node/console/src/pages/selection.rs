@@ -1,13 +1,12 @@
 //! What is done with the ticked objects and folders: download and delete.
 
-use axum::http::Method;
 use maud::{Markup, html};
 use percent_encoding::percent_decode_str;
 
 use crate::download;
 use crate::html::words::folder_of;
 use crate::pages::batch::{self, COUNTED_MAX, Job};
-use crate::problem::{Outcome, Problem, optional};
+use crate::problem::{Outcome, Problem};
 use crate::s3::S3;
 use crate::s3::lists::{ListScope, Listed, PAGE_MAX, SHOWN_MAX};
 use crate::visit::Visit;
@@ -107,26 +106,13 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
     );
     let listed_at = batch::listed_at(visit)?;
     for object in objects.iter().filter(|object| object.modified_ms <= listed_at) {
-        jobs.push((&object.key, Box::pin(remove(visit, object))));
+        jobs.push((&object.key, Box::pin(visit.s3.delete_unchanged(visit.bucket(), object))));
     }
     batch::run(visit, jobs).await?.answer(
         visit,
         "Deleted",
         objects.get(PAGE_MAX - 1).map(|last| last.key.as_str()),
     )
-}
-
-/// What was written since the list stays.
-pub async fn remove(visit: &Visit<'_>, object: &Listed) -> Outcome<()> {
-    optional(
-        visit
-            .s3
-            .object(Method::DELETE, visit.bucket(), &object.key, "")
-            .header("if-match", &object.etag)
-            .send()
-            .await,
-    )
-    .map(drop)
 }
 
 pub fn names(selection: &Selection<'_>) -> Markup {

@@ -199,7 +199,7 @@ impl Transfer<'_> {
             return Ok(());
         }
 
-        selection::remove(visit, object).await.map_err(|problem| {
+        visit.s3.delete_unchanged(visit.bucket(), object).await.map_err(|problem| {
             let reason = if problem.status == StatusCode::PRECONDITION_FAILED {
                 "The source was overwritten in the meantime."
             } else {

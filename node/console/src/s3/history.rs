@@ -1,7 +1,5 @@
 //! What keys had at a time, and bringing that back. No version is ever removed for it.
 
-use axum::http::Method;
-
 use crate::problem::{Outcome, Problem};
 use crate::s3::S3;
 use crate::s3::copy::CopyPurpose;
@@ -121,10 +119,7 @@ impl S3 {
             return Err(problem);
         }
         for marker in history.since.iter().rev() {
-            self.object(Method::DELETE, bucket, &marker.key, "")
-                .version(&marker.version)
-                .send()
-                .await?;
+            self.delete_unchanged(bucket, marker).await?;
         }
         Ok(())
     }

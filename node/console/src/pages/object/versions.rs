@@ -2,6 +2,7 @@
 
 use axum::http::Method;
 use maud::{Markup, html};
+use vaultaire_router::http_date;
 
 use crate::html::parts::{button, enabled_if, hidden, link, next_page, object_link, table};
 use crate::html::words::{size, time};
@@ -88,8 +89,7 @@ pub async fn remove(visit: &Visit<'_>) -> Outcome {
     let version = version(visit).await?;
 
     // Unless versioning is enabled, a write replaces the version with the ID `null`.
-    let head = on_object(visit, Method::HEAD, "").send().await?;
-    let content = ["etag", "last-modified"].map(|name| header(head.headers(), name)).join(" ");
+    let content = format!("{} {}", version.etag, version.modified_ms);
     if !visit.is_confirmed() {
         return visit.confirm("Permanently delete this version?", "Delete version", html! {
             p { "This version of " bdi { (version.key) } " has " (size(version.size_bytes)) ". The deletion cannot be undone." }
@@ -100,7 +100,7 @@ pub async fn remove(visit: &Visit<'_>) -> Outcome {
         return Err(Problem::stale());
     }
 
-    on_object(visit, Method::DELETE, "").send().await?;
+    visit.s3.delete_unchanged(visit.bucket(), &version).await?;
     visit.done(&object_link(visit.bucket(), &version.key), "The version is deleted.")
 }
 
@@ -108,14 +108,15 @@ async fn version(visit: &Visit<'_>) -> Outcome<Listed> {
     if !visit.has("version") {
         return Err(Problem::input("No version is specified."));
     }
-    let size_bytes =
-        header(on_object(visit, Method::HEAD, "").send().await?.headers(), "content-length")
-            .parse()
-            .unwrap_or(0);
+
+    let head = on_object(visit, Method::HEAD, "").send().await?;
+    let value = |name| header(head.headers(), name);
     Ok(Listed {
         key: visit.field("key").to_owned(),
         version: visit.text("version"),
-        size_bytes,
+        size_bytes: value("content-length").parse().unwrap_or(0),
+        modified_ms: http_date::parse(value("last-modified")).unwrap_or_default().0,
+        etag: value("etag").to_owned(),
         ..Listed::default()
     })
 }
