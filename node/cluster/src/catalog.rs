@@ -9,5 +9,4 @@ pub mod commands;
 pub mod bulk;
 pub mod garbage;
 pub mod attribution;
-pub mod idempotency;
 pub mod views;

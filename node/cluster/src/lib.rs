@@ -19,3 +19,4 @@ pub mod data_dir;
 pub mod runtime;
 pub mod status;
 pub mod error;
+pub mod idempotency;

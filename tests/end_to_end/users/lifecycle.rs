@@ -5,6 +5,7 @@ use std::time::Duration;
 use aws_sdk_s3::Client;
 use serde_json::Value;
 use vaultaire_tests::client::{Endpoint, connect};
+use vaultaire_tests::cluster::Cluster;
 use vaultaire_tests::server::{Options, Server};
 
 use super::{BOB_WRITES, NO_SECRETS, PASSPHRASE, READ, SECRET, file, refusal, subjects};
@@ -232,6 +233,19 @@ async fn a_repeated_change_does_not_reach_a_new_user_with_the_same_name() {
     let get = site.client(&key).get_object().bucket("dev").key("k").send().await;
     assert_eq!(get.unwrap_err().into_service_error().meta().code(), Some("AccessDenied"));
     assert_eq!(texts(&site.json("key list --name bob")["keys"], "name").len(), 1);
+}
+
+#[test]
+fn a_repeated_deletion_during_an_upgrade_takes_no_new_bucket() {
+    let mut cluster = Cluster::start_older_release(2);
+    cluster.upgrade(1);
+    cluster.run_cli(1, &["key", "create", "--name", "bob"]);
+
+    for _ in 0..2 {
+        cluster.run_cli(1, &["bucket", "create", "photos", "--owner", "bob"]);
+        cluster.run_cli(1, &["bucket", "delete", "photos", "--request-id", "1"]);
+    }
+    cluster.run_cli(1, &["bucket", "info", "photos"]);
 }
 
 #[tokio::test]

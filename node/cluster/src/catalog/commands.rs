@@ -12,9 +12,10 @@ use vaultaire_proto::{
     Catalog, CatalogError, Clock, Command, GroupId, Operation, Rejection, RequestId, Response,
 };
 
+use crate::catalog::attribution;
 use crate::catalog::raft::RaftCatalog;
-use crate::catalog::{attribution, idempotency};
 use crate::error::Error;
+use crate::idempotency;
 use crate::runtime::random::NodeRng;
 
 /// A command that is still in a log after this time has no effect.
@@ -114,7 +115,8 @@ impl Proposer {
         group: GroupId,
         operation: Operation,
     ) -> Result<Response, CatalogError> {
-        let is_stored = !matches!(operation.profile().repeat, RepeatRule::Harmless);
+        let is_stored = !matches!(operation.profile().repeat, RepeatRule::Harmless)
+            || operation.overwrites_setting();
         let has_scope = is_stored && self.catalog.supports(RETRY_SCOPE_LEVEL);
         let not_after = self.clock.now().plus_ms(VALID_MS);
         let commit = |operation: Operation| {

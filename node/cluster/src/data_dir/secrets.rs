@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 
 use rand::RngExt;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use ring::{hkdf, hmac};
 use vaultaire_proto::row::origin::OriginBucket;
 
 use crate::data_dir::files::{self, Readers};
 use crate::error::Error;
+use crate::idempotency;
 
 const FILE: &str = "secrets.key";
 const KEY_LEN: usize = 32;
@@ -86,6 +88,7 @@ pub fn generate_token() -> Secret {
 pub struct Sealer {
     path: PathBuf,
     key: LessSafeKey,
+    nonce_key: hmac::Key,
 }
 
 impl fmt::Debug for Sealer {
@@ -150,7 +153,22 @@ impl Sealer {
 
     fn new(path: PathBuf, bytes: [u8; KEY_LEN]) -> Self {
         let key = UnboundKey::new(&AES_256_GCM, &bytes).expect("the array has the key's length");
-        Self { path, key: LessSafeKey::new(key) }
+        let extracted = hkdf::Salt::new(hkdf::HKDF_SHA256, b"nonces").extract(&bytes);
+        let nonce_key =
+            extracted.expand(&[], hmac::HMAC_SHA256).expect("one block is not too long");
+        Self { path, key: LessSafeKey::new(key), nonce_key: nonce_key.into() }
+    }
+
+    /// A retry of an admin call must encrypt a secret to the same bytes, or its command would count as a
+    /// new one. Its nonce is therefore a keyed hash of the message, and repeats only with that message.
+    fn nonce(&self, subject: &str, plain: &[u8]) -> [u8; NONCE_LEN] {
+        // A key encrypts far fewer than 2^32 secrets, so 96 bits do not collide in practice.
+        let Some(call) = idempotency::call_id() else { return rand::rng().random() };
+
+        let message =
+            [&call.0[..], &subject.len().to_be_bytes(), subject.as_bytes(), plain].concat();
+        let tag = hmac::sign(&self.nonce_key, &message);
+        *tag.as_ref().first_chunk().expect("a tag is longer than a nonce")
     }
 
     /// Encrypts a secret for its access key: under another one it does not decrypt.
@@ -229,8 +247,7 @@ impl Sealer {
 
     /// Encrypts any bytes for a subject. Under another subject they do not decrypt.
     pub fn encrypt(&self, subject: &str, plain: &[u8]) -> Vec<u8> {
-        // 96 random bits per secret: far below 2^32 secrets a key, so no nonce repeats in practice.
-        let nonce: [u8; NONCE_LEN] = rand::rng().random();
+        let nonce = self.nonce(subject, plain);
         let mut sealed = plain.to_vec();
         self.key
             .seal_in_place_append_tag(
@@ -291,6 +308,21 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+
+    #[tokio::test]
+    async fn only_a_retry_of_a_call_encrypts_a_secret_to_the_same_bytes() {
+        let sealer = Sealer::new(PathBuf::new(), [7; KEY_LEN]);
+        let nonce = async |call: Option<u8>, plain: &str| {
+            let call = call.map(|byte| vaultaire_proto::RequestId([byte; 16]));
+            let encrypted = async { sealer.encrypt("webhook", plain.as_bytes()) };
+            idempotency::scope(call, encrypted).await[..=NONCE_LEN].to_vec()
+        };
+
+        assert_eq!(nonce(Some(1), "token").await, nonce(Some(1), "token").await);
+        assert_ne!(nonce(Some(1), "token").await, nonce(Some(1), "other").await);
+        assert_ne!(nonce(Some(1), "token").await, nonce(Some(2), "token").await);
+        assert_ne!(nonce(None, "token").await, nonce(None, "token").await);
+    }
 
     #[test]
     fn a_secret_comes_back_under_its_own_access_key_only() {

@@ -45,7 +45,6 @@ pub async fn create_key(
         access_key: access_key.clone(),
         sealed_secret: sealer.seal(access_key, secret_key),
     };
-    let operation = completed_calls::first_command(&subject, operation).await?;
     let response = proposer.commit_accepted(&subject, GroupId::CONTROL, operation).await?;
     let Response::AccessKey(row) = response else {
         return Err(Error::UnexpectedAnswer { question: "create access key" });

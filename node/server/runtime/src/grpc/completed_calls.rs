@@ -9,17 +9,20 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
+use vaultaire_cluster::catalog::attribution;
 use vaultaire_cluster::catalog::commands::{accepted, rejected};
-use vaultaire_cluster::catalog::{attribution, idempotency};
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::idempotency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::COMPLETED_CALLS_LEVEL;
 use vaultaire_proto::convert::Stored;
-use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, RequestId};
+use vaultaire_proto::row::Settings;
+use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, RequestId, TimeMs};
 
 use crate::grpc::control::ControlPlane;
 use crate::grpc::method::Answers;
+use crate::grpc::recent_requests::RecentRequests;
 
 /// Only the reports of large imports are longer.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024;
@@ -43,11 +46,13 @@ pub struct CompletedCalls {
     control: ControlPlane,
     /// Responses can contain tokens.
     sealer: Arc<Sealer>,
+    /// Responses with their expiry, from the time when some node could not store them yet.
+    during_upgrade: Arc<RecentRequests<(Vec<u8>, TimeMs)>>,
 }
 
 impl CompletedCalls {
     pub fn new(control: ControlPlane, sealer: Arc<Sealer>) -> Self {
-        Self { control, sealer }
+        Self { control, sealer, during_upgrade: Arc::default() }
     }
 
     /// Runs the handler of a unary call, unless the call has already succeeded. Also returns whether
@@ -58,18 +63,15 @@ impl CompletedCalls {
         on_repeat: OnRepeat,
         handler: impl Future<Output = Result<Answers<Bytes>, Error>>,
     ) -> Result<(Answers<Bytes>, bool), Error> {
-        let catalog = self.control.proposer.catalog();
-        if on_repeat == OnRepeat::RunsAgain
-            || !queries::knows(catalog, COMPLETED_CALLS_LEVEL).await?
-        {
+        if on_repeat == OnRepeat::RunsAgain {
             return Ok((handler.await?, false));
         }
 
         if let Some(sealed) = self.load(call).await? {
-            let response = self.sealer.decrypt(&subject_of(call), &sealed);
-            return response
-                .map(|bytes| (unary(bytes.into()), true))
-                .ok_or_else(|| not_stored(on_repeat));
+            if sealed.is_empty() {
+                return Err(not_stored(on_repeat));
+            }
+            return Ok((unary(self.decrypt(call, &sealed)?.into()), true));
         }
 
         let message = RUNNING.scope((self.clone(), call), handler).await?.message().await;
@@ -83,20 +85,39 @@ impl CompletedCalls {
 
     async fn load(&self, call: RequestId) -> Result<Option<Vec<u8>>, Error> {
         let proposer = &self.control.proposer;
+        let now = proposer.clock().now();
+        if let Some((sealed, expires_at)) = self.during_upgrade.outcome(call)
+            && expires_at >= now
+        {
+            return Ok(Some(sealed));
+        }
+        if !queries::knows(proposer.catalog(), COMPLETED_CALLS_LEVEL).await? {
+            return Ok(None);
+        }
+
         let row =
             queries::completed_call(proposer.catalog(), Consistency::Linearizable, call).await?;
-        let now = proposer.clock().now();
         Ok(row.filter(|row| row.expires_at >= now).map(|row| row.sealed_response))
     }
 
     async fn store(&self, call: RequestId, response: Option<&[u8]>) -> Result<(), Error> {
         let sealed = response.map(|bytes| self.sealer.encrypt(&subject_of(call), bytes));
-        let operation =
-            Operation::CompleteCall { call, sealed_response: sealed.unwrap_or_default() };
+        let sealed_response = sealed.unwrap_or_default();
+
+        let proposer = &self.control.proposer;
+        if !queries::knows(proposer.catalog(), COMPLETED_CALLS_LEVEL).await? {
+            if self.load(call).await?.is_none() {
+                let expires_at = proposer.clock().now().plus_ms(Settings::default().dedupe_ms);
+                self.during_upgrade.remember(call, (sealed_response, expires_at));
+            }
+            return Ok(());
+        }
+
+        let operation = Operation::CompleteCall { call, sealed_response };
         self.control.ensure_supported(&operation).await?;
 
         // This command is not the caller's change, so it must not leave the audit record.
-        let commit = self.control.proposer.commit_anew(GroupId::CONTROL, operation);
+        let commit = proposer.commit_anew(GroupId::CONTROL, operation);
         let (stored, _) = attribution::scope(None, commit).await;
         accepted("the response of this call", stored?).map(drop)
     }
@@ -111,9 +132,14 @@ impl CompletedCalls {
             self.store(step, current).await?;
         }
 
-        let Some(sealed) = self.load(step).await? else { return Ok(None) };
-        let value = self.sealer.decrypt(&subject_of(step), &sealed);
-        value.map(Some).ok_or(Error::UnexpectedAnswer { question: "step of a call" })
+        self.load(step).await?.map(|sealed| self.decrypt(step, &sealed)).transpose()
+    }
+
+    fn decrypt(&self, call: RequestId, sealed: &[u8]) -> Result<Vec<u8>, Error> {
+        self.sealer.decrypt(&subject_of(call), sealed).ok_or_else(|| Error::Sealed {
+            subject: "the stored response of this request".to_owned(),
+            path: self.sealer.path().to_owned(),
+        })
     }
 }
 
@@ -132,7 +158,7 @@ pub async fn was_deleted(name: &str, current_id: Option<u64>) -> Result<bool, Er
     Ok(first.is_some() && first != current)
 }
 
-/// The command that the first run of this call built for `subject`. A command with a new nonce or
+/// The command that the first run of this call built for `subject`. A command with a new
 /// expiry would not be recognized as a repeat.
 pub async fn first_command(subject: &str, operation: Operation) -> Result<Operation, Error> {
     let Some(first) = first_value(subject, Some(&operation.encode())).await? else {

@@ -2,8 +2,8 @@
 //! task, and `apply` checks it.
 
 use tonic::metadata::MetadataMap;
-use vaultaire_cluster::catalog::idempotency;
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::idempotency;
 use vaultaire_proto::RequestId;
 use vaultaire_proto::row::audit::Attribution;
 

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use vaultaire_proto::RequestId;
 
 /// How many requests are remembered.
-const REQUESTS_MAX: usize = 1024;
+const REQUESTS_MAX: usize = 4096;
 
 /// What became of each of the latest requests. The list is lost in a restart.
 #[derive(Debug)]
@@ -18,10 +18,10 @@ impl<T> Default for RecentRequests<T> {
     }
 }
 
-impl<T: Copy> RecentRequests<T> {
+impl<T: Clone> RecentRequests<T> {
     pub fn outcome(&self, request: RequestId) -> Option<T> {
         let latest = self.0.lock();
-        latest.iter().find(|(id, _)| *id == request).map(|(_, outcome)| *outcome)
+        latest.iter().find(|(id, _)| *id == request).map(|(_, outcome)| outcome.clone())
     }
 
     pub fn remember(&self, request: RequestId, outcome: T) {

@@ -42,7 +42,7 @@ pub fn derive(fields: &[&[u8]]) -> RequestId {
 }
 
 /// Commands of shards get none: a repeated call needs its own write epochs, for example.
-pub(super) fn command_id(group: GroupId, operation: &Operation) -> Option<RequestId> {
+pub(crate) fn command_id(group: GroupId, operation: &Operation) -> Option<RequestId> {
     let next = |call: &Option<Call>| {
         let call = call.as_ref().filter(|_| !group.is_shard())?;
         let command = derive(&[&call.id.0, &operation.innermost().encode()]);
