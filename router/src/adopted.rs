@@ -13,6 +13,7 @@ pub mod cached;
 mod answer;
 mod upload;
 mod documents;
+pub(crate) mod conditions;
 mod deletions;
 mod copy;
 mod permit;
@@ -32,6 +33,7 @@ use vaultaire_storage::origin::refusal::LOOP;
 use vaultaire_storage::origin::{self, OriginRequest, VIA};
 
 use self::clients::Origin;
+use self::conditions::Expected;
 use self::permit::Permit;
 use self::table::Way;
 use crate::accesses::AccessKind;
@@ -158,6 +160,12 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
         extraction::check(ctx, &call, &bucket).await?;
     }
     let origin = ctx.origins.of(ctx, &bucket).await?;
+
+    if call.operation == Operation::DeleteObject {
+        let key = call.object_key()?.as_str();
+        conditions::check_deletion(&origin, key, call.query.get("versionId"), Expected::of(&call))
+            .await?;
+    }
 
     let mut permit = Permit::default();
     if needs_permit_now(&call)? {

@@ -11,7 +11,8 @@ use s3s::Body;
 use tokio::time::Instant;
 use ulid::Ulid;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::AUDIT_LEVEL;
+use vaultaire_proto::command::level::{AUDIT_LEVEL, REPLACE_METADATA_LEVEL};
+use vaultaire_proto::object::access::source_digest;
 use vaultaire_proto::row::identity::Entity;
 use vaultaire_proto::row::share::Share;
 use vaultaire_proto::row::{Bucket, PublicAccessBlock};
@@ -19,20 +20,35 @@ use vaultaire_proto::{CatalogError, Consistency, ObjectKey, Operation as Command
 
 use crate::access::links::{self, LinkRefusal};
 use crate::access::{self, Refusal, Wanted, facts};
+use crate::adopted::conditions;
 use crate::auth::Identity;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::host::{ClientAddress, ClientConnection};
 use crate::key_usage::KeyUsage;
-use crate::limits;
 use crate::operation::Operation;
 use crate::query::Query;
 use crate::reply::Reply;
 use crate::service::S3Service;
+use crate::{gate, limits};
 
 /// The header with the revision that a bucket must still have for a change to be applied.
 pub const IF_REVISION: &str = "x-vaultaire-if-revision";
+
+/// The header with the digest that an object must still have to be deleted.
+pub const IF_SOURCE: &str = "x-vaultaire-if-source";
+
+/// How a deletion can be limited to an object in its present state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeletionGuard {
+    /// With this value of [`IF_SOURCE`].
+    Digest(u64),
+    /// Only with `If-Match`.
+    ETag,
+    /// The source of an adopted bucket may ignore every condition, and keeps no versions.
+    Unsupported,
+}
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -139,6 +155,36 @@ impl LocalClient {
                     )
                 }
             }
+        })
+    }
+
+    /// For a move, which must not delete an object that has changed during the copy.
+    #[inline(never)]
+    pub fn deletion_guard<'a>(
+        &'a self,
+        bucket: &'a str,
+        key: &'a str,
+    ) -> BoxFuture<'a, Result<DeletionGuard, Error>> {
+        Box::pin(async move {
+            let ctx = self.service.context();
+            let bucket = access::read(ctx, &gate::bucket_name(bucket)?).await?;
+            let bucket = bucket.ok_or_else(|| Error::new(Code::NoSuchBucket))?;
+
+            if bucket.rules.is_forwarded() {
+                let origin = ctx.origins.of(ctx, &bucket).await?;
+                return Ok(if conditions::protects_concurrent_upload(&origin).await? {
+                    DeletionGuard::ETag
+                } else {
+                    DeletionGuard::Unsupported
+                });
+            }
+
+            let current =
+                access::rules::existing(ctx, bucket.id, &gate::object_key(key)?, None).await?;
+            let current = current.filter(|_| ctx.catalog.supports(REPLACE_METADATA_LEVEL));
+            Ok(current.map_or(DeletionGuard::ETag, |version| {
+                DeletionGuard::Digest(source_digest(&version))
+            }))
         })
     }
 

@@ -3,17 +3,17 @@
 
 use std::sync::Arc;
 
-use http::header::{CONTENT_LENGTH, ETAG};
+use http::header::{CONTENT_LENGTH, ETAG, IF_MATCH};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use s3s::{Body, dto};
 use vaultaire_proto::command::level::REPLACE_METADATA_LEVEL;
 use vaultaire_proto::object::access::source_digest;
-use vaultaire_proto::row::{Bucket, Versioning};
+use vaultaire_proto::row::Bucket;
 use vaultaire_storage::origin::VIA;
 
 use super::permit::Permit;
 use super::request;
-use super::{answer, forwarded, keys, rights};
+use super::{answer, conditions, forwarded, keys, rights};
 use crate::access::{self, Wanted, actions, facts, rules};
 use crate::accesses::AccessKind;
 use crate::body::xml;
@@ -23,6 +23,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::markup::Markup;
 use crate::operation::Operation;
+use crate::ops::copy_object::in_place::restores_version;
 use crate::ops::copy_object::{TRIES_MAX, is_failed_condition, replaces};
 use crate::query::Query;
 use crate::reply::{self, Reply};
@@ -30,6 +31,13 @@ use crate::{attributes, checksum, headers, http_date, limits, s3};
 
 /// What the headers about the source begin with.
 const OF_SOURCE: &str = "x-amz-copy-source-";
+
+/// Whether a copy gets the checksum of its source. Another store may not support the algorithm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SourceChecksum {
+    Keep,
+    Omit,
+}
 
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let is_adopted = |row: Option<&Bucket>| row.is_some_and(|row| row.rules.adoption.is_some());
@@ -58,15 +66,26 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     let actions = actions::of(Operation::GetObject, named.version.is_some());
     let wanted =
         Wanted { version: named.version.as_deref(), ..Wanted::of(&call).with(actions, &named.key) };
+    let is_same_key = named.bucket == bucket.name && call.key.as_ref() == Some(&named.key);
     if let Some(source) =
         source.filter(|source| source.rules.is_forwarded() && bucket.rules.is_forwarded())
     {
         let (from, to) = (ctx.origins.of(ctx, &source).await?, ctx.origins.of(ctx, &bucket).await?);
+        let may_overwrite = conditions::may_ignore_for_copy(&to, &call);
+        if may_overwrite {
+            conditions::check_destination(&to, &call).await?;
+        }
+
         // The store would copy whichever object is current by then, whatever its tags are.
         if from.client.origin().is_beside(to.client.origin())
             && !access::object::affects_decision(ctx, &source, wanted).await?
         {
             check_source(ctx, &source, wanted).await?;
+
+            // MinIO decides the conditions of a PUT atomically, but blocks a PUT during a GET of the same key.
+            if may_overwrite && !is_same_key {
+                return through_node(ctx, call, &named, SourceChecksum::Keep).await;
+            }
 
             let is_part = call.operation == Operation::UploadPartCopy;
             let written = Vec::from_iter(call.key.clone().filter(|_| !is_part));
@@ -83,6 +102,15 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
                 .headers
                 .insert(SOURCE, place.try_into().map_err(|_| Error::new(Code::InvalidArgument))?);
 
+            // The source is the destination, and the store honors conditions on the source.
+            if may_overwrite
+                && named.version.is_none()
+                && let Some(etag) =
+                    call.headers.get(IF_MATCH).filter(|etag| etag.as_bytes() != b"*")
+            {
+                request.headers.entry("x-amz-copy-source-if-match").or_insert(etag.clone());
+            }
+
             let outcome = to.send(request).await;
             return match forwarded::confirm(ctx, &call, bucket.id, permit, outcome).await {
                 Ok(answer) => Ok(answer::reply(&call, &to, answer)),
@@ -95,16 +123,15 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     access::reload(ctx, &named.bucket, wanted).await?;
 
     let replaces_source = call.operation == Operation::CopyObject
-        && named.bucket == bucket.name
-        && call.key.as_ref() == Some(&named.key)
-        && (named.version.is_none() || bucket.versioning == Versioning::Off);
+        && is_same_key
+        && !restores_version(ctx, &bucket, &named).await?;
     if replaces_source
         && !bucket.rules.is_forwarded()
         && ctx.catalog.supports(REPLACE_METADATA_LEVEL)
     {
         return Box::pin(onto_itself(ctx, &call, &bucket, &named)).await;
     }
-    through_node(ctx, call, &named).await
+    through_node(ctx, call, &named, SourceChecksum::Omit).await
 }
 
 /// Starts again after a concurrent change of the object, which the copy would otherwise undo.
@@ -122,7 +149,7 @@ async fn onto_itself(
     for _ in 0..TRIES_MAX {
         let Some(digest) = current().await? else {
             // The read fails for an absent object, and indexes one that a listing has missed.
-            read(ctx, call, named).await?;
+            read(ctx, call, named, SourceChecksum::Omit).await?;
             continue;
         };
 
@@ -131,7 +158,7 @@ async fn onto_itself(
             copied_source: Some(digest),
             ..about(call, named, call.operation, call.query.clone())
         };
-        match through_node(ctx, attempt, named).await {
+        match through_node(ctx, attempt, named, SourceChecksum::Omit).await {
             Err(error) if is_failed_condition(&error) && current().await? != Some(digest) => {}
             outcome => return outcome,
         }
@@ -146,8 +173,13 @@ async fn check_source(ctx: &Context, source: &Bucket, wanted: Wanted<'_>) -> Res
     access::check_source_owner(wanted.call, source)
 }
 
-async fn through_node(ctx: &Arc<Context>, call: Call, named: &SourceName) -> Result<Reply, Error> {
-    let (source, body) = read(ctx, &call, named).await?.into_parts();
+async fn through_node(
+    ctx: &Arc<Context>,
+    call: Call,
+    named: &SourceName,
+    source_checksum: SourceChecksum,
+) -> Result<Reply, Error> {
+    let (source, body) = read(ctx, &call, named, source_checksum).await?.into_parts();
     let is_part = call.operation == Operation::UploadPartCopy;
     let mut headers =
         request::kept(&call.headers, |name| !name.starts_with(SOURCE) && name != "content-md5");
@@ -171,6 +203,9 @@ async fn through_node(ctx: &Arc<Context>, call: Call, named: &SourceName) -> Res
     {
         headers.remove(name);
     }
+    if source_checksum == SourceChecksum::Keep && !is_part {
+        inherit_checksum(&source.headers, &mut headers)?;
+    }
     let size = source.headers.get(CONTENT_LENGTH).ok_or_else(answer::unavailable)?;
     headers.insert(CONTENT_LENGTH, size.clone());
     let operation = if is_part { Operation::UploadPart } else { Operation::PutObject };
@@ -186,6 +221,21 @@ async fn through_node(ctx: &Arc<Context>, call: Call, named: &SourceName) -> Res
         reply.headers_mut().insert("x-amz-copy-source-version-id", version.clone());
     }
     Ok(reply)
+}
+
+/// A composite checksum ends with the number of parts, and does not describe a single PUT.
+fn inherit_checksum(source: &HeaderMap, put: &mut HeaderMap) -> Result<(), Error> {
+    let requested = checksum::wanted(put)?;
+    let inherited = checksum::ALL
+        .into_iter()
+        .filter(|algorithm| requested.is_none_or(|requested| requested == *algorithm))
+        .map(checksum::header)
+        .find_map(|name| Some((name, source.get(name)?)));
+
+    if let Some((name, value)) = inherited.filter(|(_, value)| !value.as_bytes().contains(&b'-')) {
+        put.insert(name, value.clone());
+    }
+    Ok(())
 }
 
 /// A request of the same sender about the source.
@@ -212,9 +262,17 @@ fn about(call: &Call, named: &SourceName, operation: Operation, query: Query) ->
     }
 }
 
-async fn read(ctx: &Arc<Context>, call: &Call, named: &SourceName) -> Result<Reply, Error> {
+async fn read(
+    ctx: &Arc<Context>,
+    call: &Call,
+    named: &SourceName,
+    source_checksum: SourceChecksum,
+) -> Result<Reply, Error> {
     let query = named.version.iter().map(|id| ("versionId", id.as_str())).collect();
     let mut get = about(call, named, Operation::GetObject, query);
+    if source_checksum == SourceChecksum::Keep {
+        get.headers.insert("x-amz-checksum-mode", HeaderValue::from_static("ENABLED"));
+    }
     for (name, value) in &call.headers {
         let name = match name.as_str().strip_prefix(OF_SOURCE) {
             Some(rest) if rest.starts_with("server-side-") => format!("x-amz-{rest}"),

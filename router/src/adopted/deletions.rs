@@ -10,6 +10,7 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_storage::origin::{self, documents::texts};
 
 use super::clients::Origin;
+use super::conditions::{self, Expected};
 use super::permit::Permit;
 use super::{answer, documents, forwarded, owned, rights};
 use crate::access::{self, Wanted, actions};
@@ -33,7 +34,7 @@ pub async fn handle(
     let dto::Delete { objects, quiet } = delete_objects::read_request(ctx, &mut call).await?;
     let (mut allowed, mut keys, mut refused) = (Vec::new(), Vec::new(), Vec::new());
     for object in objects {
-        match check(ctx, &call, bucket, &object).await {
+        match check(ctx, &call, bucket, origin, &object).await {
             Ok(key) => {
                 keys.push(key);
                 allowed.push(object);
@@ -79,6 +80,7 @@ async fn check(
     ctx: &Context,
     call: &Call,
     bucket: &Bucket,
+    origin: &Origin,
     object: &dto::ObjectIdentifier,
 ) -> Result<ObjectKey, Error> {
     let (key, version) = (gate::object_key(&object.key)?, object.version_id.as_deref());
@@ -89,6 +91,11 @@ async fn check(
     access::check(ctx, bucket, wanted).await?;
     rights::check_other_readings(ctx, bucket, wanted).await?;
     rights::check_bypass(ctx, bucket, wanted).await?;
+
+    let etag = object.e_tag.as_ref().map(|etag| etag.value());
+    let size = object.size.map(|size| size.to_string());
+    let expected = Expected { etag, size: size.as_deref() };
+    conditions::check_deletion(origin, key.as_str(), version, expected).await?;
     Ok(key)
 }
 

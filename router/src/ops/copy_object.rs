@@ -1,7 +1,7 @@
 //! CopyObject: creates a version from the bytes of another one. Backends copy the bytes themselves
 //! if they hold them as one blob. A copy that only replaces metadata copies no bytes.
 
-mod in_place;
+pub(crate) mod in_place;
 
 use std::sync::Arc;
 

@@ -157,6 +157,14 @@ def check_forms_after_writes(region, console):
     bucket_page.press("Delete permanently", typed="plain").says("not deleted", status=409)
     equal(s3.get_object(Bucket="plain", Key="k")["Body"].read(), b"new", "the object")
 
+    object_page.press("Save tags").says(status=409)
+    current_page = console.open("/object", bucket="plain", key="k")
+    s3.put_object_tagging(Bucket="plain", Key="k", Tagging={"TagSet": [{"Key": "scan", "Value": "infected"}]})
+    current_page.press("Save tags").says(status=409)
+
     object_page.press("Place legal hold").says("Saved.")
     equal(s3.head_object(Bucket="locked", Key="k", VersionId=shown)["ObjectLockLegalHoldStatus"], "ON", "the hold")
     equal(s3.head_object(Bucket="locked", Key="k").get("ObjectLockLegalHoldStatus"), None, "the new version's hold")
+
+    console.post("/buckets/delete?bucket=locked").press("Delete permanently", typed="locked").says("Failed: 1")
+    equal(s3.get_object(Bucket="locked", Key="k")["Body"].read(), b"new", "the version above a locked one")

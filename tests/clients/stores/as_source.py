@@ -139,6 +139,15 @@ class Source:
         for condition in ({"IfNoneMatch": "*"}, {"IfMatch": WRONG_ETAG}):
             with refused("PreconditionFailed"):
                 self.forwarded(functools.partial(self.adopted.write, "docs/a", b"rejected", **condition))
+
+        # Some stores ignore the conditions of copies and deletions.
+        target = self.adopted.address("docs/a")
+        with refused("PreconditionFailed"):
+            self.forwarded(
+                lambda: self.here.s3.copy_object(**target, CopySource=self.adopted.address("new/copy"), IfNoneMatch="*")
+            )
+        with refused("PreconditionFailed"):
+            self.forwarded(lambda: self.here.s3.delete_object(**target, IfMatch=WRONG_ETAG))
         same(self.source.read("docs/a"), self.contents["docs/a"], "the object after rejected writes")
 
         def create_and_replace():

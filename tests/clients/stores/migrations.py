@@ -17,7 +17,7 @@ import tools
 from case import client, equal, eventually, refused
 from cluster import REGION
 from estate import PART_BYTES, go_home, move_line, own, until_custody, until_problem
-from harness import Endpoint, check, payload
+from harness import MIB, Endpoint, check, payload
 from locations import Bucket
 from stores import HERE
 from trial import Route, Trial, same_contents
@@ -331,3 +331,28 @@ def minio_advice(case):
     with refused("AccessDenied"):
         direct.write("c", b"c")
     until_custody(here, stage="owned", originals=2)
+
+
+def minio_conditions(case):
+    """The conditions of copies and deletions hold in a shared bucket, although MinIO ignores them."""
+    shared = Migration(case, servers.minio(case), "here")
+    s3 = shared.here.s3
+    address = shared.bucket.address
+
+    # Larger than the socket buffers, so a GET would keep MinIO's lock on the key during a PUT.
+    etag = shared.source.write("large", payload(24 * MIB))["ETag"]
+    edit = {"CopySource": address("large"), "MetadataDirective": "REPLACE", "Metadata": {"team": "a"}}
+    with refused("PreconditionFailed"):
+        s3.copy_object(**address("large"), **edit, IfMatch='"other"')
+    s3.copy_object(**address("large"), **edit, IfMatch=etag)
+    equal(s3.head_object(**address("large"))["Metadata"], {"team": "a"}, "the edited metadata")
+
+    written = shared.source.write("small", b"content", ChecksumAlgorithm="SHA256")
+    with refused("NoSuchKey"):
+        s3.copy_object(**address("copy"), CopySource=address("small"), IfMatch=etag)
+    s3.copy_object(**address("copy"), CopySource=address("small"), IfNoneMatch="*")
+    copied = s3.head_object(**address("copy"), ChecksumMode="ENABLED")
+    equal(copied.get("ChecksumSHA256"), written["ChecksumSHA256"], "the checksum of the copy")
+
+    with refused("PreconditionFailed"):
+        s3.delete_object(**address("copy"), IfMatchSize=1)

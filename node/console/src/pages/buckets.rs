@@ -13,7 +13,7 @@ use crate::html::words::{bare, counted, grouped, size};
 use crate::pages::{batch, settings};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem, optional};
-use crate::s3::lists::{ListScope, SHOWN_MAX};
+use crate::s3::lists::{ListScope, PAGE_MAX, SHOWN_MAX};
 use crate::visit::Visit;
 
 pub async fn show(visit: &Visit<'_>) -> Outcome {
@@ -191,8 +191,14 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
         }
     }
     let mut jobs: Vec<batch::Job<'_>> = Vec::new();
-    for listed in &versions {
-        jobs.push((&listed.key, Box::pin(visit.s3.delete_unchanged(name, listed))));
+    let mut keys = Vec::from_iter(versions.chunk_by(|one, next| one.key == next.key));
+
+    // The last key of a full page may have older versions on the next one.
+    if versions.len() == PAGE_MAX && keys.len() > 1 {
+        keys.pop();
+    }
+    for of_key in keys {
+        jobs.push((&of_key[0].key, Box::pin(visit.s3.delete_versions(name, of_key))));
     }
     batch::run(visit, jobs).await?.answer(visit, "Deleted", Some(""))
 }

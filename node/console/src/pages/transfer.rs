@@ -187,6 +187,12 @@ impl Transfer<'_> {
             CopyPurpose::Duplicate
         };
 
+        let deletion = if self.deletes_source {
+            Some(visit.s3.prepare_deletion(visit.bucket(), object).await?)
+        } else {
+            None
+        };
+
         let source = (visit.bucket(), object.key.as_str(), "");
         let to_key = self.destination(&object.key);
         let copy = visit.s3.copy(source, (self.to_bucket, &to_key), purpose).await?;
@@ -195,13 +201,10 @@ impl Transfer<'_> {
             .xml()
             .await?;
 
-        if !self.deletes_source {
-            return Ok(());
-        }
-
-        visit.s3.delete_unchanged(visit.bucket(), object).await.map_err(|problem| {
+        let Some(deletion) = deletion else { return Ok(()) };
+        deletion.send().await.map_err(|problem| {
             let reason = if problem.status == StatusCode::PRECONDITION_FAILED {
-                "The source was overwritten in the meantime."
+                "The source was overwritten or changed in the meantime."
             } else {
                 problem.message.as_str()
             };

@@ -48,10 +48,12 @@ impl S3 {
                 .unwrap_or_default()
         };
 
+        let mut kms_key = String::new();
         let mut inherited = vec!["x-amz-storage-class", "x-amz-website-redirect-location"];
         // Asking for AES256 would override the named key that the destination has as its default.
         if value(ALGORITHM) != "AES256" || !self.defaults_to_kms(to_bucket).await? {
-            inherited.extend([ALGORITHM, KMS_KEY, context::HEADER]);
+            inherited.extend([ALGORITHM, context::HEADER]);
+            kms_key = without_minio_prefix(&value(KMS_KEY)).to_owned();
         }
         if let CopyPurpose::Replace { now_ms } = purpose {
             if http_date::parse_any(&value(UNTIL)).is_some_and(|until| until.0 > now_ms) {
@@ -63,8 +65,10 @@ impl S3 {
         }
 
         let source = link(&format!("/{bucket}/{}", url_encode(key)), &[("versionId", version)]);
-        let copy =
-            self.object(Method::PUT, to_bucket, to_key, "").header("x-amz-copy-source", &source);
+        let copy = self
+            .object(Method::PUT, to_bucket, to_key, "")
+            .header("x-amz-copy-source", &source)
+            .header(KMS_KEY, &kms_key);
         Ok(inherited.into_iter().fold(copy, |copy, name| copy.header(name, &value(name))))
     }
 
@@ -103,4 +107,9 @@ impl S3 {
             Err(problem) => Err(problem),
         }
     }
+}
+
+/// MinIO reports a key as `arn:aws:kms:NAME`. Both MinIO and the cluster accept the name alone.
+fn without_minio_prefix(key: &str) -> &str {
+    key.strip_prefix("arn:aws:kms:").filter(|name| !name.contains(':')).unwrap_or(key)
 }

@@ -3,12 +3,87 @@
 use axum::http::{Method, StatusCode};
 use vaultaire_proto::TimeMs;
 use vaultaire_router::http_date;
+use vaultaire_router::local::{DeletionGuard, IF_SOURCE};
+use vaultaire_router::object_lock::{HOLD, MODE, UNTIL};
 
-use crate::problem::{Outcome, optional};
-use crate::s3::S3;
+use crate::problem::{Outcome, Problem, optional};
+use crate::request::header;
 use crate::s3::lists::Listed;
+use crate::s3::xml::sorted_tags;
+use crate::s3::{S3, S3Request};
+
+const STATE_HEADERS: [&str; 6] = ["etag", "last-modified", "x-amz-version-id", HOLD, MODE, UNTIL];
+
+#[derive(Debug, PartialEq, Eq)]
+struct ObjectState {
+    headers: Vec<String>,
+    tags: Vec<(String, String)>,
+}
+
+/// The deletion that ends a move.
+pub struct SourceDeletion<'a> {
+    s3: &'a S3,
+    bucket: &'a str,
+    key: &'a str,
+    /// From before the copy. The conditions of the request cover no locks, and at a source only the ETag.
+    state: ObjectState,
+    request: S3Request<'a>,
+}
+
+impl SourceDeletion<'_> {
+    pub async fn send(self) -> Outcome<()> {
+        let state = optional(self.s3.object_state(self.bucket, self.key).await)?;
+        if state != Some(self.state) {
+            return Err(Problem::new(StatusCode::PRECONDITION_FAILED, "The source has changed."));
+        }
+        self.request.send().await.map(drop)
+    }
+}
 
 impl S3 {
+    /// The deletion fails if the object changes or goes after this call.
+    pub async fn prepare_deletion<'a>(
+        &'a self,
+        bucket: &'a str,
+        listed: &'a Listed,
+    ) -> Outcome<SourceDeletion<'a>> {
+        let delete =
+            self.object(Method::DELETE, bucket, &listed.key, "").header("if-match", &listed.etag);
+
+        let request = match self.0.deletion_guard(bucket, &listed.key).await? {
+            DeletionGuard::Digest(digest) => delete.header(IF_SOURCE, &digest.to_string()),
+            DeletionGuard::Unsupported => {
+                return Err(Problem::input(
+                    "The source of this adopted bucket may ignore conditional deletions, so a move could destroy a concurrent upload. Copy the object, and then delete it.",
+                ));
+            }
+            DeletionGuard::ETag => delete,
+        };
+
+        let state = self.object_state(bucket, &listed.key).await?;
+        Ok(SourceDeletion { s3: self, bucket, key: &listed.key, state, request })
+    }
+
+    async fn object_state(&self, bucket: &str, key: &str) -> Outcome<ObjectState> {
+        let head = self.object(Method::HEAD, bucket, key, "").send().await?.into_parts().0;
+        let headers = STATE_HEADERS.map(|name| header(&head.headers, name).to_owned());
+
+        let mut tags = Vec::new();
+        if !matches!(header(&head.headers, "x-amz-tagging-count"), "" | "0") {
+            tags = sorted_tags(&self.object(Method::GET, bucket, key, "tagging").xml().await?);
+        }
+        Ok(ObjectState { headers: headers.to_vec(), tags })
+    }
+
+    /// Deletes the listed versions of one key, the oldest first. After a failure, such as for a locked
+    /// version, the newer ones stay, so no older content becomes current again.
+    pub async fn delete_versions(&self, bucket: &str, newest_first: &[Listed]) -> Outcome<()> {
+        for listed in newest_first.iter().rev() {
+            self.delete_unchanged(bucket, listed).await?;
+        }
+        Ok(())
+    }
+
     /// Fails with 412 if a write has replaced the object, version or delete marker since it was listed.
     pub async fn delete_unchanged(&self, bucket: &str, listed: &Listed) -> Outcome<()> {
         let delete =

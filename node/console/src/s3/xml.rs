@@ -16,6 +16,16 @@ pub struct Element {
     pub children: Vec<Element>,
 }
 
+/// The keys and values in a `Tagging` document. Stores return them in any order.
+pub fn sorted_tags(tagging: &Element) -> Vec<(String, String)> {
+    let elements = tagging.all("TagSet").flat_map(|set| &set.children);
+    let mut tags: Vec<_> =
+        elements.map(|tag| (tag.text("Key").to_owned(), tag.text("Value").to_owned())).collect();
+
+    tags.sort();
+    tags
+}
+
 impl Element {
     pub fn parse(text: &str) -> Option<Self> {
         let mut reader = Reader::from_str(text);

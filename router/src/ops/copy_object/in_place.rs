@@ -16,7 +16,7 @@ use crate::access::rules;
 use crate::call::{Call, Context};
 use crate::checksum;
 use crate::commit::{self, ObjectCommand};
-use crate::copy::CopySource;
+use crate::copy::{CopySource, SourceName};
 use crate::encryption::{self, customer};
 use crate::error::Error;
 use crate::error::code::Code;
@@ -62,7 +62,7 @@ pub async fn source_condition(
     new: &NewVersion<'_>,
     requested: &Preconditions,
 ) -> Result<Option<Preconditions>, Error> {
-    if !is_same_object(source, new) || restores_version(ctx, source).await? {
+    if !is_same_object(source, new) || restores_version(ctx, &source.bucket, &source.named).await? {
         return Ok(None);
     }
 
@@ -80,16 +80,19 @@ pub async fn source_condition(
 }
 
 /// Whether the request names a version that is to become current, whichever is current now.
-async fn restores_version(ctx: &Context, source: &CopySource) -> Result<bool, Error> {
-    if source.named.version.is_none() || source.bucket.versioning == Versioning::Off {
-        return Ok(false);
-    }
-    if !source.version.null || source.bucket.versioning == Versioning::Enabled {
-        return Ok(true);
+pub async fn restores_version(
+    ctx: &Context,
+    bucket: &Bucket,
+    named: &SourceName,
+) -> Result<bool, Error> {
+    match (named.version.as_deref(), bucket.versioning) {
+        (None, _) | (Some(_), Versioning::Off) => return Ok(false),
+        (Some("null"), Versioning::Suspended) => {}
+        (Some(_), Versioning::Enabled | Versioning::Suspended) => return Ok(true),
     }
 
     // While versioning is suspended, every write replaces the null version.
-    let read = |selector| rules::existing(ctx, source.bucket.id, &source.named.key, selector);
+    let read = |selector| rules::existing(ctx, bucket.id, &named.key, selector);
     let is_noncurrent = read(None).await?.is_none_or(|current| !current.null);
     Ok(is_noncurrent && read(Some(VersionSelector::Null)).await?.is_some())
 }

@@ -2,6 +2,7 @@
 
 use axum::http::{HeaderMap, Method};
 use maud::{Markup, html};
+use ring::digest;
 use vaultaire_proto::TimeMs;
 use vaultaire_router::http_date;
 
@@ -11,7 +12,7 @@ use crate::pages::object::on_object;
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
 use crate::request::header;
-use crate::s3::xml::Element;
+use crate::s3::xml::{Element, sorted_tags};
 use crate::visit::Visit;
 
 pub const MODES: [(&str, &str); 2] = [("GOVERNANCE", "Governance"), ("COMPLIANCE", "Compliance")];
@@ -20,6 +21,12 @@ pub const MODES_EXPLAINED: &str = "In Governance mode, users with `s3:BypassGove
 
 /// The version that the page showed as current. A lock must not reach a later one.
 const SHOWN_VERSION: &str = "shown";
+
+/// Identifies the object whose tags the page showed. Naming its version would need another permission.
+const SHOWN_CONTENT: &str = "content";
+
+/// A digest of the tags that the page showed. Saving replaces all tags, and must not undo a later change.
+const SHOWN_TAGS: &str = "tags";
 
 pub async fn section(
     visit: &Visit<'_>,
@@ -48,7 +55,7 @@ pub async fn section(
     Ok(html! {
         @if let Ok(tagging) = tagging {
             h2 { "Tags" }
-            (enabled_if(may_tag, form(&visit.sibling("/object/tags"), "Save tags", tag_fields(&tagging))))
+            (enabled_if(may_tag, form(&link(&visit.sibling("/object/tags"), &[(SHOWN_CONTENT, &content_of(headers)), (SHOWN_TAGS, &digest_of(&tagging))]), "Save tags", tag_fields(&tagging))))
         }
         @if can_lock {
             h2 { "Object Lock" }
@@ -60,7 +67,31 @@ pub async fn section(
 }
 
 pub async fn set_tags(visit: &Visit<'_>) -> Outcome {
+    if visit.has(SHOWN_CONTENT)
+        && content_of(on_object(visit, Method::HEAD, "").send().await?.headers())
+            != visit.field(SHOWN_CONTENT)
+    {
+        return Err(Problem::stale());
+    }
+
+    if visit.has(SHOWN_TAGS)
+        && digest_of(&on_object(visit, Method::GET, "tagging").xml().await?)
+            != visit.field(SHOWN_TAGS)
+    {
+        return Err(Problem::stale());
+    }
+
     put(visit, "tagging", tagging_document(&submitted_tags(visit))).await
+}
+
+fn digest_of(tagging: &Element) -> String {
+    let tags = format!("{:?}", sorted_tags(tagging));
+    hex::encode(digest::digest(&digest::SHA256, tags.as_bytes()))
+}
+
+/// Empty for an object that HEAD cannot describe.
+fn content_of(headers: &HeaderMap) -> String {
+    ["etag", "last-modified", "x-amz-version-id"].map(|name| header(headers, name)).concat()
 }
 
 /// The fields for the tags of an object or a bucket, and for one more.
