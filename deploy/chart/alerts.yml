@@ -37,7 +37,28 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Backend {{ $labels.backend }} has no recent backup"
-          action: "Check the log of the leader of group 0, and the backend's status in `vaultaire backend list`."
+          action: "Run `vaultaire backup list` on that node, and check the backend's status in `vaultaire backend list`."
+      - alert: VaultaireRestorableTimeOld
+        expr: time() - vaultaire_restorable_timestamp_seconds > vaultaire_restorable_lag_limit_seconds
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A restore from backend {{ $labels.backend }} would lose recent changes"
+          action: "`vaultaire backup list` on {{ $labels.instance }} shows why its backups fail."
+      - alert: VaultaireLogMirrorMissing
+        expr: vaultaire_log_mirror_missing == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The latest metadata of {{ $labels.instance }} has a single copy"
+          action: "`vaultaire backup list` shows why no data disk accepts the log mirror."
+      - alert: VaultaireRecoverySecretNotSaved
+        expr: max by (cluster, job, namespace, service) (vaultaire_recovery_secret_unsaved) == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The recovery secret is not saved"
+          action: "Run `vaultaire backup secret FILE` on a node, and keep the file away from the servers."
       - alert: VaultaireBackendUnwell
         expr: min by (cluster, job, namespace, service, backend) (vaultaire_backend_well) == 0
         for: 5m

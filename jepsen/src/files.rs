@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 
 use crate::error::Error;
 
+/// The folders of metadata backups and of their incremental backups, which hold no object data.
+const BACKUP_FOLDERS: [&str; 2] = ["blobs/b", "blobs/l"];
+
 pub fn copy(from: &Path, to: &Path) -> Result<(), Error> {
     fs::create_dir_all(to).map_err(Error::file("create", to))?;
     for entry in fs::read_dir(from).map_err(Error::file("list", from))? {
@@ -26,6 +29,10 @@ pub fn blobs(data: &Path) -> Result<Vec<PathBuf>, Error> {
     let mut folders = vec![(data.to_owned(), false)];
     let mut found = Vec::new();
     while let Some((folder, is_blobs)) = folders.pop() {
+        if BACKUP_FOLDERS.iter().any(|backups| folder.ends_with(backups)) {
+            continue;
+        }
+
         let entries = match fs::read_dir(&folder) {
             Ok(entries) => entries,
             // The garbage collector deleted the folder meanwhile.

@@ -256,6 +256,14 @@ pub enum Operation {
         number: u32,
         sealed_key: Vec<u8>,
     },
+    /// Decides whether cloud tiers get backups of the metadata.
+    SetCloudBackups {
+        enabled: bool,
+    },
+    /// Records whether an operator has a copy of the recovery secret.
+    NoteRecoverySecret {
+        saved: bool,
+    },
     /// Stores the response of an admin call for repeats with its idempotency key.
     CompleteCall {
         call: RequestId,
@@ -698,7 +706,7 @@ pub struct Preconditions {
     /// S3's `x-amz-if-match-last-modified-time` and `-size` on DELETE.
     pub if_modified_at: Option<TimeMs>,
     pub if_size_bytes: Option<u64>,
-    /// The `object::access::source_digest` of the version that a copy onto itself has read.
+    /// The `object::access::source_digest` of the version that a move or a copy onto itself has read.
     pub if_source: Option<u64>,
 }
 

@@ -531,9 +531,17 @@ pub struct ClusterStatus {
     pub sharing: ShareSettings,
     /// At most one for each tier.
     pub watermarks: Vec<Watermark>,
+    /// Whether cloud tiers get backups. None: the cluster was upgraded, and no operator has decided.
+    pub cloud_backups: Option<bool>,
+    pub recovery_secret_saved: bool,
 }
 
 impl ClusterStatus {
+    /// An export of the keys also contains the recovery secret.
+    pub fn has_saved_secret(&self) -> bool {
+        self.recovery_secret_saved || self.exported_ring_key > 0
+    }
+
     /// Since when nothing is deleted, for whichever reason.
     pub fn deletions_wait_since(&self) -> Option<TimeMs> {
         [self.deletions_paused_at, self.unknown_since].into_iter().flatten().min()
@@ -550,6 +558,8 @@ impl Default for ClusterStatus {
             exported_ring_key: 0,
             unknown_since: None,
             kept_for_backups_ms: 0,
+            cloud_backups: None,
+            recovery_secret_saved: false,
             watermarks: Vec::new(),
             time_gaps: Vec::new(),
             sharing: ShareSettings::default(),

@@ -276,6 +276,12 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::PutDisk(put) => backend::put_disk(context, put),
         Operation::KeepGarbage { backend, kept } => backend::keep_garbage(context, *backend, *kept),
         Operation::MoveBackend { backend, node } => backend::move_to(context, *backend, *node),
+        Operation::SetCloudBackups { enabled } => {
+            Ok(cluster_status::set_cloud_backups(context, *enabled))
+        }
+        Operation::NoteRecoverySecret { saved } => {
+            Ok(cluster_status::note_recovery_secret(context, *saved))
+        }
         Operation::KeepForBackups { kept_ms } => {
             Ok(cluster_status::keep_for_backups(context, *kept_ms))
         }

@@ -108,6 +108,10 @@ REPORTED = {
     # Without a backup for four hours, where there should be one every hour, and every three.
     'vaultaire_last_backup_timestamp_seconds{backend="warm"}': ("0", "0"),
     "vaultaire_backup_every_seconds": ("3600", "10800"),
+    'vaultaire_restorable_timestamp_seconds{backend="warm"}': ("0", "0+60"),
+    'vaultaire_restorable_lag_limit_seconds{backend="warm"}': ("900", "900"),
+    "vaultaire_log_mirror_missing": ("1", "0"),
+    "vaultaire_recovery_secret_unsaved": ("1", "0"),
     'vaultaire_backend_well{backend="hot@1"}': ("0", "1"),
     'vaultaire_backend_free_bytes{backend="hot@1"}': ("1000000-1000", "1000000"),
     "vaultaire_data_dir_free_bytes": ("1000", "500000"),

@@ -240,7 +240,7 @@ async fn what_cannot_join_says_why() {
         std::fs::remove_dir_all(cluster.node(second).data_dir.join(lost)).expect("a folder");
     }
     let config = config(&cluster, second);
-    refused(&cluster_command(&["server", "--config", &config]), "join it again");
+    refused(&cluster_command(&["server", "--config", &config]), "join this node again");
 }
 
 fn cluster_command(line: &[&str]) -> Output {

@@ -93,7 +93,11 @@ async fn info_counts_the_disks_that_really_have_a_copy() {
     node.start(&list(&["a", "b", "c"]));
     write_all(&node, 0..30).await;
     wait_for_counts(&node, 0, 30);
-    assert_eq!(node.json(&["info"])["warnings"].to_string(), "[]");
+    let warnings = node.json(&["info"])["warnings"].take();
+    assert!(
+        warnings[0].to_string().contains("recovery secret") && warnings[1].is_null(),
+        "{warnings}"
+    );
     let on_last = node.of_backends("live_blobs")[2];
 
     node.stop();

@@ -351,7 +351,10 @@ async fn the_cluster_stores_backups_by_itself_and_keeps_what_they_refer_to() {
     });
     let list = |cluster: &Cluster| cluster.run_cli(1, &["backup", "list"]);
     // The other tests of backups run the worker. This one relies on the worker's timer.
-    cluster.wait_until("a backup is stored", |cluster| list(cluster)["backups"][0].is_object());
+    cluster.wait_until("a backup is stored", |cluster| {
+        let listed = list(cluster);
+        listed["destinations"][0]["restorable_until_ms"].as_u64() > Some(0)
+    });
     let deleted = cluster.client(1).delete_object().bucket(BUCKET).key("kept").send().await;
     deleted.expect("DELETE");
     // The collector would have deleted it after a second.
@@ -366,7 +369,7 @@ async fn the_cluster_stores_backups_by_itself_and_keeps_what_they_refer_to() {
     let stored = sealed.with_file_name(format!("disk-1/blobs/{folder}/@{name}"));
     cluster.stop(1);
     std::fs::remove_dir_all(&cluster.node(1).data_dir).expect("a folder can be removed");
-    let mut restore = vaultaire(&["cluster", "restore", "-", "--config"]);
+    let mut restore = vaultaire(&["cluster", "restore", "-", "--no-incrementals", "--config"]);
     restore.arg(&cluster.node(1).config).arg("--passphrase-file").arg(&sealed);
     let restored = restore.stdin(File::open(&stored).expect("a backup")).output().expect("a child");
     assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));

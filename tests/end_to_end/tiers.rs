@@ -168,12 +168,12 @@ async fn a_store_that_one_node_has_is_a_tier_of_all() {
     }
     let (hot, cloud) = (tier(&cluster, 2, "hot"), tier(&cluster, 2, "cloud"));
     assert_eq!((&hot["live_blobs"], &cloud["live_blobs"]), (&0.into(), &(OBJECTS + 3).into()));
-    let stored = store.client().list_objects_v2().bucket(store.bucket()).send().await;
+    let stored = store.client().list_objects_v2().bucket(store.bucket()).prefix("w/").send().await;
     let stored = stored.expect("a list");
     let classes = stored.contents().iter().filter_map(|object| object.storage_class());
     let classes: Vec<&str> = classes.map(|class| class.as_str()).collect();
     let of_blobs = classes.iter().filter(|class| **class == "GLACIER_IR").count();
-    assert_eq!(of_blobs, OBJECTS + 3, "all but the identity: {classes:?}");
+    assert_eq!(of_blobs, OBJECTS + 3, "{classes:?}");
 
     // A different storage class in the file is refused before anything is stored.
     cluster.stop(2);

@@ -23,7 +23,7 @@ STATE_MACHINE_PERCENT = 4
 
 # `--all` leaves these searches over many simulations to `--soak`, and the marked tests of these files.
 SOAK_TESTS = ["disasters_cost_nothing", "what_is_planted"]
-SOAK_SUITES = ["tests/suites/soak.py", "tests/suites/test_campaigns.py", "tests/suites/test_cases.py"]
+SOAK_SUITES = [f"tests/suites/{name}.py" for name in ("soak", "test_campaigns", "test_cases", "test_metadata_damage")]
 
 # The default tier leaves these packages to `--all`, because they add minutes to a first build.
 COSTLY_TO_BUILD = ["vaultaire-functions", "vaultaire-jepsen", "vaultaire-benches"]
@@ -34,6 +34,7 @@ SLOW_TESTS = [
     "journal::tests::damage::",
     "journal::tests::killed::",
     "journal::tests::rotation::",
+    "a_backup_chain_restores",
     "a_crash_at_any_step_costs_nothing",
     "a_seed_repeats_bit_by_bit",
     "disasters_cost_nothing",

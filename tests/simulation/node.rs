@@ -96,7 +96,7 @@ struct Running {
 
 /// A process whose groups all run.
 pub struct RunningNode {
-    pub groups: Groups,
+    pub groups: Arc<Groups>,
     pub catalog: Arc<RaftCatalog>,
     pub gateway: Gateway,
     pub s3: S3Service,
@@ -222,8 +222,13 @@ impl Node {
                 let gateway = Gateway::new(who, &catalog, Arc::clone(&clock) as _, registry, rot);
                 gateway.epochs.stay_within(put_back::AppliedEntries::of(&groups));
                 let s3 = self.s3_service(&catalog, &clock, &gateway);
-                let ready =
-                    Arc::new(RunningNode { groups, catalog, gateway, s3, over: over.clone() });
+                let ready = Arc::new(RunningNode {
+                    groups: Arc::new(groups),
+                    catalog,
+                    gateway,
+                    s3,
+                    over: over.clone(),
+                });
                 self.install(life, &ready, proposer);
             }
             Err(error) => self.ends_by_itself(life, &over, &error.to_string()),

@@ -10,6 +10,8 @@ mod linear;
 mod many_nodes;
 #[path = "tests/successions.rs"]
 mod successions;
+#[path = "tests/backup_chains.rs"]
+mod backup_chains;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+import metadata_nodes
 from runner import installs, processes
 
 SETTINGS = "VAULTAIRE_SUITE_SETTINGS"
@@ -99,6 +100,12 @@ def job(request, record_property):
     after = os.times()
     seconds = after.children_user + after.children_system - before.children_user - before.children_system
     record_property("processor_s", round(seconds, 1))
+
+
+@pytest.fixture
+def site(job, tmp_path):
+    with metadata_nodes.Site(job, tmp_path) as started:
+        yield started
 
 
 class ImmediateFailures:

@@ -198,7 +198,6 @@ def restore(server, tmp_path):
     with server.running():
         server.s3().put_object(Bucket="photos", Key="kept", Body=b"content")
         server.run("backup", "create", *files)
-        assert "No automatic backup" in server.run("backup", "list")
 
     assert "already" in server.run("cluster", "restore", *files, code=2)
 

@@ -1,5 +1,7 @@
 //! `vaultaire backup`: writes the rows of all groups and the keys into a file, while the cluster serves.
 
+pub mod secret;
+
 use std::fs::File;
 use std::io::{PipeWriter, Write};
 use std::os::fd::OwnedFd;
@@ -18,9 +20,8 @@ use vaultaire_runtime::grpc::method::Answers;
 use crate::client::{NodeArgs, Target, refused};
 use crate::output::{Output, STDOUT, bare, bytes, dollars, table, time};
 
-const NO_BACKUPS: &str = "No automatic backup was found on the reachable backends. If every node has a \
-    [backup] section, the first backup starts within a minute, and the leader logs any failure. Files \
-    from `vaultaire backup create` are not listed.";
+const NO_BACKUPS: &str = "No automatic backup was found on the reachable backends. The first backup \
+    starts within a minute, once every node is upgraded. Files from `vaultaire backup create` are not listed.";
 
 pub type Args = NodeArgs<Command>;
 
@@ -33,12 +34,28 @@ pub enum Command {
     Create {
         /// The new file, or `-` for stdout.
         file: PathBuf,
-        /// A file containing the passphrase that encrypts the keys. A restore requires it.
+        /// A file containing the passphrase that opens the backup.
         #[arg(long)]
         passphrase_file: PathBuf,
     },
-    /// List automatic backups, and the amount of deleted data retained for them.
+    /// List automatic backups, the time that they reach, and the deleted data retained for them.
     List,
+    /// Save the recovery secret, which a restore needs, to a new file.
+    ///
+    /// Run this once, on any node, and keep the file away from the cluster's servers. The secret
+    /// never changes. It decrypts all backups, and with them all access keys and encrypted objects.
+    Secret {
+        /// The new file, or `-` for stdout.
+        file: PathBuf,
+    },
+    /// Choose whether cloud tiers that hold objects also get backups of the metadata.
+    Cloud { state: CloudBackups },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum CloudBackups {
+    On,
+    Off,
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
@@ -47,7 +64,24 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             create(&args.target, &file, &passphrase_file, output).await
         }
         Command::List => list(&args.target, output).await,
+        Command::Secret { file } => secret::save(&args.target, &file, output).await,
+        Command::Cloud { state } => set_cloud(&args.target, state, output).await,
     }
+}
+
+async fn set_cloud(target: &Target, state: CloudBackups, output: Output) -> Result<(), Error> {
+    let enabled = state == CloudBackups::On;
+    target.connect().await?.call(admin::SetCloudBackupsRequest { enabled }).await?;
+
+    let text = match state {
+        CloudBackups::On => {
+            "each cloud tier that holds objects gets encrypted backups of the metadata, unless it is an archive"
+        }
+        CloudBackups::Off => {
+            "only the cloud tiers in `backup.to` get new backups; existing backups are not deleted"
+        }
+    };
+    output.print(&json!({ "cloud_backups": enabled }), || text.to_owned())
 }
 
 /// The passphrase in a file.
@@ -180,7 +214,16 @@ async fn list(target: &Target, output: Output) -> Result<(), Error> {
             "size_bytes": backup.size_bytes,
         })
     });
+    let destinations = found.destinations.iter().map(|one| {
+        json!({
+            "backend": bare(&one.backend),
+            "restorable_until_ms": one.restorable_until_ms,
+            "has_log_mirror": one.has_log_mirror,
+            "problem": one.problem,
+        })
+    });
     let value = json!({
+        "destinations": destinations.collect::<Vec<_>>(),
         "backups": backups.collect::<Vec<_>>(),
         "kept_ms": found.kept_ms,
         "kept_blobs": found.kept_blobs,
@@ -200,9 +243,20 @@ async fn list(target: &Target, output: Output) -> Result<(), Error> {
         } else {
             table(&["CREATED", "SIZE", "BACKEND", "KEY"], rows)
         };
+        let destinations: String = found.destinations.iter().map(destination_line).collect();
         format!(
-            "{listed}\n{} of deleted and overwritten objects are retained for backups{cost}",
+            "{listed}{destinations}\n{} of deleted and overwritten objects are retained for backups{cost}",
             bytes(found.kept_bytes)
         )
     })
+}
+
+fn destination_line(destination: &admin::BackupDestination) -> String {
+    let state = match destination.restorable_until_ms {
+        0 => "no backup yet".to_owned(),
+        _ if destination.has_log_mirror => "has every acknowledged change (log mirror)".to_owned(),
+        until_ms => format!("restorable to {}", time(until_ms)),
+    };
+    let separator = if destination.problem.is_empty() { "" } else { "; failing: " };
+    format!("\n{}: {state}{separator}{}", bare(&destination.backend), destination.problem)
 }

@@ -1,7 +1,7 @@
 //! `vaultaire catalog`: what the rows and the backends know of each other after a recovery.
 
 mod archived;
-mod reconcile;
+pub mod reconcile;
 mod salvage;
 
 use clap::Subcommand;

@@ -13,6 +13,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::gateway::roster;
 use vaultaire_cluster::peer::join::{self, Applicant};
 use vaultaire_cluster::peer::token::Token;
+use vaultaire_data::recovery::sources;
 use vaultaire_proto::row::NodeRole;
 use vaultaire_proto::{ClusterId, NodeId};
 use vaultaire_runtime::admin;
@@ -64,7 +65,11 @@ pub enum Command {
     },
     /// Recover from permanent quorum loss by making one stopped node the only member.
     Recover(recover::Args),
-    /// Restore a cluster from a backup into an empty data directory.
+    /// Restore a cluster whose metadata is lost or corrupt.
+    ///
+    /// Finds the newest metadata on the configured backends, relinks moved objects, salvages newer
+    /// ones, and checks that every object has its data. It deletes nothing. The exit code is 1 if the
+    /// restore was refused, or if objects are still missing afterwards.
     Restore(cluster_restore::Args),
     /// List the members of the cluster.
     Members,
@@ -88,6 +93,9 @@ pub enum Command {
         /// The node and its disks are permanently lost: rebuild its data from other copies.
         #[arg(long)]
         lost: bool,
+        /// The stopped machine will join again as a new node, and bring back its disks with their data.
+        #[arg(long, conflicts_with = "lost")]
+        keep_disks: bool,
         /// Proceed even if up to this many blobs have no copy on another node.
         #[arg(long, value_name = "BLOBS", requires = "lost", default_value_t = 0)]
         accept_loss: u64,
@@ -118,7 +126,7 @@ pub enum Command {
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let Args { command, target } = args;
     match command {
-        Command::Init { config } => init(&config, output),
+        Command::Init { config } => init(&config, output).await,
         Command::Join { config, member, token_file, learner, gateway } => {
             let role = match (learner, gateway) {
                 (true, _) => NodeRole::Learner,
@@ -139,10 +147,11 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         Command::Demote { node, wait } => {
             set_role(&target, node, admin::MemberRole::Learner, wait, output).await
         }
-        Command::Remove { node, lost, accept_loss, dry_run, wait } => {
+        Command::Remove { node, lost, keep_disks, accept_loss, dry_run, wait } => {
             let request = admin::RemoveMemberRequest {
                 name: format!("{NODES}{node}"),
                 lost,
+                keep_disks,
                 validate_only: dry_run,
                 accepted_losses: accept_loss,
                 ..admin::RemoveMemberRequest::default()
@@ -175,14 +184,21 @@ pub fn allow_founding(config: &Path) -> Result<Settings, Error> {
     Ok(settings)
 }
 
-fn init(config: &Path, output: Output) -> Result<(), Error> {
+async fn init(config: &Path, output: Output) -> Result<(), Error> {
+    // Disks only: the credentials of a cloud may be readable only by the service, whose start checks it.
+    let mut local = read_settings(config)?;
+    local.backends.retain(|named| named.kind().is_of_node());
+    peer_of(&local)?;
+    sources::ensure_unclaimed(&DataDir::lock(&local.data_dir)?, &local).await?;
+
     let settings = allow_founding(config)?;
     let value = json!({ "data_dir": settings.data_dir });
     output.print(&value, || {
         format!(
             "{} is initialized for a new cluster. Start the node with\n\n  \
              vaultaire server --config {}\n\n\
-             then create join tokens for the other nodes with \
+             then save its recovery secret with `vaultaire backup secret FILE`, and create join \
+             tokens for the other nodes with \
              `vaultaire cluster token --data-dir {}`",
             settings.data_dir.display(),
             config.display(),

@@ -285,6 +285,7 @@ fn settings(path: &Path, args: &Args) -> Settings {
         access_log: Some(ACCESS_LOG_EVERY),
         log_haste: None,
         taken_over: Vec::new(),
+        is_restoring: false,
         garbage: GcSettings::default(),
         write_to: Vec::new(),
         backends: backends.collect(),

@@ -175,14 +175,11 @@ async fn write_export(client: &Client, path: &Path) -> Result<usize, Error> {
                 .to_owned(),
         ));
     };
-    let sealer = Sealer::open(Path::new(&ring.secrets_file))?;
-    for key in &ring.keys {
-        opened(&sealer, key.number, &key.sealed_key)?;
-    }
+    let sealer = checked_sealer(&ring)?;
     let exported = Export {
         format: FORMAT,
         cluster_id: ring.cluster_id,
-        secrets_key: sealer.text()?.expose().trim().to_owned(),
+        secrets_key: sealer.text().expose().trim().to_owned(),
         ring: ring
             .keys
             .iter()
@@ -206,6 +203,15 @@ async fn write_export(client: &Client, path: &Path) -> Result<usize, Error> {
         applied::stopped_before([step], "keep this export, and export again to another file");
     })?;
     Ok(exported.ring.len() + exported.named.len())
+}
+
+/// The node's key file, if it opens every key of the ring.
+pub fn checked_sealer(ring: &admin::GetKeyRingResponse) -> Result<Sealer, Error> {
+    let sealer = Sealer::open(Path::new(&ring.secrets_file))?;
+    for key in &ring.keys {
+        opened(&sealer, key.number, &key.sealed_key)?;
+    }
+    Ok(sealer)
 }
 
 fn opened(sealer: &Sealer, number: u32, sealed_key: &[u8]) -> Result<MasterKey, Error> {

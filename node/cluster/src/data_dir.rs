@@ -7,3 +7,4 @@ pub mod secrets;
 pub mod discovery;
 pub mod succession;
 pub mod recovery_hints;
+pub mod replaced;

@@ -8,7 +8,7 @@
 //! Formats: `record` and `segment`. State: `state` and `ledger` (what was written), `index` (what
 //! readers see), `queue` (what threads share). Work: `writer` (batches), `rotation` (segments),
 //! `supply` (preparing and removing files), `recovery` (opening), `drive` (who runs the writer).
-//! `disk` is the file system, and `handle` has the public calls.
+//! `mirror` copies batches to a second disk, `disk` is the file system, and `handle` has the public calls.
 
 pub mod record;
 pub mod segment;
@@ -19,6 +19,7 @@ pub mod disk;
 pub mod supply;
 pub mod queue;
 pub mod writer;
+pub mod mirror;
 mod rotation;
 pub mod recovery;
 mod drive;
@@ -184,20 +185,21 @@ pub enum Error {
     Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error(
         "this node's log is corrupt at segment {segment} offset {offset}: {reason}; {} (journal in {})",
-        recovery_hints::RESTORE,
+        recovery_hints::RESTORE_OR_REJOIN,
         directory.display()
     )]
     Damaged { directory: PathBuf, segment: u64, offset: u64, reason: String },
     #[error(
         "this node's log is corrupt: entry {index} of group {group} is missing, although it was not purged; {} (journal in {})",
-        recovery_hints::RESTORE,
+        recovery_hints::RESTORE_OR_REJOIN,
         directory.display()
     )]
     Hole { directory: PathBuf, group: u16, index: u64 },
     #[error(
         "{} belongs to another cluster or node (found cluster {found_cluster} node {found_node}): \
-         point this node at its own data directory",
-        path.display()
+         point this node at its own data directory. If this is its own, {}",
+        path.display(),
+ recovery_hints::RESTORE_OR_REJOIN
     )]
     Foreign { path: PathBuf, found_cluster: String, found_node: u64 },
     #[error(

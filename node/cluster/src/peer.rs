@@ -19,6 +19,7 @@ pub mod guard;
 pub mod join;
 pub mod pool;
 pub mod seeds;
+pub mod snapshots;
 pub mod token;
 pub mod wall_clocks;
 pub mod port;

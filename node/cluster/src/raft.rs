@@ -26,6 +26,7 @@ pub mod objections;
 pub mod positions;
 pub mod proposer;
 pub mod purge;
+pub mod rebuild;
 pub mod refusal;
 pub mod replica;
 pub mod rpc_handler;

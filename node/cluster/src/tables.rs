@@ -2,7 +2,7 @@
 //! applies entries through it; only proto knows what the rows mean.
 //!
 //! Storage: `engine` is the trait, `on_disk` implements it, with `pointer` (the current keyspace),
-//! `tail` (repair), `gaps` (where only deleted rows lie) and `meta` (how far a group has applied).
+//! `tail` and `inspection` (corruption), `gaps` (where only deleted rows lie) and `meta` (how far a group has applied).
 //! Access: `table` is one group, `view` reads it, `writer` applies entries through `overlay` and the
 //! cache `recent`. Replication: `stream` encodes snapshots, `pinned` keeps the one being sent, `digest`
 //! compares replicas.
@@ -13,6 +13,7 @@
 pub mod digest;
 pub mod engine;
 pub mod gaps;
+pub mod inspection;
 pub mod meta;
 pub mod on_disk;
 pub mod overlay;
@@ -100,6 +101,7 @@ pub fn files_max(limit: usize) -> usize {
 /// Stops the process, as the top of this file explains.
 fn stop_process(action: &'static str, error: &dyn std::fmt::Display) -> ! {
     tracing::error!(action, %error, "the tables failed; this process stops because it cannot read its metadata");
+    inspection::report_failure();
     std::process::abort();
 }
 

@@ -74,6 +74,9 @@ pub const MANIFEST_INDEX_LEVEL: u32 = 23;
 /// From this level on, SSE-KMS objects have an encryption context, and an ETag that is not their MD5.
 pub const KMS_DETAILS_LEVEL: u32 = 23;
 
+/// From this level on, backups can be encrypted, and are stored without a `[backup]` section.
+pub const DEFAULT_BACKUPS_LEVEL: u32 = 23;
+
 /// The kinds that every release can apply.
 pub const COMMAND_LEVEL_MIN: u32 = 1;
 

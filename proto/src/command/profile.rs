@@ -109,6 +109,8 @@ impl Operation {
                 .with_bytes(rules_bytes(change)),
             Self::AddRingKey { .. }        => row(7, Control, Harmless),
             Self::NoteKeyExport { .. }     => row(7, Control, Harmless),
+            Self::SetCloudBackups { .. }   => row(23, Control, Remembered),
+            Self::NoteRecoverySecret { .. } => row(23, Control, Harmless),
             Self::CompleteCall { sealed_response, .. } => row(23, Control, Harmless)
                 .with_bytes(sealed_response.len()),
             Self::SetBucketTags { tags, .. } => row(6, Control, Remembered)
@@ -243,6 +245,8 @@ impl Operation {
                 .with_blob(&put.blob).with_bytes(object_bytes(&put.target, &put.attributes)),
             Self::ReplaceMetadata(replace) => row(23, ShardOf(&replace.target), Remembered)
                 .with_bytes(object_bytes(&replace.target, &replace.attributes)),
+            Self::DeleteVersion { delete, .. } if delete.condition.if_source.is_some()
+                                           => row(23, ShardOf(&delete.target), Remembered),
             Self::DeleteVersion { delete, mode } => row(level_of_delete(*mode), ShardOf(&delete.target), Remembered),
             Self::SetGuard(set)            => row(7, ShardOf(&set.target), Remembered),
             // A repeat finds nothing, and is rejected.

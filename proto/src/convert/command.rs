@@ -113,6 +113,8 @@ choice!(
         SetMoveFailures { moves },
         IfRevision { entity, revision, operation },
         Deduplicated { scope, operation },
+        SetCloudBackups { enabled },
+        NoteRecoverySecret { saved },
         CompleteCall { call, sealed_response },
         NoteKeyUses { uses },
         RewrapNamedKey { number, former, sealed_key },

@@ -89,7 +89,19 @@ macro_rules! optional {
     )* };
 }
 
-optional!(u32, u64, String, Vec<u8>, BucketId, NodeId, ObjectOwnership, TimeMs, UserId, BucketName);
+optional!(
+    bool,
+    u32,
+    u64,
+    String,
+    Vec<u8>,
+    BucketId,
+    NodeId,
+    ObjectOwnership,
+    TimeMs,
+    UserId,
+    BucketName
+);
 optional!(AdoptionMode, BackendId, Removal, [u8; 16]);
 
 /// Newtypes over another field.

@@ -87,7 +87,10 @@ record!(
 
 record!(
     ClusterStatus => wire::ClusterStatus, "cluster status",
-    { kinds, log_bucket, exported_ring_key, kept_for_backups_ms, time_gaps, sharing, watermarks },
+    {
+        kinds, log_bucket, exported_ring_key, kept_for_backups_ms, time_gaps, sharing, watermarks,
+        cloud_backups, recovery_secret_saved
+    },
     renamed {
         deletions_paused_at: deletions_paused_at_ms,
         transitions_paused_at: transitions_paused_at_ms,

@@ -67,6 +67,16 @@ pub(crate) fn keep_for_backups(context: &mut Context<'_>, kept_ms: u64) -> Respo
     put(context, ClusterStatus { kept_for_backups_ms: kept_ms, ..status })
 }
 
+pub(crate) fn set_cloud_backups(context: &mut Context<'_>, enabled: bool) -> Response {
+    let status = get(context.tables);
+    put(context, ClusterStatus { cloud_backups: Some(enabled), ..status })
+}
+
+pub(crate) fn note_recovery_secret(context: &mut Context<'_>, saved: bool) -> Response {
+    let status = get(context.tables);
+    put(context, ClusterStatus { recovery_secret_saved: saved, ..status })
+}
+
 /// Like [`pause_deletions`], for moves between tiers.
 pub(crate) fn pause_transitions(context: &mut Context<'_>, paused: bool) -> Response {
     let status = get(context.tables);

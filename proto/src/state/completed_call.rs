@@ -34,6 +34,7 @@ mod tests {
     use crate::command::Operation;
     use crate::state::dedupe;
     use crate::state::tests::control::Control;
+    use crate::tables::Reader;
 
     const CALL: RequestId = RequestId([7; 16]);
 
@@ -45,6 +46,22 @@ mod tests {
 
     fn stored(control: &Control) -> Option<CompletedCall> {
         rows::get(&control.tables, &key::completed_call(CALL))
+    }
+
+    #[test]
+    fn the_retry_of_an_unfinished_call_undoes_no_later_setting() {
+        use crate::command::retries::RetryScope;
+
+        let book = |text: &str| Operation::PutPriceBook { text: text.to_owned() };
+        let first = book("first").with_retry_scope(RetryScope::IdempotencyKey);
+        let mut control = Control::new();
+
+        assert_eq!(control.run_as(CALL, first.clone()), Response::Done);
+        control.run(book("later"));
+        let later = control.tables.get(&key::price_book());
+
+        assert_eq!(control.run_as(CALL, first), Response::Done);
+        assert_eq!(control.tables.get(&key::price_book()), later);
     }
 
     #[test]

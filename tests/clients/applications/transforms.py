@@ -103,6 +103,7 @@ def function_input(case):
     here.cli("function", "set-input", "redact", "raw", "--bucket", BUCKET)
     equal(install(here, "redact", module)["input"], "raw", "the setting of an unchanged module")
     equal(get(s3, IfNoneMatch=cached)["Body"].read()[:2], packed[:2], "raw input")
+    here.cli("backup", "secret", f"{here.folder}/recovery-secret")
     equal(here.cli("info")["warnings"], [], "the warnings after a choice")
 
 

@@ -38,7 +38,7 @@ def lost_after_move(case):
     put(here, "object-encrypted", CONTENT, ServerSideEncryption="AES256")
     here.cli("tier", "move", URL, "--prefix", "--to", "cloud", "--wait")
 
-    for one in store.list_objects_v2(Bucket="blobs")["Contents"]:
+    for one in store.list_objects_v2(Bucket="blobs", Prefix="w/")["Contents"]:
         if one["Size"] >= len(CONTENT):
             store.delete_object(Bucket="blobs", Key=one["Key"])
     here.refuses("verify")

@@ -105,6 +105,9 @@ class Deployment:
         self.here = plan.case.region("here", count=count, variables=NODE_VARIABLES)
         self.here.configure("", self.storage_sections())
 
+        # The replay multiplies every request by its scale, but the number of backups does not depend on the load.
+        self.here.cli("backup", "cloud", "off")
+
         (plan.folder / "source-secret").write_text(plan.store.endpoint.secret_key)
         for command in plan.steps.splitlines():
             if command and not command.startswith("#"):
@@ -183,7 +186,7 @@ class Deployment:
         return plan.replay(endpoints, lambda: (sum(self.cloud.sizes().values()), self.disk_bytes()))
 
     def disk_bytes(self):
-        paths = find(self.here.folder, "disk-*/**/*")
+        paths = find(self.here.folder, "disk-*/blobs/w/**/*")
         files = [path.stat() for path in paths if path.is_file()]
         return sum(min(file.st_size, file.st_blocks * 512) for file in files)
 

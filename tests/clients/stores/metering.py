@@ -152,6 +152,10 @@ class Metered:
     def begin(self, book):
         """Neither side counts the requests before this call."""
         here = self.here
+
+        # The cases compare the cost of a few requests, and backups would add requests at any time.
+        here.cli("backup", "cloud", "off")
+
         here.refuses("savings", "--stores", saying=["vaultaire tier prices"])
         here.run_worker("metering")
         self.proxy.bill.clear()

@@ -236,16 +236,17 @@ async fn a_repeated_change_does_not_reach_a_new_user_with_the_same_name() {
 }
 
 #[test]
-fn a_repeated_deletion_during_an_upgrade_takes_no_new_bucket() {
+fn a_call_that_succeeded_during_an_upgrade_does_not_run_again() {
     let mut cluster = Cluster::start_older_release(2);
     cluster.upgrade(1);
-    cluster.run_cli(1, &["key", "create", "--name", "bob"]);
 
-    for _ in 0..2 {
-        cluster.run_cli(1, &["bucket", "create", "photos", "--owner", "bob"]);
-        cluster.run_cli(1, &["bucket", "delete", "photos", "--request-id", "1"]);
-    }
-    cluster.run_cli(1, &["bucket", "info", "photos"]);
+    let key = cluster.run_cli(1, &["key", "create", "--name", "bob"]);
+    let delete = ["key", "delete", text(&key, "access_key"), "--request-id", "1"];
+    cluster.run_cli(1, &delete);
+
+    let repeated = cluster.try_run_cli(1, &delete);
+    let warning = String::from_utf8_lossy(&repeated.stderr);
+    assert!(repeated.status.success() && warning.contains("nothing was changed"), "{warning}");
 }
 
 #[tokio::test]

@@ -134,8 +134,8 @@ impl Setup<'_> {
                 );
             }
             None => self.step(
-                "This configuration schedules no backups. Without one, losing the cluster's metadata \
-                 loses the data. See \"Backup and restore\" in the manual.",
+                "This configuration retains no deleted data, so a restore can only return to the latest \
+                 state. See \"Backup and restore\" in the manual.",
                 Vec::new(),
             ),
         }

@@ -13,12 +13,12 @@ use crate::client::{Target, refused};
 use crate::output::{Output, bare, bytes, dollars, time};
 use crate::verify::{Progress, finding_to_json, place};
 
-#[derive(Clone, Copy, Debug, clap::Args)]
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub struct Args {
     /// Also download unknown blobs from cloud backends to match them with missing blobs. The
     /// provider charges for these reads.
     #[arg(long)]
-    read_clouds: bool,
+    pub read_clouds: bool,
     /// Also read every known copy, so that a corrupt one is replaced by an intact unknown one.
     #[arg(long)]
     checksums: bool,
@@ -108,28 +108,28 @@ enum Next {
 
 /// Where rows and backends differ.
 #[derive(Debug, Default)]
-struct Found {
-    unknown: u64,
+pub struct Found {
+    pub unknown: u64,
     /// Those of the unknown blobs that may be the only copies of objects.
-    unexamined: u64,
+    pub unexamined: u64,
     /// Those that hold the newest content of their key.
-    unrecovered: u64,
+    pub unrecovered: u64,
     archived: ArchivedBlobs,
-    missing: u64,
-    unreadable: u64,
+    pub missing: u64,
+    pub unreadable: u64,
     /// Backends that could not be listed, and may have anything.
-    unlisted: u64,
+    pub unlisted: u64,
     /// What had moved, and was put back.
-    again: u64,
+    pub again: u64,
     /// What would have to be read in clouds to find out whether it is missing.
-    unread_bytes: u64,
+    pub unread_bytes: u64,
     /// The first of them, for programs.
     listed: Vec<Value>,
 }
 
 impl Found {
     /// Prints each difference for people as it is found: there may be millions.
-    async fn list(target: &Target, args: Args, output: Output) -> Result<Self, Error> {
+    pub async fn list(target: &Target, args: Args, output: Output) -> Result<Self, Error> {
         let request = admin::VerifyRequest {
             checksums: args.checksums,
             unswept: true,

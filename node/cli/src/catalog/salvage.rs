@@ -44,6 +44,7 @@ pub async fn run(target: &Target, args: Args, output: Output) -> Result<(), Erro
         replace_older: args.replace_older,
         assemble_parts: args.assemble_parts,
         content_id: args.content.clone().unwrap_or_default(),
+        ..Default::default()
     };
 
     let client = target.connect().await?;

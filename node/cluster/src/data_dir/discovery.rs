@@ -101,7 +101,10 @@ pub fn read_token(path: &Path) -> Result<Option<Secret>, Error> {
 /// The token of a data directory, created on the first call.
 pub fn load_or_create_token(data_dir: &Path) -> Result<Secret, Error> {
     let path = data_dir.join(TOKEN_FILE);
-    if let Some(token) = read_token(&path)? {
+
+    // No client could send a token that corruption has left with other characters.
+    let is_valid = |token: &Secret| token.expose().bytes().all(|byte| matches!(byte, b' '..=b'~'));
+    if let Some(token) = read_token(&path)?.filter(is_valid) {
         return Ok(token);
     }
     let token = secrets::generate_token();

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::data_dir::recovery_hints;
 use crate::error::Error;
 
 /// The most that is read of a small file; no node writes a larger one.
@@ -85,6 +86,31 @@ fn replace(path: &Path, bytes: &[u8], readers: Readers) -> io::Result<()> {
     sync_parent(path)
 }
 
+/// Removes a directory with its contents, if it exists.
+pub fn remove_dir(path: &Path) -> Result<(), Error> {
+    match fs::remove_dir_all(path) {
+        Err(source) if source.kind() != io::ErrorKind::NotFound => {
+            Err(Error::file("remove", path, source))
+        }
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+/// Moves a file or directory durably.
+pub fn rename(from: &Path, to: &Path) -> Result<(), Error> {
+    let moved =
+        fs::rename(from, to).and_then(|()| sync_parent(to)).and_then(|()| sync_parent(from));
+    moved.map_err(|source| Error::file("move", from, source))
+}
+
+/// Whether an error is about the file itself, and not about permissions or a lack of resources.
+pub fn shows_damage(error: &io::Error) -> bool {
+    matches!(
+        error.raw_os_error(),
+        None | Some(libc::ENOENT | libc::EEXIST | libc::EINVAL | libc::EIO | libc::EBADMSG)
+    )
+}
+
 /// Reads a small file; `None` where there is none.
 pub fn read(path: &Path) -> Result<Option<Vec<u8>>, Error> {
     let fail = |source| Error::file("read", path, source);
@@ -108,7 +134,7 @@ pub fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, Error> {
 }
 
 pub fn damaged(path: PathBuf, problem: String) -> Error {
-    Error::Damaged { path, problem, advice: "restore it from a backup of the data directory" }
+    Error::Damaged { path, problem, advice: recovery_hints::RESTORE_OR_REJOIN }
 }
 
 pub fn write_json<T: Serialize>(path: &Path, value: &T, readers: Readers) -> Result<(), Error> {
@@ -158,6 +184,6 @@ mod tests {
         assert!(read_json::<u32>(&path).unwrap().is_none());
         fs::write(&path, b"{").unwrap();
         let error = read_json::<u32>(&path).unwrap_err().to_string();
-        assert!(error.contains("restore it from a backup"), "{error}");
+        assert!(error.contains("vaultaire cluster restore"), "{error}");
     }
 }

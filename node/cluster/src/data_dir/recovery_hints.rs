@@ -3,19 +3,26 @@
 //! remove or to empty it.
 
 /// For a node that may be the only one with this data.
-pub const RESTORE: &str = "do not delete anything: stop the node, copy its data directory, then \
-    restore both `journal` and `tables` in it from the same file-level backup";
+pub const RESTORE: &str = "do not delete anything: run `vaultaire cluster restore` with this \
+    node's --config or --data-dir, which uses the backups on its backends";
 
 /// Only if the other voters have all data. A node can only join with an unused data directory.
-pub const REJOIN: &str = "remove it with `vaultaire cluster remove NODE`, then join it again with \
-    new directories for `data_dir` and for its disks; keep the former ones until that is done";
+pub const REJOIN: &str = "remove it with `vaultaire cluster remove NODE --keep-disks --wait` on \
+    another node, then join it again with a new directory for `data_dir`; its disks keep their data";
+
+/// Where it is not known whether the cluster has other voters.
+pub const RESTORE_OR_REJOIN: &str = "do not delete anything. If other nodes still serve, run \
+    `vaultaire cluster remove NODE --keep-disks --wait` on one of them, and join this node again \
+    with a new directory for `data_dir`. If one is intact but has no quorum, run `vaultaire \
+    cluster recover` there. Otherwise run `vaultaire cluster restore` with this \
+    node's --config or --data-dir";
 
 /// For a node that has changes which the others lack, after machines were put back to an earlier moment.
 /// It may be the only one with the newest acknowledged writes, so nobody but an operator can decide.
 pub const AHEAD: &str = "nothing was changed in this directory. To keep this node's data, stop \
     all other nodes and run `vaultaire cluster recover` here. To keep the other nodes' data, \
-    remove this node with `vaultaire cluster remove NODE` and join it again with a new directory \
-    for `data_dir`; keep the old one until you know that nothing is missing";
+    remove this node with `vaultaire cluster remove NODE --keep-disks` and join it again with a new \
+    directory for `data_dir`; keep the old one until you know that nothing is missing";
 
 /// For a node that the cluster has removed.
 pub const JOIN_ANEW: &str = "to use this machine again, join it as a new node, with new \
@@ -36,10 +43,9 @@ mod tests {
 
     #[test]
     fn no_advice_costs_data() {
-        assert!(RESTORE.contains("copy its data directory"));
-        assert!(RESTORE.contains("`journal` and `tables`"));
-        assert!(REJOIN.contains("keep the former"));
-        for advice in [RESTORE, REJOIN, AHEAD, JOIN_ANEW, JOIN_AFTER_SUCCESSION, CLONED] {
+        for advice in
+            [RESTORE, REJOIN, RESTORE_OR_REJOIN, AHEAD, JOIN_ANEW, JOIN_AFTER_SUCCESSION, CLONED]
+        {
             for deadly in ["empty", "remove this node's data directory", "delete the"] {
                 assert!(!advice.contains(deadly), "{advice}");
             }

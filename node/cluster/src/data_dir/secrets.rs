@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use rand::RngExt;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::{hkdf, hmac};
+use vaultaire_proto::row::RingKey;
 use vaultaire_proto::row::origin::OriginBucket;
 
 use crate::data_dir::files::{self, Readers};
@@ -89,6 +90,8 @@ pub struct Sealer {
     path: PathBuf,
     key: LessSafeKey,
     nonce_key: hmac::Key,
+    extracted: hkdf::Prk,
+    bytes: [u8; KEY_LEN],
 }
 
 impl fmt::Debug for Sealer {
@@ -125,6 +128,20 @@ impl Sealer {
         Self::new(PathBuf::new(), key)
     }
 
+    /// A sealer with a key of its own for one purpose, such as one backup.
+    pub fn derive(&self, purpose: &str) -> Self {
+        let mut bytes = [0; KEY_LEN];
+        let info = [b"derived/", purpose.as_bytes()];
+        let expanded = self.extracted.expand(&info, &AES_256_GCM);
+        expanded.and_then(|key| key.fill(&mut bytes)).expect("the array has the key's length");
+        Self::new(self.path.clone(), bytes)
+    }
+
+    /// Tells whether two texts are equal, and nothing else to anyone without the key.
+    pub fn fingerprint(&self, text: &str) -> String {
+        hex::encode(hmac::sign(&self.derive("fingerprints").nonce_key, text.as_bytes()))
+    }
+
     /// Reads the key file; the first start creates it.
     pub fn open_or_create(path: &Path) -> Result<Self, Error> {
         if !path.exists() {
@@ -140,9 +157,8 @@ impl Sealer {
     }
 
     /// The content of the key file, for a node that joins the cluster and for exports.
-    pub fn text(&self) -> Result<Secret, Error> {
-        let text = files::read(&self.path)?.unwrap_or_default();
-        Ok(Secret::new(String::from_utf8_lossy(&text).into_owned()))
+    pub fn text(&self) -> Secret {
+        Secret::new(format!("{}\n", hex::encode(self.bytes)))
     }
 
     /// Stores the key of the cluster that this node joins.
@@ -153,10 +169,10 @@ impl Sealer {
 
     fn new(path: PathBuf, bytes: [u8; KEY_LEN]) -> Self {
         let key = UnboundKey::new(&AES_256_GCM, &bytes).expect("the array has the key's length");
-        let extracted = hkdf::Salt::new(hkdf::HKDF_SHA256, b"nonces").extract(&bytes);
+        let extracted = hkdf::Salt::new(hkdf::HKDF_SHA256, b"vaultaire").extract(&bytes);
         let nonce_key =
-            extracted.expand(&[], hmac::HMAC_SHA256).expect("one block is not too long");
-        Self { path, key: LessSafeKey::new(key), nonce_key: nonce_key.into() }
+            extracted.expand(&[b"nonces"], hmac::HMAC_SHA256).expect("one block is not too long");
+        Self { path, key: LessSafeKey::new(key), nonce_key: nonce_key.into(), extracted, bytes }
     }
 
     /// A retry of an admin call must encrypt a secret to the same bytes, or its command would count as a
@@ -184,6 +200,15 @@ impl Sealer {
     /// Decrypts what `seal_ring_key` made for the same number with the same key file.
     pub fn unseal_ring_key(&self, number: u32, sealed: &[u8]) -> Option<[u8; KEY_LEN]> {
         self.decrypt(&ring_subject(number), sealed)?.try_into().ok()
+    }
+
+    /// Fails if this is not the key of the cluster that has this ring.
+    pub fn ensure_opens(&self, ring: &[RingKey]) -> Result<(), Error> {
+        let opens = |row: &RingKey| self.unseal_ring_key(row.number, &row.sealed_key).is_some();
+        if ring.is_empty() || ring.iter().any(opens) {
+            return Ok(());
+        }
+        Err(damaged(&self.path, "corrupt, or belongs to another cluster"))
     }
 
     /// Encrypts a named key, or what its manager has made of it, for its number.
@@ -296,8 +321,9 @@ fn damaged(path: &Path, problem: &str) -> Error {
     Error::Damaged {
         path: path.to_owned(),
         problem: problem.to_owned(),
-        advice: "nothing can be decrypted without it: restore it from an export with `vaultaire \
-            encryption import FILE`, or copy it from another node of the cluster",
+        advice: "nothing can be decrypted without it: replace it with the saved recovery secret or \
+            with the same file of another node, or move it away and run `vaultaire encryption \
+            import FILE`. If no copy exists, run `vaultaire cluster restore --without-secret`",
     }
 }
 

@@ -9,6 +9,9 @@ use crate::error::Error;
 
 const SUCCESSION: &str = "succession.json";
 
+/// Exists from a restore until the node first serves clients.
+const UNSERVED: &str = "restored";
+
 /// What the next start has to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Succession {
@@ -51,6 +54,19 @@ impl DataDir {
     pub fn finish_succession(&self, begun: Succession) -> Result<(), Error> {
         self.note_generation(begun.generation)?;
         self.remove_marker(SUCCESSION)
+    }
+
+    pub fn note_restored(&self) -> Result<(), Error> {
+        files::write(&self.path().join(UNSERVED), b"", Readers::Everyone)
+    }
+
+    /// Whether the metadata comes from a restore, and no client has changed it since.
+    pub fn is_only_restored(&self) -> bool {
+        self.path().join(UNSERVED).exists()
+    }
+
+    pub fn note_serving(&self) -> Result<(), Error> {
+        self.remove_marker(UNSERVED)
     }
 
     /// Forgets a succession that no start has begun with.

@@ -79,6 +79,18 @@ pub async fn step(pool: &PeerPool, catalog: &dyn Catalog, data_dir: &Path) {
     }
 }
 
+/// Keeps the file on a node with tables, which needs it to find its peers if those tables become corrupt.
+pub async fn record(catalog: &dyn Catalog, data_dir: &Path) {
+    let Ok(nodes) = queries::nodes(catalog, Consistency::Stale).await else { return };
+    let recorded = load(data_dir).unwrap_or_default();
+
+    if members(&nodes) != members(&recorded)
+        && let Err(error) = save(data_dir, &nodes)
+    {
+        tracing::debug!(%error, "the addresses of the other nodes were not recorded");
+    }
+}
+
 /// Fetches the current nodes and backends.
 pub async fn follow(pool: &PeerPool, catalog: &dyn Catalog, data_dir: &Path) -> Result<(), Error> {
     let nodes = queries::nodes(catalog, Consistency::Stale).await?;

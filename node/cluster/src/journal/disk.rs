@@ -1,6 +1,7 @@
 //! The file system as the journal needs it: a few operations, each of which may fail. `Real` is the
 //! actual file system, and `simulated` injects faults. The journal decides what a failure means.
 
+pub mod read_only;
 pub mod simulated;
 
 use std::any::Any;

@@ -2,30 +2,40 @@
 //! which completes it after the sync.
 
 use std::collections::VecDeque;
+use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::disk::Disk;
+use super::disk::read_only::ReadOnlyDisk;
 use super::drive::Driver;
 use super::index::{EntryStatus, FoundEntry, Index};
+use super::mirror::Mirror;
 use super::queue::{Change, OpenSegment, QueuedChange, Shared};
 use super::record::{BLOCK_BYTES, HEADER_BYTES};
 use super::segment::{SEGMENT_BYTES_MIN, record_bytes_max};
 use super::state::LogState;
 use super::supply::{self, Supply};
 use super::writer::{Batch, Writer};
-use super::{Completion, Entry, Error, Options, Position, Report, Stats, recovery};
+use super::{
+    Completion, Entry, Error, Identity, Options, Position, Report, Stats, WriterMode, recovery,
+};
 
 /// A vote is a term and a node id. It is small, since every segment repeats it for every group.
 const VOTE_BYTES_MAX: usize = 256;
+
+/// The most payload of one group that a new mirror may have to catch up on.
+const MIRROR_BACKLOG_BYTES_MAX: u64 = 16 << 20;
 
 pub struct Journal {
     shared: Arc<Shared>,
     on_fatal: super::OnFatal,
     payload_bytes_max: usize,
+    mirror: Arc<Mutex<Option<Mirror>>>,
     driver: Option<Driver>,
 }
 
@@ -37,12 +47,29 @@ impl Journal {
         directory: &Path,
         options: Options,
     ) -> Result<(Journal, Report), Error> {
+        Self::load(disk, directory, options).inspect(|(_, report)| log_report(directory, report))
+    }
+
+    /// Opens the journal as [`Self::open`] would find it, and changes no file.
+    pub fn inspect(directory: &Path, identity: Identity) -> Result<Journal, Error> {
+        let options = Options {
+            drive: WriterMode::Manual,
+            on_fatal: Arc::new(|_| ()),
+            ..Options::new(identity)
+        };
+        Self::load(Arc::new(ReadOnlyDisk), directory, options).map(|(journal, _)| journal)
+    }
+
+    fn load(
+        disk: Arc<dyn Disk>,
+        directory: &Path,
+        options: Options,
+    ) -> Result<(Journal, Report), Error> {
         check(&options)?;
         disk.create_directory(directory).map_err(Error::io("create", directory))?;
         let lock = disk.lock(directory).map_err(Error::io("lock", directory))?;
         let recovered = recovery::recover(&*disk, directory, &options)?;
         let report = recovered.report;
-        log_report(directory, &report);
         let segment_bytes = recovered.active.segment_bytes.max(options.segment_bytes);
         let segments = recovered.segments.keys().copied().collect();
         let shared = Arc::new(Shared::new(recovered.index, recovered.segments));
@@ -61,7 +88,9 @@ impl Journal {
         };
         let supply = supply.map_err(Error::io("start the file thread of", directory))?;
         let (drive, latency) = (options.drive, options.latency.clone());
+        let mirror = Arc::default();
         let writer = Writer {
+            mirror: Arc::clone(&mirror),
             shared: shared.clone(),
             disk,
             directory: directory.to_owned(),
@@ -83,6 +112,7 @@ impl Journal {
             shared,
             on_fatal,
             payload_bytes_max: record_bytes_max(segment_bytes) as usize - HEADER_BYTES,
+            mirror,
             driver: Some(driver),
         };
         Ok((journal, report))
@@ -199,6 +229,33 @@ impl Journal {
         let entries = found.into_iter().map(|(found, segment)| fetch(group, found, segment));
         let entries = entries.collect::<Result<Vec<_>, Error>>();
         entries.inspect_err(|error| self.shared.fail_all(&error.to_string(), &self.on_fatal))
+    }
+
+    /// Replaces the mirror. Its first batch has each group's entries after the given index, so the mirror
+    /// misses none from there on. Blocks, and holds up the writer meanwhile.
+    pub fn attach_mirror(&self, mirror: Mirror, after: &[(u16, u64)]) -> io::Result<()> {
+        let mut attached = self.mirror.lock();
+
+        let mut batch = Vec::new();
+        for &(group, index) in after {
+            let last = self.state(group).last.map_or(0, |last| last.index);
+            let entries = self.read(group, index + 1..last + 1, MIRROR_BACKLOG_BYTES_MAX);
+            let entries = entries.map_err(io::Error::other)?;
+            if index + entries.len() as u64 != last {
+                return Err(io::Error::other("the backups are too far behind the log"));
+            }
+            batch.extend(entries.into_iter().map(|entry| (group, entry)));
+        }
+
+        mirror.send(batch);
+        mirror.wait()?;
+        *attached = Some(mirror);
+        Ok(())
+    }
+
+    /// Blocks until the current batch is synced.
+    pub fn detach_mirror(&self) {
+        *self.mirror.lock() = None;
     }
 
     pub fn stats(&self) -> Stats {

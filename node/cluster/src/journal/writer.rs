@@ -9,12 +9,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::steps::{self, CrashPoint};
 
 use super::disk::{Disk, File, Lock};
 use super::index::{EntryStatus, Location};
 use super::ledger::Ledger;
+use super::mirror::{Mirror, MirrorBatch};
 use super::queue::{Change, DrainedChanges, QueuedChange, Shared};
 use super::record::{
     BLOCK_BYTES, Checksum, Flavor, MARK_BYTES, Mark, Record, RecordKind, align_up,
@@ -59,6 +61,7 @@ pub(super) struct Batch {
     /// The mark, then the records.
     bytes: Vec<u8>,
     written: Vec<WrittenRecord>,
+    new_entries: MirrorBatch,
     completions: Vec<Completion>,
 }
 
@@ -80,6 +83,8 @@ pub struct Writer {
     /// Whether a mark covers everything that was written.
     pub(super) marked: bool,
     pub(super) batch: Batch,
+    /// Locked while a batch is synced, so that a mirror is replaced only between batches.
+    pub(super) mirror: Arc<Mutex<Option<Mirror>>>,
     pub(super) todo: VecDeque<QueuedChange>,
     /// Released after the last byte is written, so that the next owner can open the directory.
     pub(super) _lock: Lock,
@@ -171,10 +176,11 @@ impl Writer {
     fn encode(&mut self, change: Change, finish: CompletionRunner<'_>) -> Result<(), Error> {
         match change {
             Change::Entries { group, entries, ticket } => {
-                for (entry, ticket) in entries.iter().zip(ticket..) {
+                for (entry, ticket) in entries.into_iter().zip(ticket..) {
                     let position = Some(entry.position);
                     let record = record(RecordKind::Entry, group, position, &entry.payload);
                     self.put(record, Some(EntryStatus::Queued(ticket)), finish)?;
+                    self.batch.new_entries.push((group, entry));
                 }
                 Ok(())
             }
@@ -278,10 +284,26 @@ impl Writer {
         let written = self.active.file.write_at(&batch.bytes, batch.start);
         written.map_err(|error| Error::io("write", path())(error))?;
         steps::reach(CrashPoint::BatchWritten);
+
+        let mut mirror = self.mirror.lock();
+        let entries = std::mem::take(&mut batch.new_entries);
+        let mirroring = mirror.as_ref().filter(|_| !entries.is_empty());
+        if let Some(mirror) = mirroring {
+            mirror.send(entries);
+        }
+
         if !is_sync_left_out(&batch.written) {
             let synced = self.shared.counters.timed_sync(&*self.active.file);
             synced.map_err(|error| Error::io("sync", path())(error))?;
         }
+
+        if let Some(Err(error)) = mirroring.map(Mirror::wait) {
+            tracing::warn!(%error, "the log mirror has failed; new metadata has one copy until a data disk accepts the mirror");
+            *mirror = None;
+        }
+        // A busy writer would otherwise keep a new mirror waiting.
+        MutexGuard::unlock_fair(mirror);
+
         let has_vote = batch.written.iter().any(|written| written.kind == RecordKind::Vote);
         steps::reach(if has_vote { CrashPoint::VoteSynced } else { CrashPoint::BatchSynced });
         self.active.end = batch.start + len as u64;

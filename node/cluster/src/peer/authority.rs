@@ -19,6 +19,8 @@ use crate::error::Error;
 
 const FOLDER: &str = "peer";
 const CERTIFICATE: &str = "authority.pem";
+/// Absent from the directories of releases up to `0bab28d`.
+const CHECKSUM: &str = "authority.crc32c";
 const KEY: &str = "authority.key";
 
 /// Certificate and key of the authority, in PEM.
@@ -62,17 +64,32 @@ impl Authority {
         let (certificate, key) =
             (files::read(&folder.join(CERTIFICATE))?, files::read(&folder.join(KEY))?);
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-        match (certificate, key) {
-            (Some(certificate), Some(key)) => {
-                Self::from_pem(text(certificate), text(key)).map(Some)
+        let damaged = |problem: &str| Error::Damaged {
+            path: folder.clone(),
+            problem: problem.to_owned(),
+            advice: "copy the directory from another node of the cluster, or run `vaultaire cluster restore` on a single node",
+        };
+
+        let authority = match (certificate, key) {
+            (Some(certificate), Some(key)) => Self::from_pem(text(certificate), text(key)).ok(),
+            (None, None) => return Ok(None),
+            (Some(_), None) | (None, Some(_)) => {
+                return Err(damaged("missing the certificate or key of the cluster's authority"));
             }
-            (None, None) => Ok(None),
-            (Some(_), None) | (None, Some(_)) => Err(Error::Damaged {
-                path: folder,
-                problem: "certificate or key of the cluster's authority is missing".to_owned(),
-                advice: "copy the directory from another node of the cluster",
-            }),
-        }
+        };
+
+        // A corrupt certificate often parses, and would only make every connection fail.
+        let checksum = files::read(&folder.join(CHECKSUM))?;
+        let is_intact =
+            |own: &Self| checksum.is_none_or(|stored| stored == own.checksum().as_bytes());
+        authority.filter(is_intact).map(Some).ok_or_else(|| damaged("corrupt"))
+    }
+
+    fn checksum(&self) -> String {
+        format!(
+            "{:08x}\n",
+            crc32c::crc32c([self.certificate.trim(), self.key.trim()].concat().as_bytes())
+        )
     }
 
     /// The key first: clients could trust a certificate whose key was lost in a crash.
@@ -80,6 +97,7 @@ impl Authority {
         let folder = data_dir.join(FOLDER);
         files::create_private_dir(&folder)
             .map_err(|source| Error::file("create", &folder, source))?;
+        files::write(&folder.join(CHECKSUM), self.checksum().as_bytes(), Readers::Owner)?;
         files::write(&folder.join(KEY), self.key.as_bytes(), Readers::Owner)?;
         files::write(&folder.join(CERTIFICATE), self.certificate.as_bytes(), Readers::Owner)
     }

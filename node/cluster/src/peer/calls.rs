@@ -127,7 +127,7 @@ pub trait Peers: Debug + Send + Sync {
     -> Result<wire::Positions, CallError>;
 }
 
-fn client(
+pub(super) fn client(
     pool: &PeerPool,
     to: NodeId,
     lane: ConnectionPurpose,

@@ -41,6 +41,7 @@ use crate::raft::replica::Replica;
 use crate::raft::snapshot_inbox::SnapshotInbox;
 use crate::status::{self, Reply};
 use crate::tables::meta::Applied;
+use crate::tables::stream::Chunks;
 
 /// Open calls per connection. Each group has a few, and each shard one for commands and one for
 /// barriers.
@@ -151,6 +152,7 @@ type Appended = BoxStream<'static, Result<wire::AppendResponse, Status>>;
 #[async_trait]
 impl Peer for PeerHandler {
     type AppendStream = Appended;
+    type FetchSnapshotStream = BoxStream<'static, Result<wire::SnapshotPart, Status>>;
 
     async fn append(&self, request: Request<Streaming<wire::AppendRequest>>) -> Reply<Appended> {
         let group = request.metadata().get(GROUP).and_then(|value| value.to_str().ok());
@@ -208,6 +210,19 @@ impl Peer for PeerHandler {
             }
         });
         reply(group.install(&self.landing, head, chunks).await)
+    }
+
+    async fn fetch_snapshot(
+        &self,
+        request: Request<wire::FetchSnapshotRequest>,
+    ) -> Reply<Self::FetchSnapshotStream> {
+        let table = &self.group(request.into_inner().group)?.table;
+        let view = table.view();
+        let meta = table.meta_of(&view).map_err(|error| status::of(&error))?;
+
+        let chunks = table.place().stream(1, Chunks::new(&view, &meta));
+        let parts = chunks.map(|chunk| Ok(wire::SnapshotPart { part: Some(Part::Chunk(chunk)) }));
+        Ok(Response::new(parts.take_until(self.stop.clone().cancelled_owned()).boxed()))
     }
 
     async fn propose(

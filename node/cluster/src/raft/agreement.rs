@@ -51,7 +51,7 @@ pub fn check(group: GroupId, journal: &Journal, table: &Table) -> Result<Option<
 
 /// The number of voters. If there is only one, no other node has what is missing here. An
 /// unreadable membership counts as none, since the advice to restore data does no harm.
-fn voters(meta: &Meta) -> usize {
+pub fn voters(meta: &Meta) -> usize {
     codec::decode_stored(&meta.membership).map_or(0, |stored| stored.voter_ids().count())
 }
 

@@ -157,6 +157,11 @@ impl Groups {
         &self.groups
     }
 
+    /// Runs blocking work.
+    pub fn place(&self) -> &Executor {
+        &self.place
+    }
+
     pub fn kinds(&self) -> &Arc<AllowedCommands> {
         &self.kinds
     }
@@ -181,6 +186,11 @@ impl Groups {
     pub async fn hand_over(&self) {
         let handed = self.groups.iter().map(|group| group.hand_over_to_any(HAND_OVER_WAIT));
         join_all(handed).await;
+    }
+
+    /// `None` once it is closed. A shutdown waits for the returned reference.
+    pub fn open_journal(&self) -> Option<Arc<Journal>> {
+        self.journal.lock().clone()
     }
 
     /// The journal's counters; zero once it is closed.

@@ -3,7 +3,7 @@
 
 use std::fmt::Debug;
 use std::io;
-use std::ops::{Bound, Range, RangeBounds};
+use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -19,7 +19,6 @@ use super::codec;
 use super::positions::OwnPosition;
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use crate::data_dir::recovery_hints;
-use crate::error::Error;
 use crate::journal::handle::Journal;
 use crate::journal::{Completion, Entry as Record};
 use crate::peer::exclusion::AHEAD;
@@ -54,6 +53,11 @@ impl LogStore {
 
     pub fn appended_bytes(&self) -> u64 {
         self.appended_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The size of the entries of all groups.
+    pub fn journal_bytes(&self) -> u64 {
+        self.journal.stats().live_bytes
     }
 
     pub fn group(&self) -> GroupId {
@@ -130,12 +134,6 @@ impl LogStore {
     /// The index of the last entry that was purged.
     pub fn purged(&self) -> u64 {
         self.journal.state(self.group.0).purged.map_or(0, |purged| purged.index)
-    }
-
-    /// The first entries of a range that are left, as they are stored.
-    pub fn records(&self, range: Range<u64>, bytes_max: u64) -> Result<Vec<Record>, Error> {
-        let read = self.journal.read(self.group.0, range, bytes_max);
-        read.map_err(|error| Error::engine("the log", error))
     }
 
     fn read(&self, from: u64, to: u64, bytes_max: u64) -> io::Result<Vec<Entry>> {

@@ -17,6 +17,10 @@ pub const LOG_ENTRIES_MAX: u64 = 50_000;
 /// A log is also shortened when this much was appended since the last time.
 pub const LOG_BYTES_MAX: u64 = 32 << 20;
 
+/// With more log than this in all groups, entries are no longer kept for backups: an unreachable backend
+/// must not fill the disk. That backend gets a full backup when it returns.
+const PINNED_BYTES_MAX: u64 = 1 << 30;
+
 /// One in this many entries is kept.
 const KEEP_SHARE: u64 = 4;
 
@@ -50,10 +54,18 @@ pub async fn run(groups: Vec<Arc<Replica>>, stop: CancellationToken) {
 
 fn is_long(group: &Replica, appended_bytes: u64) -> bool {
     let metrics = group.metrics();
-    // Entries that are kept for a node that is receiving a snapshot do not count.
-    let until = group.table.pins().log_kept_after(metrics.applied).unwrap_or(metrics.applied);
+    let until = needed_after(group, metrics.applied);
     let entries = until.saturating_sub(metrics.purged);
     entries >= LOG_ENTRIES_MAX || (appended_bytes >= LOG_BYTES_MAX && entries >= KEEP_SHARE)
+}
+
+/// The index after which entries are kept for a node that is receiving a snapshot, or for a backup.
+fn needed_after(group: &Replica, applied: u64) -> u64 {
+    let pins = group.table.pins();
+    let has_room = group.log.journal_bytes() < PINNED_BYTES_MAX;
+    let for_backups = pins.log_pinned_after(applied).filter(|_| has_room);
+
+    [pins.log_kept_after(applied), for_backups].into_iter().flatten().fold(applied, u64::min)
 }
 
 /// Syncs the tables and removes all but the newest of their entries. Returns the durable index.
@@ -61,7 +73,7 @@ pub async fn shorten(group: &Replica) -> Result<u64, Error> {
     let durable = group.snapshot().await?;
     let purged = group.metrics().purged;
     let keep = durable.saturating_sub(purged) / KEEP_SHARE;
-    let held = group.table.pins().log_kept_after(durable).unwrap_or(durable);
+    let held = needed_after(group, durable);
     let upto = durable.saturating_sub(keep).min(held);
     tracing::info!(group = %group.id, durable, purged_before = purged, upto, "purging the Raft log");
     group.purge(upto).await?;

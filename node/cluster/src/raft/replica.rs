@@ -1,7 +1,6 @@
 //! One running Raft group: its tables, its `proposer` for commands and its `barrier` for reads.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -25,7 +24,6 @@ use super::sync_batcher::SyncBatcher;
 use super::types::{LogId, Raft, Vote};
 use super::{agreement, clocks, codec, group_failure};
 use crate::error::Error;
-use crate::journal::Entry as Record;
 use crate::journal::handle::Journal;
 use crate::machine::Machine;
 use crate::peer::calls::{HeldLog, Peers};
@@ -371,11 +369,6 @@ impl Replica {
             index = index.saturating_sub(1);
         }
         index
-    }
-
-    /// Entries of the log, as they are stored: the first of a range that are left, up to a size.
-    pub fn logged(&self, range: Range<u64>, bytes_max: u64) -> Result<Vec<Record>, Error> {
-        self.log.records(range, bytes_max)
     }
 
     /// Payload bytes appended to this group's log since the process started.

@@ -22,6 +22,7 @@ use super::replica::{NodeServices, Replica};
 use super::sync_batcher::SyncBatcher;
 use super::{codec, objections, takeover};
 use crate::data_dir::files::{self, Readers};
+use crate::data_dir::recovery_hints;
 use crate::error::Error;
 use crate::journal::handle::Journal;
 use crate::journal::{Identity, Report};
@@ -38,7 +39,7 @@ use crate::tables::table::Table;
 const FOUNDING_NOT_AFTER_MS: u64 = 10 * 60 * 1000;
 
 /// The file that names the cluster of journal and tables. It is written before either of them.
-const CLUSTER_FILE: &str = "cluster";
+pub const CLUSTER_FILE: &str = "cluster";
 
 #[derive(Debug)]
 pub struct GroupsConfig {
@@ -371,12 +372,7 @@ pub fn cluster_id(data_dir: &Path, origin: &Origin) -> Result<ClusterId, Error> 
 fn wiped(path: &Path) -> Error {
     Error::Engine {
         what: "this node's log and tables are missing",
-        why: format!(
-            "{} is missing; restore the data directory, or remove this node with `vaultaire \
-             cluster remove` on another one and join it again, with a new directory for \
-             `data_dir` and a new token",
-            path.display()
-        ),
+        why: format!("{} is missing; {}", path.display(), recovery_hints::REJOIN),
     }
 }
 

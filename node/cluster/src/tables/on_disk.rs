@@ -20,8 +20,9 @@ use vaultaire_proto::tables::TableRow;
 use super::engine::{Change, Engine, GroupRows, NewRows};
 use super::gaps::{GappedRows, SLOW_STEP};
 use super::meta::{META_KEY, Meta};
+use super::tail::BadTail;
 use super::view::{Snapshot, SnapshotRows, View};
-use super::{pointer, stop_process, tail};
+use super::{inspection, pointer, stop_process};
 use crate::data_dir::recovery_hints;
 use crate::error::Error;
 use crate::machine;
@@ -54,12 +55,17 @@ impl OnDisk {
     /// Opens the rows, or creates them if there are none. Blocks on the disk.
     pub fn open(directory: &Path, cache_bytes: u64) -> Result<Self, Error> {
         let rows = directory.join("rows");
-        let opened = match open(&rows, cache_bytes) {
-            Err(fjall::Error::JournalRecovery(_)) if tail::cut(&rows, directory)? => {
-                open(&rows, cache_bytes)
-            }
-            opened => opened,
-        };
+        if let Some(tail) = BadTail::find(&rows)? {
+            tail.cut()?;
+            tracing::warn!(
+                path = %tail.path.display(),
+                "the end of the metadata store's journal was corrupt, and is replayed from the Raft \
+                 log. This is expected after a power failure; otherwise, check this disk"
+            );
+        }
+
+        inspection::report_failures_to(directory);
+        let opened = open(&rows, cache_bytes);
         let database = opened.map_err(|error| engine("opening the tables", &error))?;
         Ok(Self { database, directory: directory.to_owned(), groups: RwLock::default() })
     }
@@ -69,14 +75,9 @@ impl Engine for OnDisk {
     /// Finds the current keyspace of the group, and removes others that a crash has left.
     fn open(&self, group: GroupId) -> Result<Arc<dyn GroupRows>, Error> {
         let (database, directory) = (&self.database, self.directory.as_path());
-        let install = match pointer::read(directory, group)? {
-            Some(install) if database.keyspace_exists(&name(group, install)) => install,
-            Some(install) => {
-                let problem = format!("pointing to install {install}, whose metadata is missing");
-                return Err(pointer::damaged(directory, group, problem));
-            }
+        let install = match current_install(database, directory, group)? {
+            Some(install) => install,
             None => {
-                refuse_rows_without_pointer(database, directory, group)?;
                 remove_others(database, group, None)?;
                 create(database, &name(group, FIRST_INSTALL))?;
                 persist(database);
@@ -238,7 +239,7 @@ fn engine(what: &'static str, error: &fjall::Error) -> Error {
     Error::Engine { what, why }
 }
 
-fn name(group: GroupId, install: u64) -> String {
+pub(super) fn name(group: GroupId, install: u64) -> String {
     format!("group-{group}-{install}")
 }
 
@@ -271,6 +272,22 @@ fn keyspaces_of(database: &Database, group: GroupId) -> impl Iterator<Item = Str
     let prefix = format!("group-{group}-");
     let names = database.list_keyspace_names().into_iter().map(|name| name.to_string());
     names.filter(move |name| name.starts_with(&prefix))
+}
+
+/// The number of the group's keyspace. `None`: the group has never had one.
+pub(super) fn current_install(
+    database: &Database,
+    directory: &Path,
+    group: GroupId,
+) -> Result<Option<u64>, Error> {
+    match pointer::read(directory, group)? {
+        Some(install) if database.keyspace_exists(&name(group, install)) => Ok(Some(install)),
+        Some(install) => {
+            let problem = format!("pointing to install {install}, whose metadata is missing");
+            Err(pointer::damaged(directory, group, problem))
+        }
+        None => refuse_rows_without_pointer(database, directory, group).map(|()| None),
+    }
 }
 
 /// The pointer is written before the first row, so if there are rows without one, it was lost.

@@ -1,6 +1,8 @@
 //! Keeps the view from which a snapshot is sent, also for a while after a transfer broke off. So
-//! the next attempt sends the same rows and can resume.
+//! the next attempt sends the same rows and can resume. Also keeps the log entries that a snapshot's
+//! receiver or a backup still needs.
 
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -17,7 +19,16 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 const HELD_ENTRIES_MAX: u64 = 1_000_000;
 
 #[derive(Default)]
-pub struct Pins(Mutex<Option<PinnedView>>);
+pub struct Pins {
+    view: Mutex<Option<PinnedView>>,
+    logs: Mutex<Vec<Weak<u64>>>,
+}
+
+/// Keeps the log entries after an index until it is dropped.
+#[derive(Debug)]
+pub struct LogPin {
+    _index: Arc<u64>,
+}
 
 struct PinnedView {
     view: View,
@@ -28,7 +39,7 @@ struct PinnedView {
 impl Pins {
     /// Keeps a view while the guard is held, and for a while after that.
     pub fn pin(&self, view: &View, meta: &Meta) -> UseGuard {
-        let mut pinned = self.0.lock();
+        let mut pinned = self.view.lock();
         let same = pinned.as_ref().filter(|pinned| pinned.meta.applied == meta.applied);
         if let Some(pinned) = same {
             return pinned.idle.start_use();
@@ -39,7 +50,7 @@ impl Pins {
 
     /// The pinned view, if the log still has the entries after it.
     pub fn resumable(&self, purged: u64) -> Option<(View, Meta)> {
-        let pinned = self.0.lock();
+        let pinned = self.view.lock();
         let reaches = |pinned: &&PinnedView| {
             pinned.meta.applied.is_some_and(|applied| applied.index >= purged)
         };
@@ -48,12 +59,27 @@ impl Pins {
 
     /// The entry after which the log is kept for a receiver. `applied` is the last applied one.
     pub fn log_kept_after(&self, applied: u64) -> Option<u64> {
-        let index = self.0.lock().as_ref()?.meta.applied?.index;
+        let index = self.view.lock().as_ref()?.meta.applied?.index;
         (applied.saturating_sub(index) < HELD_ENTRIES_MAX).then_some(index)
+    }
+
+    pub fn pin_log(&self, after: u64) -> LogPin {
+        let index = Arc::new(after);
+        let mut logs = self.logs.lock();
+        logs.retain(|pin| pin.strong_count() > 0);
+        logs.push(Arc::downgrade(&index));
+        LogPin { _index: index }
+    }
+
+    /// The lowest index of any [`LogPin`] that is not too far behind.
+    pub fn log_pinned_after(&self, applied: u64) -> Option<u64> {
+        let logs = self.logs.lock();
+        let indexes = logs.iter().filter_map(|pin| Some(*pin.upgrade()?));
+        indexes.filter(|index| applied.saturating_sub(*index) < HELD_ENTRIES_MAX).min()
     }
 
     /// Drops the view if it is no longer being sent. Called regularly.
     pub fn remove_if_idle(&self) {
-        self.0.lock().take_if(|pinned| pinned.idle.is_expired(IDLE_MAX));
+        self.view.lock().take_if(|pinned| pinned.idle.is_expired(IDLE_MAX));
     }
 }

@@ -126,7 +126,7 @@ impl<'file, R: Read> ChunkReader<'file, R> {
         let (head, payload) = chunk.split_at_mut(FRAME_BYTES);
         head.copy_from_slice(&frame);
         self.file.read_exact(payload).map_err(cut)?;
-        self.ended = frame.first() == Some(&END);
+        self.ended = is_last(&frame);
         Ok(chunk.freeze())
     }
 }
@@ -142,6 +142,11 @@ impl<R: Read> Iterator for ChunkReader<'_, R> {
         self.ended |= chunk.is_err();
         Some(chunk)
     }
+}
+
+/// Whether a chunk ends its snapshot.
+pub fn is_last(chunk: &[u8]) -> bool {
+    chunk.first() == Some(&END)
 }
 
 /// The size of the payload that follows this frame.

@@ -1,17 +1,22 @@
-//! Repairs fjall's journal after a power failure. Rows are written without a sync, so blocks near
-//! its end may be missing. fjall drops an incomplete last batch, but does not open if a complete
-//! one has bad bytes. The Raft log has everything since the last sync, so that end is copied, cut
-//! off and applied again. `raft::agreement` refuses to start if the log lacks some of it.
+//! Validates fjall's journals before fjall reads them. fjall would silently truncate a journal at the
+//! first bytes that it cannot parse, and its checksums omit the sequence numbers that order all rows.
 //!
-//! This knows the journal format of fjall 3, and changes nothing that it cannot read as such.
+//! Rows are written without a sync, so the newest journal can end in bad batches after a power failure.
+//! They are cut off, and applied again from the Raft log. `inspection` first tries that on a copy.
+//!
+//! This knows the journal format of fjall 3.
 
-use std::fs::{self, File, OpenOptions};
+use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::Buf;
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::data_dir::files::{self, Readers};
+use crate::data_dir::recovery_hints;
 use crate::error::Error;
+use crate::journal::record::is_zero;
 
 /// The last bytes of every batch.
 const MAGIC: &[u8] = b"FJL\x03";
@@ -21,61 +26,89 @@ const ITEM: u8 = 2;
 const END: u8 = 3;
 const CLEAR: u8 = 4;
 
-/// Cuts the newest journal in `rows` before its first bad batch, after copying it into `beside`.
-/// Returns whether there was a bad batch.
-pub fn cut(rows: &Path, beside: &Path) -> Result<bool, Error> {
-    let Some((name, path)) = newest(rows)? else { return Ok(false) };
-    let bytes = fs::read(&path).map_err(|source| Error::file("read", &path, source))?;
-    let Some(offset) = first_bad_batch(&bytes) else { return Ok(false) };
-    let kept = beside.join(format!("{name}.damaged-{offset}"));
-    let copied = fs::copy(&path, &kept).and_then(|_| File::open(&kept)?.sync_all());
-    copied.map_err(|source| Error::file("write", &kept, source))?;
-    let cut = OpenOptions::new().write(true).open(&path).and_then(|file| {
-        file.set_len(offset)?;
-        file.sync_all()
-    });
-    cut.map_err(|source| Error::file("cut", &path, source))?;
-    tracing::error!(
-        path = %path.display(), offset, kept = %kept.display(),
-        "the end of the metadata store's journal was corrupt and has been truncated; it is \
-         replayed from the Raft log. This is expected after a power failure, and the saved copy \
-         can be removed; otherwise, check this disk"
-    );
-    Ok(true)
+/// Flushes and compactions take sequence numbers too, but not so many between two batches.
+const SEQUENCE_STEP_MAX: u64 = 1 << 12;
+
+/// Where the intact batches of the newest journal end.
+pub struct BadTail {
+    pub path: PathBuf,
+    offset: u64,
 }
 
-/// Finds the newest journal, the only one whose end may not be synced.
-fn newest(rows: &Path) -> Result<Option<(String, PathBuf)>, Error> {
-    let list = || -> std::io::Result<Vec<(u64, String, PathBuf)>> {
-        let mut found = Vec::new();
-        for entry in fs::read_dir(rows)? {
-            let entry = entry?;
-            let name = entry.file_name().to_string_lossy().into_owned();
-            if let Some(Ok(number)) = name.strip_suffix(".jnl").map(str::parse) {
-                found.push((number, name, entry.path()));
+impl BadTail {
+    /// Changes nothing. Fails if an older journal is corrupt: without it, rows would be missing in the
+    /// middle of the history.
+    pub fn find(rows: &Path) -> Result<Option<Self>, Error> {
+        let mut journals = journals(rows).map_err(|source| Error::file("list", rows, source))?;
+
+        while let Some((_, path)) = journals.pop_first() {
+            let bytes = fs::read(&path).map_err(|source| Error::file("read", &path, source))?;
+            let Some(offset) = first_bad_batch(&bytes) else { continue };
+            if journals.is_empty() {
+                return Ok(Some(Self { path, offset: offset as u64 }));
             }
+
+            let problem = format!("corrupt at offset {offset}");
+            return Err(Error::Damaged { path, problem, advice: recovery_hints::RESTORE });
         }
-        Ok(found)
-    };
-    let found = list().map_err(|source| Error::file("list", rows, source))?;
-    Ok(found.into_iter().max().map(|(_, name, path)| (name, path)))
+        Ok(None)
+    }
+
+    /// Replaces the journal by its intact part. Other links to the file keep all of its bytes.
+    pub fn cut(&self) -> Result<(), Error> {
+        let mut bytes =
+            fs::read(&self.path).map_err(|source| Error::file("read", &self.path, source))?;
+        bytes.truncate(self.offset as usize);
+        files::write(&self.path, &bytes, Readers::Owner)
+    }
 }
 
-/// The offset of the first batch that is complete but has a wrong checksum or count. `None` if the
-/// bytes stop being batches before that, which fjall handles itself.
-fn first_bad_batch(bytes: &[u8]) -> Option<u64> {
-    let mut rest = bytes;
-    loop {
-        let start = bytes.len() - rest.len();
-        if rest.try_get_u8().ok()? != START {
-            return None;
-        }
-        let count = rest.try_get_u32_le().ok()?;
-        rest.split_off(..8)?;
-        if !is_intact(&mut rest, count)? {
-            return u64::try_from(start).ok();
+fn journals(rows: &Path) -> std::io::Result<BTreeMap<u64, PathBuf>> {
+    let mut found = BTreeMap::new();
+    if !rows.try_exists()? {
+        return Ok(found);
+    }
+
+    for entry in fs::read_dir(rows)? {
+        let entry = entry?;
+        let name = entry.file_name();
+        if let Some(Ok(number)) = name.to_string_lossy().strip_suffix(".jnl").map(str::parse) {
+            found.insert(number, entry.path());
         }
     }
+    Ok(found)
+}
+
+/// The offset of the first batch that cannot be trusted. `None` if only zeros follow the intact ones.
+fn first_bad_batch(bytes: &[u8]) -> Option<usize> {
+    let mut rest = bytes;
+    let mut previous: Option<(usize, u64)> = None;
+
+    loop {
+        let start = bytes.len() - rest.len();
+        let Some(sequence) = read_batch(&mut rest) else {
+            return (!is_zero(&bytes[start..])).then_some(start);
+        };
+
+        // Either of the two numbers can be the corrupt one.
+        if let Some((previous_start, previous_sequence)) = previous
+            && !(1..=SEQUENCE_STEP_MAX).contains(&sequence.wrapping_sub(previous_sequence))
+        {
+            return Some(previous_start);
+        }
+        previous = Some((start, sequence));
+    }
+}
+
+/// Returns the sequence number of an intact batch.
+fn read_batch(rest: &mut &[u8]) -> Option<u64> {
+    if rest.try_get_u8().ok()? != START {
+        return None;
+    }
+
+    let count = rest.try_get_u32_le().ok()?;
+    let sequence = rest.try_get_u64_le().ok()?;
+    is_intact(rest, count)?.then_some(sequence)
 }
 
 /// Reads the items of a batch to its end. Returns whether their count and checksum are right.

@@ -256,9 +256,6 @@ async fn an_end_that_the_disk_lost_is_cut_off_and_filled_in_again() {
     let (store, table) = open(folder.path());
     assert_eq!(rows(&table), pairs(&[("a", "first-value")]));
     assert_eq!(table.applied(), Some(Applied { term: 1, index: 0 }));
-    let mut names = std::fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().path());
-    let kept = names.find(|path| path.to_string_lossy().contains(".damaged-")).unwrap();
-    assert_eq!(std::fs::read(kept).unwrap(), bytes, "what it was is kept");
     for (index, key, value) in &all[1..] {
         table.apply(put(*index, key, value)).await.unwrap();
     }

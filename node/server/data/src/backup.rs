@@ -1,14 +1,17 @@
 //! Backups of the catalog: the rows of every group, and the keys that a restored cluster needs. The
-//! bytes of objects stay on their backends, which keep for a while what nothing refers to any more.
+//! bytes of objects stay on their backends.
 //!
-//! `file` is the format, `keys` seals the keys, and `create` makes a backup from running groups. `changes` are
-//! what comes between two backups. The cluster stores both by itself (`keeper`), where they are `stored`, and
-//! `recovery::restored` reads them.
+//! A full backup is a `file`, with `keys` and `encryption`, which `create` writes. `changes` are incremental
+//! backups, and the `mirror` is the newest of them on a single node. `history` proves that one follows
+//! another. The `keeper` writes them to backends, where they are `stored`, and `recovery` reads them.
 
-pub mod changes;
-pub mod create;
 pub mod file;
 pub mod keys;
+pub mod encryption;
+pub mod create;
+pub mod changes;
+pub mod mirror;
+pub mod history;
 pub mod stored;
 pub mod keeper;
 
@@ -20,8 +23,9 @@ use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::level::DEFAULT_BACKUPS_LEVEL;
+use vaultaire_proto::{Consistency, Operation};
 use vaultaire_runtime::admin::{CreateBackupRequest, CreateBackupResponse};
 use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_runtime::grpc::handler::{Effect, reads};
@@ -31,12 +35,14 @@ use vaultaire_runtime::passphrase::check_for_backup;
 use vaultaire_runtime::{admin, handlers};
 use vaultaire_storage::registry::Registry;
 
-use crate::backup::create::BackupSource;
+use crate::backup::create::{BackupOptions, BackupSource};
+use crate::backup::file::ChainLabel;
+use crate::backup::keeper::BackupKeeper;
 
 /// How many pieces wait for a slow caller.
 const PIECES_MAX: usize = 8;
 
-const RETENTION_WAIT_MAX: Duration = keeper::PAUSE.saturating_add(Duration::from_secs(5));
+const RETENTION_WAIT_MAX: Duration = keeper::PAUSE.saturating_add(Duration::from_secs(10));
 const RETENTION_POLL: Duration = Duration::from_millis(200);
 
 /// What the calls about backups need.
@@ -46,6 +52,7 @@ pub struct BackupContext {
     pub control: ControlPlane,
     pub registry: Arc<Registry>,
     pub source: BackupSource,
+    pub keeper: Arc<BackupKeeper>,
     /// Whether this node's configuration retains deleted data for backups.
     pub has_backup_retention: bool,
     /// Ends long streams when the node stops.
@@ -56,6 +63,28 @@ handlers! {
     context: BackupContext;
     CreateBackupRequest => create_now, |_| Effect::on("the catalog");
     ListBackupsRequest => stored::list, reads;
+    SetCloudBackupsRequest => set_cloud_backups, |request| Effect::on(if request.enabled { "on" } else { "off" });
+    NoteRecoverySecretRequest => note_recovery_secret, |_| Effect::on("the recovery secret");
+}
+
+async fn set_cloud_backups(
+    ctx: &BackupContext,
+    request: admin::SetCloudBackupsRequest,
+) -> Result<admin::SetCloudBackupsResponse, Error> {
+    ctx.control
+        .propose("cloud backups", Operation::SetCloudBackups { enabled: request.enabled })
+        .await?;
+    Ok(admin::SetCloudBackupsResponse {})
+}
+
+async fn note_recovery_secret(
+    ctx: &BackupContext,
+    _: admin::NoteRecoverySecretRequest,
+) -> Result<admin::NoteRecoverySecretResponse, Error> {
+    ctx.control
+        .propose("the recovery secret", Operation::NoteRecoverySecret { saved: true })
+        .await?;
+    Ok(admin::NoteRecoverySecretResponse {})
 }
 
 async fn create_now(
@@ -66,9 +95,15 @@ async fn create_now(
     let passphrase = Secret::new(request.passphrase);
     check_for_backup(&passphrase)?;
     let kept_ms = retention_ms(ctx).await?;
+    let options = BackupOptions {
+        passphrase: Some(passphrase),
+        is_encrypted: queries::knows(ctx.proposer.catalog(), DEFAULT_BACKUPS_LEVEL).await?,
+        chain: ChainLabel::default(),
+    };
+
     let source = ctx.source.clone();
     let pieces = streams::start(&ctx.stop, PIECES_MAX, |pieces| async move {
-        source.write(passphrase, &pieces).await
+        source.write(options, &pieces).await
     });
     Ok(pieces.map(move |chunk| CreateBackupResponse { chunk, kept_ms }))
 }

@@ -32,6 +32,7 @@ use vaultaire_runtime::grpc::handler::{Effect, reads};
 use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::{admin, handlers};
 
+use crate::backup::keeper::BackupKeeper;
 use crate::decommission::DecommissionContext;
 use crate::decommission::retirement::{DiskRemoval, give_up_disks};
 use crate::members::node_reports::ask_one;
@@ -55,6 +56,7 @@ pub struct MembersContext {
     /// Ends long streams when the node stops.
     pub stop: CancellationToken,
     pub decommission: Arc<DecommissionContext>,
+    pub backups: Arc<BackupKeeper>,
 }
 
 handlers! {
@@ -163,7 +165,15 @@ async fn remove(
         true => DiskRemoval::Lost { accepted_losses: request.accepted_losses },
         false => DiskRemoval::Empty,
     };
-    give_up_disks(&ctx.decommission, node, disks, request.validate_only).await?;
+    if !request.keep_disks {
+        give_up_disks(&ctx.decommission, node, disks, request.validate_only).await?;
+    } else if request.lost {
+        return Err(Error::Usage("disks cannot be both kept and lost".to_owned()));
+    } else if ask_one(ctx, node).await.is_ok() {
+        return Err(Error::Unmet(format!(
+            "node {node} is running, and its disks would become unreachable: stop it first"
+        )));
+    }
     let row = match request.validate_only {
         true => known(ctx, node).await?,
         false => change(ctx, "RemoveMember", node, id, MemberChange::Remove { node }).await?,
@@ -206,6 +216,10 @@ async fn take_snapshot(
     _: admin::TakeSnapshotRequest,
 ) -> Result<admin::TakeSnapshotResponse, Error> {
     ctx.control.ensure_groups()?;
+
+    // The log keeps the entries that a backup lacks.
+    ctx.backups.flush().await;
+
     let mut durable_indexes = Vec::new();
     for replica in ctx.groups.replicas() {
         durable_indexes.push(purge::shorten(replica).await?);

@@ -321,9 +321,15 @@ metrics! {
     gc_paused: Number = "gc_paused",
         "1 if garbage collection was paused for the cluster at this node's last attempt";
     backup_taken: BackendNumbers = "last_backup_timestamp_seconds",
-        "Unix time of the newest backup on the backend, reported by the control group leader";
+        "Unix time of the newest full backup on a backend of `backup.to`";
     backup_every: Number = "backup_every_seconds",
-        "Backup interval, reported by the control group leader; 0 on other nodes and without backups";
+        "Interval of scheduled backups; 0 on a node that writes none";
+    restorable: BackendNumbers = "restorable_timestamp_seconds",
+        "Unix time up to which the backups on the backend have every acknowledged change; 0 without a backup";
+    restorable_limit: BackendNumbers = "restorable_lag_limit_seconds",
+        "Age of the restorable time at which the backups on the backend are overdue";
+    mirror_missing: Number = "log_mirror_missing", "1 if this node needs a log mirror and no data disk has one";
+    secret_unsaved: Number = "recovery_secret_unsaved", "1 until an operator has saved the recovery secret";
     leader: GroupNumbers = "raft_leader", "1 if this node leads the Raft group";
     term: GroupNumbers = "raft_term", "Current term";
     committed: GroupNumbers = "raft_committed_index", "Last committed log index";
@@ -341,6 +347,17 @@ metrics! {
     journal_bytes: Number = "journal_live_bytes", "Journal bytes that are still needed";
     journal_slowest: Gauge<f64, AtomicU64> = "journal_slowest_sync_seconds",
         "Highest journal sync latency since the node started";
+}
+
+/// The backups on one backend.
+#[derive(Clone, Debug)]
+pub struct BackupState {
+    pub backend: String,
+    /// The interval, if `backup.to` names the backend.
+    pub schedule: Option<Duration>,
+    pub full_at: TimeMs,
+    pub restorable_until: TimeMs,
+    pub lag_limit: Duration,
 }
 
 impl Metrics {
@@ -652,24 +669,30 @@ impl Metrics {
         self.gc_paused.set(u64::from(paused));
     }
 
-    /// This node looks after backups on these backends. Until one is found there, its time is 0.
-    pub fn backups_due<'name>(&self, names: impl Iterator<Item = &'name str>, every: Duration) {
-        self.backup_every.set(every.as_secs());
-        for name in names {
-            drop(self.backup_taken.get_or_create(&BackendLabel { backend: name.to_owned() }));
+    /// Replaces the figures of all backends that this node writes backups to.
+    pub fn backups(&self, states: &[BackupState]) {
+        let every = states.iter().find_map(|state| state.schedule);
+        self.backup_every.set(every.unwrap_or_default().as_secs());
+        for family in [&self.backup_taken, &self.restorable, &self.restorable_limit] {
+            family.clear();
+        }
+
+        for state in states {
+            let label = BackendLabel { backend: state.backend.clone() };
+            self.restorable.get_or_create(&label).set(state.restorable_until.0 / 1000);
+            self.restorable_limit.get_or_create(&label).set(state.lag_limit.as_secs());
+            if state.schedule.is_some() {
+                self.backup_taken.get_or_create(&label).set(state.full_at.0 / 1000);
+            }
         }
     }
 
-    /// The cluster has stored a backup by itself, or found its newest one. 0: there is none.
-    pub fn backup_stored(&self, name: &str, taken_at: TimeMs) {
-        let label = BackendLabel { backend: name.to_owned() };
-        self.backup_taken.get_or_create(&label).set(taken_at.0 / 1000);
+    pub fn log_mirror_missing(&self, is_missing: bool) {
+        self.mirror_missing.set(is_missing.into());
     }
 
-    /// Another node looks after backups.
-    pub fn backups_left(&self) {
-        self.backup_every.set(0);
-        self.backup_taken.clear();
+    pub fn recovery_secret_unsaved(&self, is_unsaved: bool) {
+        self.secret_unsaved.set(is_unsaved.into());
     }
 
     /// What the repair of copies could not mend.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::{join, join_all, join4};
+use futures::future::{join, join_all, join5};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level;
 use vaultaire_data::backends::redundancy;
@@ -67,7 +67,8 @@ async fn list_warnings(
     ctx: &StatusContext,
     _: admin::ListWarningsRequest,
 ) -> Result<admin::ListWarningsResponse, Error> {
-    let (disks, functions, policies, links) = join4(
+    let (backups, disks, functions, policies, links) = join5(
+        bounded("backups", ctx.members.backups.warnings()),
         bounded("disks", disk_warnings(ctx)),
         bounded("functions", functions::warnings(&ctx.proposer)),
         bounded("policies", users::warnings(&ctx.proposer)),
@@ -77,7 +78,7 @@ async fn list_warnings(
 
     let tokens = ctx.key_health.messages(Fault::TokenExpiring);
     Ok(admin::ListWarningsResponse {
-        warnings: [disks, tokens, functions, policies, links].concat(),
+        warnings: [backups, disks, tokens, functions, policies, links].concat(),
     })
 }
 

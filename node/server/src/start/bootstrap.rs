@@ -1,6 +1,7 @@
 //! What must be true before a node serves: its row, its backends, the settings that `apply` uses,
 //! and, if configured, the first user and bucket. Every step can be repeated.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use vaultaire_cluster::catalog::commands::Proposer;
@@ -27,6 +28,7 @@ use vaultaire_proto::{
 use vaultaire_runtime::accounts::{create_key, ensure_user};
 use vaultaire_runtime::config::settings::{GcSettings, Settings, Takes};
 use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity};
+use vaultaire_storage::config::{BackendConfig, DiskConfig};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::registry::Registry;
 
@@ -100,6 +102,8 @@ pub struct OpenedBackends {
     /// Those that cannot be reached.
     pub absent: Arc<MissingBackends>,
     pub write_names: Vec<String>,
+    /// The configured disks, by the names of their backends.
+    pub disks: BTreeMap<String, DiskConfig>,
 }
 
 /// Creates a row for every configured backend, opens it, and announces it to all shards. A backend
@@ -114,9 +118,13 @@ pub async fn open_backends(
     registry: Arc<Registry>,
 ) -> Result<OpenedBackends, Error> {
     let absent = Arc::new(MissingBackends::new(&settings.data_dir, node));
-    let mut opened = OpenedBackends { registry, absent, write_names: Vec::new() };
+    let mut opened =
+        OpenedBackends { registry, absent, write_names: Vec::new(), disks: BTreeMap::new() };
     for backend in disk_list::resolve(proposer.catalog(), node, settings, &opened.absent).await? {
         open_backend(proposer, support, node, &backend, &settings.taken_over, &opened).await?;
+        if let BackendConfig::Disk(disk) = &backend.named.config {
+            opened.disks.insert(backend.named.name.clone(), disk.clone());
+        }
         if backend.named.takes == Takes::NewObjects {
             opened.write_names.push(backend.tier);
         }
@@ -268,6 +276,26 @@ async fn ensure_class(
             Ok(())
         }
     }
+}
+
+/// A new cluster stores backups in its cloud tiers. An upgraded one waits for an operator, since they cost
+/// money.
+pub async fn enable_cloud_backups(
+    proposer: &Proposer,
+    support: &CommandLevelCheck,
+) -> Result<(), Error> {
+    let enable = Operation::SetCloudBackups { enabled: true };
+    match support.ensure(&enable).await {
+        Err(Error::Catalog(CatalogError::Unsupported)) => return Ok(()),
+        checked => checked?,
+    }
+    proposer.commit_accepted("cloud backups", GroupId::CONTROL, enable).await.map(drop)
+}
+
+/// With a corrupt key file, a node would store secrets and backups that nobody else can decrypt.
+pub async fn ensure_right_key(proposer: &Proposer, sealer: &Sealer) -> Result<(), Error> {
+    let (ring, _) = queries::key_ring(proposer.catalog(), Consistency::Stale).await?;
+    sealer.ensure_opens(&ring)
 }
 
 /// Creates the configured first user, access key and bucket. Only the first start does

@@ -17,6 +17,7 @@ use vaultaire_data::accesses::history::AccessHistory;
 use vaultaire_data::backends::BackendsContext;
 use vaultaire_data::backup::BackupContext;
 use vaultaire_data::backup::create::BackupSource;
+use vaultaire_data::backup::keeper::BackupKeeper;
 use vaultaire_data::buckets::BucketsContext;
 use vaultaire_data::data::DataContext;
 use vaultaire_data::data::limits::MoveLimits;
@@ -85,6 +86,7 @@ pub(super) struct NodeParts<'node> {
     pub repair_limit: &'node Arc<Throttle>,
     pub move_limits: &'node Arc<MoveLimits>,
     pub workers: &'node Arc<Workers>,
+    pub backups: &'node Arc<BackupKeeper>,
     pub stop: &'node CancellationToken,
 }
 
@@ -316,6 +318,7 @@ impl NodeParts<'_> {
                 &self.engine.sealer,
                 self.engine.authority.as_ref(),
             ),
+            keeper: Arc::clone(self.backups),
             has_backup_retention: self
                 .settings
                 .backup
@@ -340,6 +343,7 @@ impl NodeParts<'_> {
 
     fn members(&self, decommission: &Arc<DecommissionContext>) -> Arc<MembersContext> {
         Arc::new(MembersContext {
+            backups: Arc::clone(self.backups),
             proposer: self.control.proposer.clone(),
             control: self.control.clone(),
             groups: Arc::clone(&self.engine.groups),

@@ -13,6 +13,7 @@ use vaultaire_cluster::blobs::server::OwnBackends;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::catalog::raft::RaftCatalog;
 use vaultaire_cluster::data_dir::identity::{DataDir, Identity};
+use vaultaire_cluster::data_dir::recovery_hints::RESTORE_OR_REJOIN;
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::gateway::catalog::MemberClient;
@@ -36,7 +37,7 @@ use vaultaire_data::backends::trials::Trials;
 use vaultaire_data::backends::write_to::WriteTo;
 use vaultaire_data::data::brake::Brake;
 use vaultaire_data::recovery::used_epochs::UsedEpochs;
-use vaultaire_data::recovery::{generations, put_back, survivor};
+use vaultaire_data::recovery::{generations, put_back, self_repair, sources, survivor};
 use vaultaire_keys::encryption;
 use vaultaire_proto::command::InitCluster;
 use vaultaire_proto::{Catalog, ClusterId, NodeId};
@@ -115,6 +116,10 @@ impl Engine {
         stopwatch: &mut Stopwatch,
     ) -> Result<Self, Error> {
         settings.check_backends(NodeKind::Storage)?;
+        match identity {
+            Some(identity) => self_repair::run(data_dir, identity, settings).await?,
+            None => sources::ensure_unclaimed(data_dir, settings).await?,
+        }
         survivor::begin(data_dir, settings).await?;
         let (local, origin) = load_identity(data_dir, identity, settings)?;
         let peer_state = PeerState::new(&local, data_dir, inputs.directory);
@@ -174,6 +179,7 @@ impl Engine {
         let _ =
             admitting.set(AdmissionDeps { proposer: proposer.clone(), support: support.clone() });
         let first_made = has_lost_identity || identity.is_some_and(|identity| identity.first_made);
+        bootstrap::ensure_right_key(&proposer, &sealer).await?;
         let incarnation = bootstrap::register(&proposer, node, settings).await?;
         if let Some(begun) = succession {
             // The shards may know later configurations than the rows of the control group.
@@ -195,6 +201,7 @@ impl Engine {
             encryption::step(&proposer, &support, &sealer).await;
         }
         if !first_made {
+            bootstrap::enable_cloud_backups(&proposer, &support).await?;
             data_dir.note_first_made()?;
         }
         stopwatch.lap("backends and initial metadata");
@@ -285,7 +292,7 @@ impl PeerState {
         };
         let host = JoinHandler {
             authority: authority.clone(),
-            sealing_key: local.sealer.text()?,
+            sealing_key: local.sealer.text(),
             gateway: local.gateway,
             pool: Arc::clone(&self.pool),
             admitting: Arc::clone(&self.admitting),
@@ -357,7 +364,7 @@ fn load_identity(
     }
     if identity.is_none() && settings.peer.is_some() && !data_dir.may_found() {
         return Err(Error::Found(format!(
-            "{} belongs to no cluster yet: run `vaultaire cluster init` on one node, and `vaultaire cluster join` on every other",
+            "{} belongs to no cluster yet: run `vaultaire cluster init` on one node, and `vaultaire cluster join` on every other. If this node was a member and has lost its identity.json, {RESTORE_OR_REJOIN}",
             data_dir.path().display()
         )));
     }

@@ -20,6 +20,7 @@ use vaultaire_cluster::raft::startup;
 use vaultaire_data::accesses::digests::Digests;
 use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_data::accesses::writer::{self, AccessLogWriter, NodeRun};
+use vaultaire_data::backup::keeper::BackupKeeper;
 use vaultaire_data::functions::calls::{FunctionCaller, RunnerObserver};
 use vaultaire_data::region_clients::RegionClients;
 use vaultaire_data::verify::compare::Comparer;
@@ -59,7 +60,7 @@ use crate::start::engine::{Engine, PeerPort, StartInputs};
 use crate::start::listen::{self, Listeners, address, url};
 use crate::start::live_settings::LiveSettings;
 use crate::start::stopwatch::{Stopwatch, Timing};
-use crate::start::workers::{WorkerParts, data_context, spawn_all};
+use crate::start::workers::{WorkerParts, backup_keeper, data_context, spawn_all};
 use crate::start::{gateway, open_files};
 
 /// How long a stop waits for the servers to finish the requests in progress.
@@ -88,6 +89,7 @@ pub struct Node {
     data_dir: DataDir,
     groups: Arc<Groups>,
     epochs: Arc<Epochs>,
+    backups: Arc<BackupKeeper>,
     /// `None` if no access log is kept.
     log: Option<Arc<Mutex<AccessLogWriter>>>,
     /// `None` until the node serves.
@@ -171,6 +173,7 @@ impl Node {
                 data_dir,
                 groups: Arc::clone(&engine.groups),
                 epochs: Arc::clone(&engine.epochs),
+                backups: Arc::new(backup_keeper(&engine, &settings, &http_state.metrics)),
                 log: None,
                 meter: None,
                 ready: Arc::clone(&http_state.ready),
@@ -199,6 +202,10 @@ impl Node {
             // Each start calls this once.
             let _ = engine.about.diagnosis.set(Arc::clone(&node.ready) as _);
             time::wait(&engine.clock, &engine.proposer, &engine.support()).await;
+            if !settings.is_restoring {
+                node.data_dir.note_serving()?;
+            }
+            node.backups.start().await;
             let ports = ClientPorts {
                 s3: listeners.s3,
                 admin: listeners.admin,
@@ -365,6 +372,7 @@ impl Node {
             repair_limit: &self.live.repair,
             move_limits: &self.live.moves,
             workers: &self.workers,
+            backups: &self.backups,
             stop: &self.stop_rest,
         }
         .assemble();
@@ -389,6 +397,7 @@ impl Node {
             data,
             recovery: contexts.recovery,
             analytics: contexts.analytics,
+            backups: Arc::clone(&self.backups),
             s3,
             support: engine.support(),
             engine,
@@ -439,6 +448,10 @@ impl Node {
                 tracing::warn!("the end of the access log could not be stored in time and is lost");
             }
         }
+        // Other voters continue the backups, and the last of them to stop has no quorum for one.
+        if self.groups.replicas().iter().all(|replica| replica.is_sole_voter()) {
+            self.backups.flush().await;
+        }
         if let Some(meter) = &self.meter
             && !matches!(tokio::time::timeout(CLOSE_MAX, meter.close()).await, Ok(Ok(())))
         {
@@ -452,6 +465,7 @@ impl Node {
             );
         }
         self.workers.stop().await;
+        self.backups.stop();
         self.stop_rest.cancel();
         wait_for("admin and HTTP", &self.rest).await;
         Announcement::remove(self.data_dir.path());

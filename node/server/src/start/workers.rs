@@ -1,7 +1,6 @@
 //! The table of a node's background work. Only the writer of the access log is elsewhere: a stop
 //! needs it too.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -16,7 +15,7 @@ use vaultaire_cluster::peer::wall_clocks;
 use vaultaire_data::archives::restorer::{self, Restorer};
 use vaultaire_data::backends::{missing, sync};
 use vaultaire_data::backup::create::BackupSource;
-use vaultaire_data::backup::keeper::{self, BackupKeeper};
+use vaultaire_data::backup::keeper::{self, BackupKeeper, KeeperContext};
 use vaultaire_data::data::DataContext;
 use vaultaire_data::garbage::collector::{self, Collector};
 use vaultaire_data::garbage::epochs;
@@ -56,7 +55,7 @@ use vaultaire_router::custody::Custodian;
 use vaultaire_router::local::LocalClient;
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_runtime::access_buffer::AccessLogBuffer;
-use vaultaire_runtime::config::settings::{BackupSettings, Settings};
+use vaultaire_runtime::config::settings::Settings;
 use vaultaire_runtime::metrics::Metrics;
 use vaultaire_runtime::workers::{Worker, WorkerContext, Workers};
 use vaultaire_runtime::{settle, time};
@@ -73,6 +72,7 @@ pub struct WorkerParts {
     pub data: DataContext,
     pub recovery: Arc<RecoveryContext>,
     pub analytics: Arc<AnalyticsContext>,
+    pub backups: Arc<BackupKeeper>,
     pub s3: LocalClient,
     pub support: CommandLevelCheck,
     pub ready: Arc<NodeReadiness>,
@@ -202,9 +202,11 @@ pub fn spawn_all(
         "postgres", changes::PAUSE, ChangeSenders::default()
             => |senders, node| senders.step(&node.analytics, &node.context);
     }
-    if let Some(backup) = &settings.backup {
+    if engine.gateway.is_none() {
         spawn! { workers, parts:
-            "backups", keeper::PAUSE, parts.backup_keeper(backup) => |keeper, _| keeper.step();
+            "backups", keeper::PAUSE, () => |(), node| node.backups.step();
+            "roster", roster::PAUSE, ()
+                => |(), node| roster::record(node.engine.proposer.catalog(), &node.data_dir);
         }
     }
     spawn! { workers, parts:
@@ -226,6 +228,23 @@ pub fn spawn_all(
             };
         }
     }
+}
+
+pub fn backup_keeper(engine: &Engine, settings: &Settings, metrics: &Arc<Metrics>) -> BackupKeeper {
+    let Engine { proposer, groups, sealer, authority, .. } = engine;
+    BackupKeeper::new(KeeperContext {
+        is_enabled: engine.gateway.is_none() && !settings.is_restoring,
+        settings: settings.backup.clone(),
+        node: engine.node,
+        data_dir: settings.data_dir.clone(),
+        disks: engine.backends.disks.clone(),
+        source: BackupSource::new(proposer, groups, sealer, authority.as_ref()),
+        registry: Arc::clone(&engine.backends.registry),
+        targets: Arc::clone(&engine.watch.targets),
+        proposer: proposer.clone(),
+        support: engine.support(),
+        metrics: Arc::clone(metrics),
+    })
 }
 
 pub fn data_context(
@@ -286,21 +305,6 @@ impl WorkerParts {
             leads: Arc::clone(&self.context.leads),
             rests_until_s: AtomicU64::new(0),
             kept_until_s: AtomicU64::new(0),
-        }
-    }
-
-    fn backup_keeper(&self, settings: &BackupSettings) -> BackupKeeper {
-        let Engine { proposer, groups, sealer, authority, .. } = &self.engine;
-        BackupKeeper {
-            settings: settings.clone(),
-            source: BackupSource::new(proposer, groups, sealer, authority.as_ref()),
-            registry: Arc::clone(&self.data.registry),
-            proposer: proposer.clone(),
-            support: self.support.clone(),
-            metrics: Arc::clone(&self.context.metrics),
-            newest: BTreeMap::new(),
-            failures: BTreeMap::new(),
-            logged: BTreeMap::new(),
         }
     }
 }

@@ -27,13 +27,13 @@ impl Control {
 
     /// Applies a command with a new request id.
     pub fn run(&mut self, operation: Operation) -> Response {
+        self.run_as(RequestId(u128::from(self.index + 1).to_be_bytes()), operation)
+    }
+
+    pub fn run_as(&mut self, request: RequestId, operation: Operation) -> Response {
         self.index += 1;
-        let command = Command {
-            group: GroupId::CONTROL,
-            request: RequestId(u128::from(self.index).to_be_bytes()),
-            not_after: TimeMs(u64::MAX),
-            operation,
-        };
+        let command =
+            Command { group: GroupId::CONTROL, request, not_after: TimeMs(u64::MAX), operation };
         let position = LogPosition { index: self.index, sub: 0, stamped_at: TimeMs(self.now) };
         apply(&mut self.tables, GroupId::CONTROL, position, &command)
     }

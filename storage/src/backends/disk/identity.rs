@@ -13,6 +13,9 @@ const FILE_BEING_WRITTEN: &str = "identity.json.new";
 /// Names that may be in a fresh folder.
 const IGNORED: [&str; 2] = ["lost+found", FILE_BEING_WRITTEN];
 
+const UNWRITABLE: [io::ErrorKind; 2] =
+    [io::ErrorKind::StorageFull, io::ErrorKind::ReadOnlyFilesystem];
+
 /// Verifies that the folder is this backend. A fresh folder becomes it, if `expect` allows that.
 pub fn establish(identity: &Identity, path: &Path, expect: ExpectedIdentity) -> Result<(), Error> {
     match verify(identity, path) {
@@ -36,9 +39,11 @@ pub fn verify(identity: &Identity, path: &Path) -> Result<(), Error> {
     match fs::read(path.join(NAME)) {
         Ok(text) => match identity.verify(&text, &place(path))? {
             Standing::Current => Ok(()),
-            Standing::Outdated => {
-                write(identity, path).map_err(|error| failed(identity, "write", path, error))
-            }
+            Standing::Outdated => match write(identity, path) {
+                // Its blobs must stay readable after a recovery. Every later check tries again.
+                Err(error) if UNWRITABLE.contains(&error.kind()) => Ok(()),
+                written => written.map_err(|error| failed(identity, "write", path, error)),
+            },
         },
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             Err(identity.missing(&place(path), "the file existed earlier"))

@@ -65,7 +65,7 @@ pub struct Recipe {
 
 impl Digests {
     pub async fn begin(&self, name: &str, sources: Sources) -> Result<DigestUpdate, Error> {
-        let (path, secret) = (self.folder.join(name), self.sealer.text()?);
+        let (path, secret) = (self.folder.join(name), self.sealer.text());
         blocking::run(move || {
             Ok(DigestUpdate::new(Digest::open(&path, secret.expose().as_bytes()), sources))
         })
@@ -80,7 +80,7 @@ impl Digests {
         added_bytes: u64,
     ) -> Result<Digest, Error> {
         let is_kept = keeping == Keeping::Replaces && self.has_room(name, added_bytes);
-        let (path, secret) = (is_kept.then(|| self.folder.join(name)), self.sealer.text()?);
+        let (path, secret) = (is_kept.then(|| self.folder.join(name)), self.sealer.text());
         blocking::run(move || update.finish(path.as_deref(), secret.expose().as_bytes())).await
     }
 

@@ -2,9 +2,13 @@
 //! machines join again with their disks, and the catalog may lack backends that were added later.
 //! The stored identity tells which backend each of them is.
 
+use std::path::Path;
+
+use tokio::time::timeout;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::runtime::executor::{Executor, blocking};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{BackendRow, BackendState, NodePhase};
 use vaultaire_proto::{ClusterId, Consistency, GroupId, NodeId, Operation, Response};
@@ -12,6 +16,7 @@ use vaultaire_runtime::config::settings::NamedBackend;
 use vaultaire_runtime::grpc::labels::full_backend;
 use vaultaire_storage::backends::cloud::Cloud;
 use vaultaire_storage::backends::disk::identity;
+use vaultaire_storage::backends::disk::opening::OPENS_WITHIN;
 use vaultaire_storage::backends::identity::Identity;
 use vaultaire_storage::config::BackendConfig;
 
@@ -20,14 +25,30 @@ pub async fn stored_identity(
     named: &NamedBackend,
     cluster: ClusterId,
 ) -> Result<Option<Identity>, Error> {
-    let found = match &named.config {
-        BackendConfig::Disk(disk) => identity::found_at(&disk.path)
-            .map_err(|source| Error::file("read the identity of", &disk.path, source))?,
-        store => Cloud::stored_identity(&named.name, store).await?,
+    let cluster = cluster.to_string();
+    Ok(any_identity(named).await?.filter(|found| found.cluster() == cluster))
+}
+
+/// The identity at a configured location, of whichever cluster.
+pub async fn any_identity(named: &NamedBackend) -> Result<Option<Identity>, Error> {
+    let BackendConfig::Disk(disk) = &named.config else {
+        return Ok(Cloud::stored_identity(&named.name, &named.config).await?);
     };
 
-    let cluster = cluster.to_string();
-    Ok(found.filter(|found| found.cluster() == cluster))
+    read_disk(&disk.path, |path| {
+        identity::found_at(path).map_err(|source| Error::file("read the identity of", path, source))
+    })
+    .await
+}
+
+/// Runs blocking reads of a disk that may hang.
+pub async fn read_disk<T: Send + 'static>(
+    path: &Path,
+    read: impl FnOnce(&Path) -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    let owned = path.to_owned();
+    let outcome = timeout(OPENS_WITHIN, blocking(&Executor::Threads, move || read(&owned))).await;
+    outcome.unwrap_or_else(|elapsed| Err(Error::file("read", path, elapsed.into())))
 }
 
 /// Gives this node the backend that a location holds, if the catalog lacks that backend or its

@@ -1,10 +1,13 @@
-//! What has changed since the last backup, as the cluster stores it every few minutes: the entries of the
-//! groups' logs. An object has those of all groups, the control group's last, so that it knows everything
-//! that the shards refer to.
+//! Incremental backups: the log entries of all groups since the preceding one.
+//!
+//! Format 1 is a checksum and the message. Format 2 is a marker, a random ID, and the message encrypted
+//! under a key for that ID.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ulid::Ulid;
+use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::convert::{decode_changes, encode_changes};
 use vaultaire_proto::wire::v1 as wire;
@@ -17,6 +20,9 @@ use xxhash_rust::xxh3::xxh3_128;
 
 /// The checksum of the rest comes first.
 const SUM_BYTES: usize = 16;
+
+const ENCRYPTED: &[u8] = b"vaultaire-changes-2\n";
+const SUBJECT: &str = "changes";
 
 /// A backup, or changes, that the cluster has stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,12 +68,11 @@ pub async fn list(backend: &Arc<dyn Backend>, prefix: &str) -> Result<Vec<Stored
 pub async fn store(
     backend: &Arc<dyn Backend>,
     (cluster, generation): (ClusterId, u32),
-    changes: &wire::StoredChanges,
+    bytes: Bytes,
     now: TimeMs,
 ) -> Result<(), Error> {
     let key = BackendKey::parse(&format!("{}{generation}/{}", prefix(cluster), now.0))
         .map_err(|invalid| Error::engine("stored changes", invalid))?;
-    let bytes = encode(changes);
     let size_bytes = u64::try_from(bytes.len()).ok();
     let body = one_chunk_stream(bytes);
     backend.put(&key, &BlobAttributes::default(), size_bytes, body).await?;
@@ -78,21 +83,35 @@ pub async fn store(
 pub async fn load(
     backend: &Arc<dyn Backend>,
     key: &BackendKey,
+    sealer: Option<&Sealer>,
 ) -> Result<Option<wire::StoredChanges>, Error> {
     let read = async { collect(backend.get(key, None).await?.stream).await };
     match read.await {
-        Ok(bytes) => Ok(decode(&bytes)),
+        Ok(bytes) => Ok(decode(&bytes, sealer)),
         Err(error) if matches!(error.class(), Class::Corrupt | Class::Missing) => Ok(None),
         Err(error) => Err(error.into()),
     }
 }
 
-fn encode(changes: &wire::StoredChanges) -> Bytes {
+/// Encrypts if there is a sealer.
+pub fn encode(changes: &wire::StoredChanges, sealer: Option<&Sealer>) -> Bytes {
     let message = encode_changes(changes);
-    [&xxh3_128(&message).to_be_bytes()[..], &message].concat().into()
+    let Some(sealer) = sealer else {
+        return [&xxh3_128(&message).to_be_bytes()[..], &message].concat().into();
+    };
+
+    let id = Ulid::new();
+    let encrypted = sealer.derive(&id.to_string()).encrypt(SUBJECT, &message);
+    [ENCRYPTED, &id.to_bytes(), &encrypted].concat().into()
 }
 
-fn decode(bytes: &[u8]) -> Option<wire::StoredChanges> {
+pub fn decode(bytes: &[u8], sealer: Option<&Sealer>) -> Option<wire::StoredChanges> {
+    if let Some(rest) = bytes.strip_prefix(ENCRYPTED) {
+        let (id, encrypted) = rest.split_first_chunk()?;
+        let key = sealer?.derive(&Ulid::from_bytes(*id).to_string());
+        return decode_changes(&key.decrypt(SUBJECT, encrypted)?).ok();
+    }
+
     let (sum, message) = bytes.split_at_checked(SUM_BYTES)?;
     let is_whole = sum == xxh3_128(message).to_be_bytes();
     is_whole.then(|| decode_changes(message).ok()).flatten()
@@ -106,12 +125,18 @@ mod tests {
     fn damaged_changes_are_not_taken_for_whole_ones() {
         let id = Some(wire::LogId { term: 1, index: 7 });
         let entries = vec![wire::LogEntry { id, payload: Bytes::from_static(b"\x01") }];
-        let groups = vec![wire::GroupChanges { group: 1, entries, next_index: 8 }];
-        let changes = wire::StoredChanges { groups };
-        let bytes = encode(&changes);
-        assert_eq!(decode(&bytes), Some(changes));
-        for length in 0..bytes.len() {
-            assert_eq!(decode(&bytes[..length]), None, "cut after {length} bytes");
+        let groups =
+            vec![wire::GroupChanges { group: 1, entries, next_index: 8, predecessor: None }];
+        let changes = wire::StoredChanges { groups, ..Default::default() };
+        let key = Sealer::of_text("".as_ref(), &"5e".repeat(32)).unwrap();
+
+        for sealer in [None, Some(&key)] {
+            let bytes = encode(&changes, sealer);
+            assert_eq!(decode(&bytes, sealer).as_ref(), Some(&changes));
+            assert_eq!(decode(&bytes, None).is_some(), sealer.is_none());
+            for length in 0..bytes.len() {
+                assert_eq!(decode(&bytes[..length], sealer), None, "cut after {length} bytes");
+            }
         }
     }
 }

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::StreamExt;
 use tokio::sync::mpsc;
+use ulid::Ulid;
 use vaultaire_cluster::catalog::attempts;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
@@ -11,17 +13,25 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::authority::Authority;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::raft::replica::Replica;
-use vaultaire_cluster::runtime::executor::Executor;
-use vaultaire_cluster::tables::stream::Chunks;
+use vaultaire_cluster::tables::stream::{self, Chunks};
 use vaultaire_proto::catalog::WAIT_MAX;
 use vaultaire_proto::row::ClusterRow;
 use vaultaire_proto::{Clock, GroupId};
 
-use crate::backup::file::{FORMAT, Header, groups};
+use crate::backup::encryption::FrameCipher;
+use crate::backup::file::{ChainLabel, ENCRYPTED_FORMAT, Header, PLAIN_FORMAT, groups};
 use crate::backup::keys::{ClusterKeys, SealedKeys};
 
 /// Receives the file in pieces.
 pub type Pieces = mpsc::Sender<Result<Bytes, Error>>;
+
+/// How a backup is written.
+#[derive(Clone, Debug)]
+pub struct BackupOptions {
+    pub passphrase: Option<Secret>,
+    pub is_encrypted: bool,
+    pub chain: ChainLabel,
+}
 
 /// What a backup is made from.
 #[derive(Clone, Debug)]
@@ -51,25 +61,43 @@ impl BackupSource {
     }
 
     /// Writes a whole backup. It has everything that was acknowledged before this call.
-    pub async fn write(&self, passphrase: Secret, pieces: &Pieces) -> Result<(), Error> {
-        let header = self.header(passphrase).await?;
+    pub async fn write(&self, options: BackupOptions, pieces: &Pieces) -> Result<(), Error> {
+        let is_encrypted = options.is_encrypted;
+        let header = self.header(options).await?;
+        let mut cipher = is_encrypted.then(|| FrameCipher::new(&self.sealer, &header.id));
+
         let line =
             serde_json::to_string(&header).map_err(|error| Error::engine("a backup", error))?;
         send(pieces, Bytes::from(format!("{line}\n"))).await?;
         for group in groups(self.cluster.shards) {
             let found = self.groups.replicas().iter().find(|replica| replica.id == group);
             let Some(replica) = found else { return Err(not_here(group)) };
-            write_group(replica, pieces).await?;
+            write_group(replica, cipher.as_mut(), pieces).await?;
         }
         Ok(())
     }
 
-    async fn header(&self, passphrase: Secret) -> Result<Header, Error> {
-        let keys = ClusterKeys::of(&self.sealer, self.authority.as_ref())?;
-        let sealed =
-            Executor::Threads.run_aside(move || SealedKeys::seal(&keys, &passphrase)).await;
+    /// Returns once this node has applied everything that was acknowledged before the call.
+    pub async fn catch_up(&self) -> Result<(), Error> {
+        for replica in self.groups.replicas() {
+            attempts::retry_query(replica.id, WAIT_MAX, || replica.barrier.pass()).await?;
+        }
+        Ok(())
+    }
+
+    async fn header(&self, options: BackupOptions) -> Result<Header, Error> {
+        let BackupOptions { passphrase, is_encrypted, chain } = options;
+        let keys = ClusterKeys::of(&self.sealer, self.authority.as_ref());
+        let recovery_keys = keys.seal_with_secret(&self.sealer)?;
+        let seal =
+            move || passphrase.map(|passphrase| SealedKeys::seal(&keys, &passphrase)).transpose();
+        let sealed = self.groups.place().run(seal).await;
+
         Ok(Header {
-            format: FORMAT,
+            format: if is_encrypted { ENCRYPTED_FORMAT } else { PLAIN_FORMAT },
+            recovery_keys,
+            id: Ulid::new().to_string(),
+            chain,
             cluster_id: self.cluster.cluster.to_string(),
             generation: self.cluster.generation,
             shards: self.cluster.shards,
@@ -81,19 +109,26 @@ impl BackupSource {
 }
 
 /// Writes the rows of one group as they are at one moment.
-async fn write_group(replica: &Replica, pieces: &Pieces) -> Result<(), Error> {
+async fn write_group(
+    replica: &Replica,
+    mut cipher: Option<&mut FrameCipher>,
+    pieces: &Pieces,
+) -> Result<(), Error> {
     attempts::retry_query(replica.id, WAIT_MAX, || replica.barrier.pass()).await?;
     let view = replica.table.view();
     let meta = replica.table.meta_of(&view)?;
-    let pieces = pieces.clone();
-    let written = replica.table.place().run_aside(move || {
-        Chunks::new(&view, &meta).try_for_each(|chunk| pieces.blocking_send(Ok(chunk)))
-    });
-    match written.await {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(_)) => Err(nobody_waits()),
-        Err(error) => Err(Error::engine("a backup", error)),
+
+    let mut chunks = replica.table.place().stream(1, Chunks::new(&view, &meta));
+    let mut is_complete = false;
+    while let Some(chunk) = chunks.next().await {
+        is_complete = stream::is_last(&chunk);
+        send(pieces, cipher.as_mut().map_or(chunk.clone(), |cipher| cipher.encrypt(&chunk)))
+            .await?;
     }
+
+    is_complete
+        .then_some(())
+        .ok_or_else(|| Error::engine("a backup", "the tables could not be read"))
 }
 
 async fn send(pieces: &Pieces, piece: Bytes) -> Result<(), Error> {

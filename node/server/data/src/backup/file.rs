@@ -1,22 +1,24 @@
 //! The file of a backup: a line of JSON that says what it is, then a snapshot of each group, as nodes
 //! send them to each other. The control group comes last, so that it knows everything that the shards
-//! refer to.
+//! refer to. In format 2, everything after the first line is encrypted.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::tables::stream::{self, ChunkReader};
 use vaultaire_proto::{ClusterId, GroupId};
 
-use crate::backup::keys::SealedKeys;
+use crate::backup::encryption::{BodyReader, FrameCipher};
+use crate::backup::keys::{ClusterKeys, SealedKeys};
 
-/// The format of the file. Newer ones are refused.
-pub const FORMAT: u32 = 1;
+pub const PLAIN_FORMAT: u32 = 1;
+pub const ENCRYPTED_FORMAT: u32 = 2;
 
-const HEADER_BYTES_MAX: u64 = 1024 * 1024;
+pub const HEADER_BYTES_MAX: u64 = 64 * 1024;
 
 /// The first line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,10 +30,45 @@ pub struct Header {
     pub shards: u16,
     pub taken_at_ms: u64,
     pub release: String,
-    pub keys: SealedKeys,
+    /// Encrypted with the passphrase, if there is one.
+    pub keys: Option<SealedKeys>,
+    /// The same keys, encrypted with the recovery secret. This field and the following ones are empty in
+    /// the backups of releases up to `0bab28d`.
+    #[serde(default)]
+    pub recovery_keys: String,
+    #[serde(default)]
+    pub id: String,
+    #[serde(default)]
+    pub chain: ChainLabel,
+}
+
+/// The chain that a stored backup belongs to. Empty for `backup create`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChainLabel {
+    pub history: String,
+    /// Whether it was stored without `backup.to` naming its backend.
+    pub is_default: bool,
+    /// A fingerprint of its passphrase, keys and encryption. A new chain begins when they change.
+    pub settings: String,
 }
 
 impl Header {
+    /// Parses the first line of `bytes`.
+    pub fn parse(bytes: &[u8]) -> Option<Self> {
+        serde_json::from_slice(bytes.split(|byte| *byte == b'\n').next()?).ok()
+    }
+
+    /// Takes the recovery secret or the passphrase. Blocks for a passphrase.
+    pub fn open_keys(&self, secret: &Secret) -> Result<ClusterKeys, Error> {
+        match (ClusterKeys::open_with_secret(&self.recovery_keys, secret), &self.keys) {
+            (Some(keys), _) => Ok(keys),
+            (None, Some(sealed)) => sealed.open(secret),
+            (None, None) => {
+                Err(Error::Usage("this is not the recovery secret of the backup".to_owned()))
+            }
+        }
+    }
+
     /// The groups in the order of the file.
     pub fn groups(&self) -> impl Iterator<Item = GroupId> + use<> {
         groups(self.shards)
@@ -46,7 +83,7 @@ pub fn groups(shards: u16) -> impl Iterator<Item = GroupId> + use<> {
 #[derive(Debug)]
 pub struct BackupFile {
     path: PathBuf,
-    file: BufReader<File>,
+    file: BodyReader<BufReader<File>>,
     pub header: Header,
 }
 
@@ -61,14 +98,14 @@ impl BackupFile {
         let mut file = BufReader::new(file);
         let mut line = String::new();
         let read = (&mut file).take(HEADER_BYTES_MAX).read_line(&mut line);
-        let header: Option<Header> = read.ok().and_then(|_| serde_json::from_str(&line).ok());
+        let header: Option<Header> = read.ok().and_then(|_| Header::parse(line.as_bytes()));
         let fail = |why: String| Err(Error::Usage(format!("{}: {why}", path.display())));
         match header {
-            Some(header) if header.format == FORMAT => {
-                Ok(Self { path: path.to_owned(), file, header })
+            Some(header) if matches!(header.format, PLAIN_FORMAT | ENCRYPTED_FORMAT) => {
+                Ok(Self { path: path.to_owned(), file: BodyReader::new(file), header })
             }
             Some(header) => fail(format!(
-                "its format is {}, and this release reads {FORMAT}; use the release {} that wrote it, or a later one",
+                "its format is {}, and this release reads up to {ENCRYPTED_FORMAT}; use the release {} that wrote it, or a later one",
                 header.format, header.release
             )),
             None => fail("this is not a Vaultaire backup, or its header is corrupt".to_owned()),
@@ -79,8 +116,19 @@ impl BackupFile {
         ClusterId::parse(&self.header.cluster_id).map_err(|invalid| self.damaged(invalid))
     }
 
+    /// Must precede the reading of an encrypted backup.
+    pub fn decrypt_with(&mut self, sealer: Option<&Sealer>) -> Result<(), Error> {
+        if self.header.format == ENCRYPTED_FORMAT {
+            let missing = || {
+                Error::Usage("the backup is encrypted, and needs the recovery secret".to_owned())
+            };
+            self.file.cipher = Some(FrameCipher::new(sealer.ok_or_else(missing)?, &self.header.id));
+        }
+        Ok(())
+    }
+
     /// The chunks of the next group.
-    pub fn next_group(&mut self) -> ChunkReader<'_, BufReader<File>> {
+    pub fn next_group(&mut self) -> ChunkReader<'_, BodyReader<BufReader<File>>> {
         ChunkReader::new(&mut self.file)
     }
 
@@ -96,10 +144,9 @@ impl BackupFile {
 
     /// Fails if anything follows the last group.
     pub fn ensure_ended(&mut self) -> Result<(), Error> {
-        match self.file.fill_buf() {
-            Ok([]) => Ok(()),
-            Ok(_) => Err(self.damaged("it has trailing data")),
-            Err(source) => Err(Error::file("read", &self.path, source)),
+        match self.file.read(&mut [0]) {
+            Ok(0) => Ok(()),
+            Ok(_) | Err(_) => Err(self.damaged("it has trailing data")),
         }
     }
 

@@ -1,196 +1,239 @@
-//! Stores backups of the catalog by itself, where this node leads the control group. What is on the
-//! backends says when the next one is due, so a new leader goes on where the former one stopped.
+//! The worker that keeps backups of the metadata on the backends that hold the data.
 //!
-//! Between two backups it stores what changes (`changes`), so that minutes are lost with a cluster and not
-//! a day.
+//! `plan` says which backend gets what. Each `destination` runs in its own task, so that a slow cloud holds
+//! up no disk, and writes a `chain`. `retention` deletes old backups, `mirror_disk` chooses the disk for the
+//! log mirror, and `health` reports.
 
-mod changes;
+pub mod plan;
+mod destination;
+pub mod chain;
+mod retention;
+mod mirror_disk;
+mod health;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use tokio::sync::{Mutex as AsyncMutex, Semaphore};
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+use tracing::Instrument;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::runtime::executor::{Executor, blocking};
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::row::BackendRow;
-use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
-use vaultaire_runtime::config::gc::millis;
+use vaultaire_proto::{Consistency, GroupId, NodeId, Operation, TimeMs};
+use vaultaire_router::targets::BackendSelector;
 use vaultaire_runtime::config::settings::BackupSettings;
 use vaultaire_runtime::metrics::Metrics;
-use vaultaire_storage::backend::Backend;
-use vaultaire_storage::backoff::Backoff;
+use vaultaire_storage::config::DiskConfig;
 use vaultaire_storage::registry::Registry;
 
-use crate::backup::changes::StoredObject;
+use self::destination::{Destination, Report, Urgency};
+use self::mirror_disk::Devices;
+use self::plan::Plan;
 use crate::backup::create::BackupSource;
-use crate::backup::keeper::changes::LoggedChanges;
-use crate::backup::stored;
 
-pub const PAUSE: Duration = Duration::from_secs(10);
+pub const PAUSE: Duration = Duration::from_secs(5);
 
-/// How long to wait after the first failure. The wait doubles with each further one.
-const BACKOFF: Backoff = Backoff::new(Duration::from_secs(20), Duration::from_secs(20 * 256));
+/// How long a step waits for its destinations. Slower ones continue in the background.
+const STEP_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// How long a backend is left alone after so many failures in a row.
-fn pause_after(failures: u32) -> Duration {
-    BACKOFF.nth(failures.saturating_sub(1))
+/// How long a start waits for the first backup, which the log mirror needs.
+const START_WAIT_MAX: Duration = Duration::from_secs(30);
+
+const CONCURRENT_SCANS_MAX: usize = 2;
+
+/// The parts of a node that backups need.
+#[derive(Debug)]
+pub struct KeeperContext {
+    pub is_enabled: bool,
+    pub settings: Option<BackupSettings>,
+    pub node: NodeId,
+    pub data_dir: PathBuf,
+    /// The disks of this node, by the names of their backends.
+    pub disks: BTreeMap<String, DiskConfig>,
+    pub source: BackupSource,
+    pub registry: Arc<Registry>,
+    pub targets: Arc<BackendSelector>,
+    pub proposer: Proposer,
+    pub support: CommandLevelCheck,
+    pub metrics: Arc<Metrics>,
 }
 
 #[derive(Debug)]
 pub struct BackupKeeper {
-    pub settings: BackupSettings,
-    pub source: BackupSource,
-    pub registry: Arc<Registry>,
-    pub proposer: Proposer,
-    pub support: CommandLevelCheck,
-    pub metrics: Arc<Metrics>,
-    /// When the last backup on each backend was taken, as far as this leader has looked.
-    pub newest: BTreeMap<String, TimeMs>,
-    /// How often in a row each backend has failed, and when it may be tried again.
-    pub failures: BTreeMap<String, (u32, TimeMs)>,
-    /// Which changes each backend has.
-    pub logged: BTreeMap<String, LoggedChanges>,
+    ctx: KeeperContext,
+    devices: AsyncMutex<Devices>,
+    running: Mutex<BTreeMap<String, RunningDestination>>,
+    scans: Arc<Semaphore>,
+    needs_mirror: AtomicBool,
+}
+
+#[derive(Debug)]
+struct RunningDestination {
+    plan: Plan,
+    since: TimeMs,
+    /// Locked by its task.
+    destination: Arc<AsyncMutex<Destination>>,
+    report: Arc<Mutex<Report>>,
+    task: Option<AbortOnDropHandle<()>>,
+}
+
+impl KeeperContext {
+    fn leads(&self) -> bool {
+        self.source.groups.replicas().first().is_some_and(|control| control.leads())
+    }
 }
 
 impl BackupKeeper {
-    /// Stores what is due. Stores are asked only at first and after each backup: they charge for it.
-    pub async fn step(&mut self) {
-        if !self.source.groups.replicas().first().is_some_and(|control| control.leads()) {
-            self.metrics.backups_left();
-            self.logged.clear();
-            return self.newest.clear();
+    pub fn new(ctx: KeeperContext) -> Self {
+        Self {
+            ctx,
+            devices: AsyncMutex::default(),
+            running: Mutex::default(),
+            scans: Arc::new(Semaphore::new(CONCURRENT_SCANS_MAX)),
+            needs_mirror: AtomicBool::new(false),
         }
+    }
 
-        let destinations = match self.destinations().await {
-            Ok(destinations) => destinations,
-            Err(error) => {
-                return tracing::warn!(%error, "backups are postponed: the backends are not known");
-            }
-        };
-        // A disk that has left its list must not look like one whose backups are overdue.
-        let mut tried = self.newest.keys().chain(self.failures.keys());
-        if tried.any(|name| !destinations.contains(name)) {
-            self.metrics.backups_left();
-            self.newest.clear();
-            self.failures.clear();
-        }
-        self.metrics.backups_due(destinations.iter().map(String::as_str), self.settings.every);
-
-        if let Err(error) = self.keep_bytes().await {
-            tracing::warn!(%error, "backups are postponed: the data that they refer to could be deleted");
+    /// Attaches the log mirror before a sole voter serves.
+    pub async fn start(&self) {
+        if !self.ctx.source.groups.replicas().first().is_some_and(|control| control.is_sole_voter())
+        {
             return;
         }
-        for name in destinations {
-            if self.waits(&name) {
-                continue;
-            }
-            match self.store_due(&name).await {
-                Ok(()) => drop(self.failures.remove(&name)),
-                Err(error) => {
-                    let pause = self.note_failure(&name);
-                    tracing::warn!(backend = name, %error, ?pause, "a backup failed; will retry");
-                }
-            }
+
+        // After an upgrade, default backups wait for the new command level.
+        self.ctx.support.step().await;
+
+        // A disk that fails is replaced in the second round.
+        for _ in 0..2 {
+            self.begin(Urgency::WhenDue).await;
+            self.wait_for(|plan| plan.has_mirror, START_WAIT_MAX / 2).await;
         }
     }
 
-    /// The names of the backends that get backups. A tier with a list stands for each of its disks that
-    /// is open on this node, so that backups outlast any one of them.
-    async fn destinations(&self) -> Result<Vec<String>, Error> {
-        let rows = queries::backends(self.proposer.catalog(), Consistency::Stale).await?;
-        let is_here =
-            |row: &&BackendRow| self.registry.get(row.id).is_ok_and(|open| !open.is_relayed());
+    pub async fn step(&self) {
+        self.begin(Urgency::WhenDue).await;
+        self.wait_for(|_| true, STEP_WAIT_MAX).await;
+        self.publish_metrics().await;
+    }
 
-        let mut names = Vec::new();
-        for tier in &self.settings.to {
-            let own = rows.iter().filter(is_here).filter(|row| row.tier() == tier);
-            let own: Vec<String> = own.map(|row| row.name.clone()).collect();
-            names.extend(if own.is_empty() { vec![tier.clone()] } else { own });
+    /// Stores the latest changes on all destinations that respond in time.
+    pub async fn flush(&self) {
+        self.wait_for(|_| true, STEP_WAIT_MAX / 2).await;
+        self.begin(Urgency::Now).await;
+        self.wait_for(|_| true, STEP_WAIT_MAX).await;
+    }
+
+    /// Cancels the backups in progress. The mirror stays attached until the journal closes.
+    pub fn stop(&self) {
+        self.running.lock().clear();
+    }
+
+    /// Starts a task for each destination that has none.
+    async fn begin(&self, urgency: Urgency) {
+        if !self.ctx.is_enabled {
+            return;
         }
-        Ok(names)
-    }
-
-    fn waits(&self, name: &str) -> bool {
-        let again = self.failures.get(name).map(|(_, again)| *again);
-        again.is_some_and(|again| self.source.clock.now() < again)
-    }
-
-    /// Returns when to try again. A whole backup may have been sent in vain, and paid for.
-    fn note_failure(&mut self, name: &str) -> Duration {
-        let count = self.failures.get(name).map_or(0, |(count, _)| *count).saturating_add(1);
-        let pause = pause_after(count).min(self.settings.every);
-        let again = self.source.clock.now().plus_ms(millis(pause));
-        self.failures.insert(name.to_owned(), (count, again));
-        pause
-    }
-
-    /// Makes all nodes keep what a backup may refer to.
-    async fn keep_bytes(&self) -> Result<(), Error> {
-        let status = queries::cluster_status(self.proposer.catalog(), Consistency::Stale).await?;
-        let kept_ms = self.settings.kept_ms;
-        if status.kept_for_backups_ms == kept_ms {
-            return Ok(());
-        }
-        let keep = Operation::KeepForBackups { kept_ms };
-        self.support.ensure(&keep).await?;
-        self.proposer.commit_accepted("backups", GroupId::CONTROL, keep).await?;
-        Ok(())
-    }
-
-    /// Stores changes first: the backup then begins where they do, or later.
-    async fn store_due(&mut self, name: &str) -> Result<(), Error> {
-        let all = self.registry.all();
-        let Some(backend) = all.into_iter().find(|backend| backend.name() == name) else {
-            return Err(Error::Unmet("it is not open on this node".to_owned()));
+        let plans = match self.plans().await {
+            Ok(plans) => plans,
+            Err(error) => return tracing::warn!(%error, "backups are postponed"),
         };
-        self.store_changes(&backend).await?;
-        self.store_backup(&backend).await
+
+        let mut running = self.running.lock();
+        running.retain(|name, _| plans.contains_key(name));
+
+        for (name, plan) in plans {
+            let span = tracing::warn_span!("backup", backend = name);
+            let entry = running.entry(name).or_insert_with(|| self.new_destination(&plan));
+            entry.plan = plan.clone();
+
+            if let Ok(mut destination) = Arc::clone(&entry.destination).try_lock_owned() {
+                let run = async move { destination.run(&plan, urgency).await };
+                entry.task = Some(AbortOnDropHandle::new(tokio::spawn(run.instrument(span))));
+            }
+        }
     }
 
-    async fn store_backup(&mut self, backend: &Arc<dyn Backend>) -> Result<(), Error> {
-        let (name, cluster) = (backend.name(), self.source.cluster.cluster);
-        if !self.newest.contains_key(name) {
-            let newest = stored::stored(backend, cluster).await?.last().map(|one| one.taken_at);
-            self.note(name, newest.unwrap_or_default());
+    fn new_destination(&self, plan: &Plan) -> RunningDestination {
+        let report = Arc::default();
+        let destination =
+            Destination::new(self.ctx.source.clone(), Arc::clone(&self.scans), Arc::clone(&report));
+        RunningDestination {
+            plan: plan.clone(),
+            since: self.ctx.source.clock.now(),
+            destination: Arc::new(destination.into()),
+            report,
+            task: None,
         }
-        let due = self.newest.get(name).copied().unwrap_or_default();
-        let within = self.logged.get(name).and_then(|logged| logged.backup_within);
-        let every = self.settings.every.min(within.unwrap_or(Duration::MAX));
-        if self.source.clock.now() < due.plus_ms(millis(every)) {
+    }
+
+    async fn plans(&self) -> Result<BTreeMap<String, Plan>, Error> {
+        let status =
+            queries::cluster_status(self.ctx.proposer.catalog(), Consistency::Stale).await?;
+        self.retain_data(status.kept_for_backups_ms).await?;
+        let mut plans = plan::all(&self.ctx, &status).await?;
+
+        let mut devices = self.devices.lock().await;
+        let chosen = mirror_disk::choose(&self.ctx, &mut devices, &plans, &self.reports()).await;
+        let had_mirror = self.needs_mirror.swap(chosen.is_some(), Ordering::Relaxed);
+
+        if let Some(plan) = chosen.and_then(|name| plans.get_mut(&name)) {
+            plan.has_mirror = true;
+        } else if (had_mirror || self.has_mirror())
+            && let Some(journal) = self.ctx.source.groups.open_journal()
+        {
+            blocking(&Executor::Threads, move || {
+                journal.detach_mirror();
+                Ok(())
+            })
+            .await?;
+        }
+        Ok(plans)
+    }
+
+    /// Makes all nodes keep the deleted data that a scheduled backup may refer to.
+    async fn retain_data(&self, current_ms: u64) -> Result<(), Error> {
+        let wanted_ms = self.ctx.settings.as_ref().map(|settings| settings.kept_ms);
+        let Some(kept_ms) = wanted_ms.filter(|wanted| *wanted != current_ms && self.ctx.leads())
+        else {
             return Ok(());
-        }
-        let passphrase = self.settings.passphrase.clone();
-        let taken_at = stored::store(&self.source, backend, passphrase).await?;
-        tracing::info!(backend = name, "a metadata backup was stored");
-        self.note(name, taken_at);
-        if let Some(logged) = self.logged.get_mut(name) {
-            logged.backup_within = None;
-        }
-        self.delete_old(backend).await
+        };
+
+        let keep = Operation::KeepForBackups { kept_ms };
+        self.ctx.support.ensure(&keep).await?;
+        self.ctx.proposer.commit_accepted("backups", GroupId::CONTROL, keep).await.map(drop)
     }
 
-    fn note(&mut self, name: &str, taken_at: TimeMs) {
-        self.metrics.backup_stored(name, taken_at);
-        self.newest.insert(name.to_owned(), taken_at);
+    async fn wait_for(&self, is_meant: fn(&Plan) -> bool, wait_max: Duration) {
+        let meant =
+            |one: &RunningDestination| is_meant(&one.plan).then(|| Arc::clone(&one.destination));
+        let destinations = Vec::from_iter(self.running.lock().values().filter_map(meant));
+
+        let all_idle = async {
+            for destination in destinations {
+                drop(destination.lock().await);
+            }
+        };
+        _ = timeout(wait_max, all_idle).await;
     }
 
-    /// Deletes backups that refer to bytes which may be gone. The newest one always stays.
-    async fn delete_old(&self, backend: &Arc<dyn Backend>) -> Result<(), Error> {
-        let stored = stored::stored(backend, self.source.cluster.cluster).await?;
-        let now = self.source.clock.now();
-        let Some((_, former)) = stored.split_last() else { return Ok(()) };
-        let is_old = |backup: &&StoredObject| backup.taken_at.plus_ms(self.settings.kept_ms) < now;
-        let old: Vec<&StoredObject> = former.iter().filter(is_old).collect();
-        if !old.is_empty() {
-            backend.identify().await?;
-        }
-        for backup in old {
-            backend.delete(&backup.key).await?;
-        }
-        // The last backup but one can still be followed by all changes, should the last be damaged.
-        let needed_since = former.last().map_or(TimeMs(0), |backup| backup.taken_at);
-        self.delete_changes(backend, needed_since).await
+    fn reports(&self) -> BTreeMap<String, Report> {
+        self.running
+            .lock()
+            .iter()
+            .map(|(name, one)| (name.clone(), one.report.lock().clone()))
+            .collect()
+    }
+
+    fn has_mirror(&self) -> bool {
+        self.reports().values().any(|report| report.mirror.is_attached())
     }
 }

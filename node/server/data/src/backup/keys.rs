@@ -1,5 +1,7 @@
-//! The keys in a backup, sealed with a passphrase: whoever reads a backup without it learns the names
-//! of objects, and no secret.
+//! The keys in a backup. They are encrypted with the recovery secret, which is the content of
+//! `secrets.key`, and also with the passphrase if there is one.
+
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
@@ -20,12 +22,26 @@ pub struct ClusterKeys {
 }
 
 impl ClusterKeys {
-    pub fn of(sealer: &Sealer, authority: Option<&Authority>) -> Result<Self, Error> {
+    pub fn of(sealer: &Sealer, authority: Option<&Authority>) -> Self {
         let authority = authority.map(|authority| {
             let (certificate, key) = authority.pem();
             (certificate.to_owned(), key.to_owned())
         });
-        Ok(Self { secrets_key: sealer.text()?.expose().to_owned(), authority })
+        Self { secrets_key: sealer.text().expose().to_owned(), authority }
+    }
+
+    pub fn sealer(&self) -> Result<Sealer, Error> {
+        Sealer::of_text(Path::new("the key in the backup"), &self.secrets_key)
+    }
+
+    pub fn seal_with_secret(&self, sealer: &Sealer) -> Result<String, Error> {
+        let plain = serde_json::to_vec(self).map_err(|error| Error::engine("a backup", error))?;
+        Ok(hex::encode(sealer.encrypt(SUBJECT, &plain)))
+    }
+
+    pub fn open_with_secret(sealed: &str, secret: &Secret) -> Option<Self> {
+        let sealer = Sealer::of_text(Path::new(""), secret.expose()).ok()?;
+        serde_json::from_slice(&sealer.decrypt(SUBJECT, &hex::decode(sealed).ok()?)?).ok()
     }
 
     pub fn authority(&self) -> Result<Option<Authority>, Error> {

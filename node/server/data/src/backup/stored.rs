@@ -7,7 +7,6 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use vaultaire_cluster::catalog::bulk::BulkReader;
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::prices::Book;
@@ -15,13 +14,14 @@ use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{BackendKey, ClusterId, Consistency, TimeMs};
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names;
-use vaultaire_storage::backend::{Backend, BlobAttributes};
-use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::backend::{Backend, BlobAttributes, collect};
+use vaultaire_storage::error::{Class, Error as StorageError};
 use vaultaire_storage::registry::Registry;
 
 use crate::backup::BackupContext;
 use crate::backup::changes::{self, StoredObject};
-use crate::backup::create::BackupSource;
+use crate::backup::create::{BackupOptions, BackupSource};
+use crate::backup::file::{HEADER_BYTES_MAX, Header};
 
 /// How many pieces of a backup wait for a slow backend.
 const PIECES_MAX: usize = 8;
@@ -38,13 +38,31 @@ pub async fn stored(
     changes::list(backend, &prefix(cluster)).await
 }
 
+/// The first line of a stored backup. `None`: it is corrupt or gone.
+pub async fn header(
+    backend: &Arc<dyn Backend>,
+    backup: &StoredObject,
+) -> Result<Option<Header>, Error> {
+    let range = 0..HEADER_BYTES_MAX.min(backup.size_bytes);
+    if range.is_empty() {
+        return Ok(None);
+    }
+
+    let read = async { collect(backend.get(&backup.key, Some(range)).await?.stream).await };
+    match read.await {
+        Ok(bytes) => Ok(Header::parse(&bytes)),
+        Err(error) if matches!(error.class(), Class::Corrupt | Class::Missing) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
 /// Stores a new backup on one backend.
 pub async fn store(
     source: &BackupSource,
     backend: &Arc<dyn Backend>,
-    passphrase: Secret,
-) -> Result<TimeMs, Error> {
-    let taken_at = source.clock.now();
+    options: BackupOptions,
+    taken_at: TimeMs,
+) -> Result<StoredObject, Error> {
     let key = BackendKey::parse(&format!("{}{}", prefix(source.cluster.cluster), taken_at.0))
         .map_err(|invalid| Error::engine("a backup", invalid))?;
     let (pieces, received) = mpsc::channel(PIECES_MAX);
@@ -52,7 +70,7 @@ pub async fn store(
         piece.map_err(|error| StorageError::Body { source: error.into() })
     });
     let written = async {
-        let written = source.write(passphrase, &pieces).await;
+        let written = source.write(options, &pieces).await;
         if let Err(error) = written {
             // So that the backend keeps nothing of it.
             let _ = pieces.send(Err(error)).await;
@@ -62,8 +80,7 @@ pub async fn store(
     let attributes = BlobAttributes::default();
     let stored = backend.put(&key, &attributes, None, Box::pin(body));
     let (stored, ()) = tokio::join!(stored, written);
-    stored?;
-    Ok(taken_at)
+    Ok(StoredObject { size_bytes: stored?.size_bytes, key, taken_at })
 }
 
 /// Moves all backups from one tier to another, with the changes since, and returns the number of backups.
@@ -151,6 +168,7 @@ pub async fn list(
         backups,
         kept_ms: status.kept_for_backups_ms,
         kept_nano_usd: Some(0),
+        destinations: ctx.keeper.destinations(),
         ..admin::ListBackupsResponse::default()
     };
     match status.kept_for_backups_ms {

@@ -1,14 +1,18 @@
 //! What rows say of the cluster that a node is to go on without, and what must be true before it does.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::authority::Authority;
 use vaultaire_cluster::peer::calls::{HeldLog, Peers as _};
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::peer::seeds;
 use vaultaire_cluster::tables::Store;
+use vaultaire_cluster::tables::table::Table;
 use vaultaire_proto::row::{BackendRow, ClusterRow, NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::state::{self, backend, dedupe, member};
 use vaultaire_proto::tables::Reader;
@@ -35,10 +39,22 @@ pub struct FormerCluster {
 impl FormerCluster {
     /// Reads the rows of all groups. `None` if there are none.
     pub fn read(store: &Store) -> Result<Option<Self>, Error> {
-        let control = store.table(GroupId::CONTROL)?.view();
-        let Some(mut former) = Self::of_control(&control) else { return Ok(None) };
-        for shard in (1..=former.cluster.shards).map(GroupId) {
-            let view = store.table(shard)?.view();
+        let control = store.table(GroupId::CONTROL)?;
+        let shards = state::cluster(&control.view()).map_or(0, |cluster| cluster.shards);
+
+        let mut tables = vec![control];
+        for shard in (1..=shards).map(GroupId) {
+            tables.push(store.table(shard)?);
+        }
+        Self::of_tables(&tables)
+    }
+
+    /// Like `read`, for open tables, the control group first.
+    pub fn of_tables(tables: &[Arc<Table>]) -> Result<Option<Self>, Error> {
+        let Some(mut former) = Self::of_control(&tables[0].view()) else { return Ok(None) };
+        for table in &tables[1..] {
+            let shard = table.group();
+            let view = table.view();
             if state::cluster(&view).is_none() {
                 return Err(Error::Found(format!(
                     "this node has received no data of group {shard} yet, so it cannot be used \
@@ -75,7 +91,7 @@ impl FormerCluster {
         asked: &[&NodeRow],
         settings: &Settings,
     ) -> Result<(), Error> {
-        let Some(authority) = authority else { return Ok(()) };
+        let Some(authority) = authority else { return ensure_ports_closed(asked).await };
         let id = self.cluster.cluster;
         let pool = PeerPool::new(id, node, Some(authority.credentials(id, node)?));
         pool.learn_generation(self.cluster.generation);
@@ -155,4 +171,19 @@ impl FormerCluster {
             expect: ExpectedIdentity::Ours,
         })
     }
+}
+
+/// Without the cluster's authority, a node cannot be asked. An open peer port must then count as a running node.
+async fn ensure_ports_closed(asked: &[&NodeRow]) -> Result<(), Error> {
+    for row in asked.iter().filter(|row| !row.address.is_empty()) {
+        if let Ok(Ok(_)) = timeout(ANSWER_MAX, TcpStream::connect(&row.address)).await {
+            return Err(Error::Unmet(format!(
+                "still running: node {} ({}) at {}. If the cluster has a quorum, it needs no restore: remove \
+                 this node there with --keep-disks, and join it again. The secrets.key of that node is the \
+                 recovery secret",
+                row.id, row.name, row.address
+            )));
+        }
+    }
+    Ok(())
 }

@@ -1,26 +1,39 @@
-//! `vaultaire cluster restore`: a new node goes on with the rows of a backup.
+//! `vaultaire cluster restore`: a node continues the cluster alone, from the best metadata that it can find.
+//!
+//! The new tables are built and checked beside the data directory's files, so a refusal changes nothing.
+
+mod completeness;
+mod secret;
 
 use std::path::{Path, PathBuf};
 
+use futures::future::LocalBoxFuture;
 use tempfile::NamedTempFile;
 use vaultaire_cluster::data_dir::identity::DataDir;
+use vaultaire_cluster::data_dir::replaced;
 use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
 use vaultaire_cluster::data_dir::succession::Succession;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::peer::authority::Authority;
-use vaultaire_cluster::raft::startup::{Origin, cluster_id};
+use vaultaire_cluster::journal::{self, handle::Journal};
 use vaultaire_cluster::runtime::executor::Executor;
-use vaultaire_cluster::tables::Store;
-use vaultaire_cluster::tables::meta::Meta;
-use vaultaire_cluster::tables::stream::Rows;
+use vaultaire_cluster::tables::inspection;
 use vaultaire_proto::row::{NodePhase, NodeRole, NodeRow};
-use vaultaire_proto::{NodeId, TimeMs};
+use vaultaire_proto::state::{cluster_status, key_ring, remote};
+use vaultaire_proto::{ClusterId, NodeId, TimeMs};
 use vaultaire_runtime::config::settings::{NamedBackend, Settings};
 
 use crate::backup::file::BackupFile;
+use crate::backup::history;
+use crate::backup::keys::ClusterKeys;
 use crate::recovery::former_cluster::FormerCluster;
-use crate::recovery::replay::replay;
+use crate::recovery::rebuild::{Base, NewTables};
+use crate::recovery::replay::{self, Outcome, Scope};
+use crate::recovery::sources::{self, Sources};
 use crate::recovery::survey::{self, BackendSurvey};
+
+/// The entries of a used data directory that a restore replaces.
+const REPLACED: [&str; 7] =
+    ["journal", "tables", "snapshots", "peer", "initialised", "joining", "identity.json"];
 
 /// Stands for stdin in place of a file.
 pub const STDIN: &str = "-";
@@ -33,43 +46,67 @@ pub struct Restored {
     pub taken_at: TimeMs,
     /// When the rows changed last. Later changes are lost.
     pub changed: TimeMs,
-    /// How many entries of the log the cluster had stored since the backup.
-    pub replayed: u64,
+    pub replay: Outcome,
+    /// The reasons for which the operator has accepted an incomplete restore.
+    pub doubts: Vec<String>,
+    pub has_new_keys: bool,
+    pub has_remotes: bool,
+    pub other_nodes: usize,
     pub backends: Vec<BackendSurvey>,
 }
 
 /// What an operator says.
 #[derive(Clone, Debug)]
 pub struct RestoreRequest {
-    pub backup: PathBuf,
-    pub passphrase: Secret,
+    /// `None`: the best metadata on the backends and in the data directory.
+    pub backup: Option<PathBuf>,
+    /// The recovery secret, or the passphrase of the backup.
+    pub secret: Option<Secret>,
+    pub accepts_lost_secret: bool,
+    pub accepts_incomplete: bool,
+    pub skips_incrementals: bool,
     /// Which node of the backup this one is, if its configuration has another name.
     pub name: Option<String>,
     /// The shared stores that the former cluster loses.
     pub taken_over: Vec<String>,
 }
 
-/// Makes an unused data directory that of a node with the rows of a backup. After a failed attempt, it
-/// is unused again.
-pub async fn restore(settings: &Settings, request: &RestoreRequest) -> Result<Restored, Error> {
-    let data_dir = DataDir::lock(&settings.data_dir)?;
-    data_dir.ensure_unused()?;
-    let received = match request.backup.as_path() {
-        path if path == Path::new(STDIN) => Some(receive(data_dir.path()).await?),
-        _ => None,
-    };
-    let backup = received.as_ref().map_or(request.backup.as_path(), NamedTempFile::path);
-    let restored = go_on(&data_dir, settings, request, backup).await;
-    if restored.is_err()
-        && matches!(data_dir.identity(), Ok(None))
-        && let Err(error) = data_dir.discard_founding()
-    {
-        tracing::warn!(%error, "the partial restore could not be removed; the next attempt removes it");
-    }
-    restored
+/// Makes the data directory that of the restored node. Boxed, so that it is compiled in this crate.
+pub fn restore<'run>(
+    settings: &'run Settings,
+    request: &'run RestoreRequest,
+) -> LocalBoxFuture<'run, Result<Restored, Error>> {
+    Box::pin(async move {
+        let data_dir = DataDir::lock(&settings.data_dir)?;
+        if request.backup.is_some() {
+            ensure_unused(&data_dir)?;
+        }
+
+        let is_piped = request.backup.as_deref() == Some(Path::new(STDIN));
+        let received = if is_piped { Some(receive(data_dir.path()).await?) } else { None };
+        let file = received.as_ref().map(NamedTempFile::path).or(request.backup.as_deref());
+
+        let found = Metadata::find(&data_dir, settings, request, file).await?;
+        found.restore(&data_dir, settings, request).await
+    })
 }
 
-/// A backup is read twice, so one that comes as a stream is written beside the rows first.
+/// A chosen file may be older than the metadata that it would replace.
+fn ensure_unused(data_dir: &DataDir) -> Result<(), Error> {
+    data_dir.ensure_unused()?;
+
+    let path = data_dir.path();
+    if !data_dir.is_founding() && (path.join("journal").exists() || path.join("tables").exists()) {
+        return Err(Error::Unmet(format!(
+            "{} has the journal and tables of a node without their identity.json: run the command \
+             without a backup file, or choose an empty directory",
+            path.display()
+        )));
+    }
+    Ok(())
+}
+
+/// A backup is opened twice, so one that comes as a stream is written beside the rows first.
 async fn receive(data_dir: &Path) -> Result<NamedTempFile, Error> {
     let folder = data_dir.to_owned();
     let received = Executor::Threads.run_aside(move || {
@@ -81,84 +118,255 @@ async fn receive(data_dir: &Path) -> Result<NamedTempFile, Error> {
     received.await.map_err(|error| Error::engine("receiving the backup", error))?.map_err(fail)
 }
 
-async fn go_on(
-    data_dir: &DataDir,
-    settings: &Settings,
-    request: &RestoreRequest,
-    backup: &Path,
-) -> Result<Restored, Error> {
-    let file = BackupFile::open(backup)?;
-    let (cluster, header) = (file.cluster()?, file.header.clone());
-    let keys = header.keys.open(&request.passphrase)?;
-    check(file).await?;
-    data_dir.begin_founding()?;
-    if !data_dir.is_founding() {
-        return Err(Error::Unmet(format!(
-            "{} has the journal and tables of a node without their identity.json: restore that \
-             file, or choose an empty directory",
-            data_dir.path().display()
-        )));
-    }
-    cluster_id(data_dir.path(), &Origin::Joined { cluster, fresh: true })?;
-    let store = install(backup.to_owned(), data_dir.path().join("tables")).await?;
-    let authority = keys.authority()?;
-    let succession = plan(&store, authority.as_ref(), settings, request).await;
-    close(store).await?;
-    let Plan { node, generation, changed, replayed, backends } = succession?;
-    if let Some(authority) = &authority {
-        authority.save(data_dir.path())?;
-    }
-    Sealer::save(&settings.secrets_path(), &Secret::new(keys.secrets_key))?;
-    data_dir.plan_succession(Succession::of_backup(generation))?;
-    // Written last, as it says that everything else is there. A cluster that had no peers makes its
-    // authority when it gets some.
-    data_dir.finish_restore(cluster, node, authority.is_some() && settings.peer.is_some())?;
-    let taken_at = TimeMs(header.taken_at_ms);
-    Ok(Restored { node, generation, taken_at, changed, replayed, backends })
+/// The newest state of the cluster that could be found.
+struct Metadata {
+    new: NewTables,
+    /// `None`: they are lost.
+    keys: Option<ClusterKeys>,
+    sources: Sources,
+    outcome: Outcome,
+    scope: Scope,
 }
 
-/// How a cluster goes on from restored rows.
-struct Plan {
-    node: NodeId,
-    generation: u32,
-    changed: TimeMs,
-    replayed: u64,
-    backends: Vec<BackendSurvey>,
-}
+impl Metadata {
+    async fn find(
+        data_dir: &DataDir,
+        settings: &Settings,
+        request: &RestoreRequest,
+        file: Option<&Path>,
+    ) -> Result<Self, Error> {
+        let chosen = file.map(BackupFile::open).transpose()?;
+        let cluster = match &chosen {
+            Some(chosen) => chosen.cluster()?,
+            None => sources::cluster_of(settings).await?,
+        };
+        let sources = Sources::find(&settings.backends, cluster).await;
 
-/// Decides which node goes on, and in which generation, if it may. Then brings the rows up to date, and
-/// says what the backends have.
-async fn plan(
-    store: &Store,
-    authority: Option<&Authority>,
-    settings: &Settings,
-    request: &RestoreRequest,
-) -> Result<Plan, Error> {
-    let read = || {
-        FormerCluster::read(store)?.ok_or_else(|| {
+        let (bases, scope) = match file {
+            Some(path) if request.skips_incrementals => (vec![Base::File(path)], Scope::Nothing),
+            Some(path) => (vec![Base::File(path)], Scope::Chosen),
+            None => (ranked_bases(data_dir, cluster, &sources)?, Scope::All),
+        };
+        let headers = match &chosen {
+            Some(chosen) => vec![&chosen.header],
+            None => {
+                sources.backups().into_iter().filter_map(|backup| backup.header.as_ref()).collect()
+            }
+        };
+
+        let keys = match secret::find_keys(&headers, request.secret.as_ref(), settings) {
+            Err(_) if request.accepts_lost_secret => None,
+            found => Some(found?),
+        };
+        let sealer = keys.as_ref().map(ClusterKeys::sealer).transpose()?;
+
+        let new = first_usable(&settings.data_dir, bases, sealer.as_ref()).await?;
+        if let Some(sealer) = &sealer {
+            sealer.ensure_opens(&key_ring::all(&new.tables[0].view()))?;
+        }
+        let outcome = new.replay(&sources, sealer.as_ref(), scope).await?;
+        Ok(Self { new, keys, sources, outcome, scope })
+    }
+
+    async fn restore(
+        mut self,
+        data_dir: &DataDir,
+        settings: &Settings,
+        request: &RestoreRequest,
+    ) -> Result<Restored, Error> {
+        let node = self.node(settings, request)?;
+        if self.new.header.is_none() {
+            self.replay_own_journal(data_dir.path(), node).await?;
+        }
+
+        let former = self.former()?;
+        ensure_meant(&former, settings, &request.taken_over)?;
+        self.ensure_stopped(&former, node, settings).await?;
+
+        let doubts = completeness::doubts(
+            &self.new.tables[0].view(),
+            &self.sources,
+            &self.outcome,
+            self.scope,
+        );
+        if !doubts.is_empty() && !request.accepts_incomplete {
+            return Err(completeness::refusal(&self.outcome, &doubts));
+        }
+
+        // An earlier recovery that was never reconciled may have lost changes.
+        let was_reconciled =
+            cluster_status::get(&self.new.tables[0].view()).unknown_since.is_none();
+
+        // The backends are opened again below.
+        self.sources = Sources::default();
+        let restored = Restored {
+            node,
+            generation: former.next_generation(settings, node).await?,
+            taken_at: self
+                .new
+                .header
+                .as_ref()
+                .map_or(former.changed, |header| TimeMs(header.taken_at_ms)),
+            changed: former.changed,
+            replay: Outcome {
+                is_lossless: self.outcome.is_lossless && doubts.is_empty() && was_reconciled,
+                ..self.outcome.clone()
+            },
+            doubts,
+            has_new_keys: self.keys.is_none(),
+            has_remotes: !remote::all(&self.new.tables[0].view()).is_empty(),
+            other_nodes: former.others(node).len(),
+            backends: survey::of(&self.new.tables, &former, settings, node).await?,
+        };
+
+        self.commit(data_dir, settings, former.cluster.cluster, &restored).await?;
+        Ok(restored)
+    }
+
+    fn former(&self) -> Result<FormerCluster, Error> {
+        let empty = || {
             Error::Found(
                 "the backup has no metadata of the control group; use another backup".to_owned(),
             )
-        })
-    };
-    let former = read()?;
-    ensure_meant(&former, settings, &request.taken_over)?;
-    let node = chosen(&former.nodes, settings, request.name.as_deref())?;
-    let members: Vec<&NodeRow> = former.others(NodeId(0));
-    let silent = former.ensure_silent(authority, node, &members, settings).await;
-    silent.map_err(|error| {
-        Error::Unmet(format!(
-            "{error}. To test a backup while its cluster runs, restore it on a machine that cannot reach these nodes"
-        ))
-    })?;
-    let generation = former.next_generation(settings, node).await?;
-    let replayed = replay(store, &former, settings, node).await?;
-    let former = read()?;
+        };
+        FormerCluster::of_tables(&self.new.tables)?.ok_or_else(empty)
+    }
 
-    // The replayed changes may have added a store.
-    ensure_meant(&former, settings, &request.taken_over)?;
-    let (changed, backends) = (former.changed, survey::of(store, &former, settings, node).await?);
-    Ok(Plan { node, generation, changed, replayed, backends })
+    /// A reinstalled machine may have another name, but its disks still say which node it was.
+    fn node(&self, settings: &Settings, request: &RestoreRequest) -> Result<NodeId, Error> {
+        let former = self.former()?;
+        let is_here = |id| self.sources.examined.iter().any(|source| source.backend.id() == id);
+        let owner = former.backends.iter().filter(|row| is_here(row.id)).find_map(|row| row.node);
+
+        let is_member = |id: &NodeId| former.others(NodeId(0)).iter().any(|row| row.id == *id);
+        match owner.filter(is_member) {
+            Some(owner) if request.name.is_none() => Ok(owner),
+            Some(_) | None => chosen(&former.nodes, settings, request.name.as_deref()),
+        }
+    }
+
+    /// After a power failure, the node's journal has entries that its tables lack.
+    async fn replay_own_journal(&mut self, data_dir: &Path, node: NodeId) -> Result<(), Error> {
+        let owner = journal::Identity { cluster: self.former()?.cluster.cluster.0, node: node.0 };
+        let Ok(journal) = Journal::inspect(&data_dir.join("journal"), owner) else { return Ok(()) };
+
+        let tables = &self.new.tables;
+        let ends = Vec::from_iter(
+            tables
+                .iter()
+                .map(|table| journal.state(table.group().0).last.unwrap_or_default().index),
+        );
+        while let Some(groups) = history::read_log(&journal, &history::of_tables(tables)?, &ends)?
+            && groups.iter().any(|group| !group.entries.is_empty())
+        {
+            for (table, group) in tables.iter().zip(groups) {
+                self.outcome.entries += replay::apply(table, group.entries).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn ensure_stopped(
+        &self,
+        former: &FormerCluster,
+        node: NodeId,
+        settings: &Settings,
+    ) -> Result<(), Error> {
+        let authority = self.keys.as_ref().map(ClusterKeys::authority).transpose()?.flatten();
+        let members = former.others(NodeId(0));
+
+        former.ensure_silent(authority.as_ref(), node, &members, settings).await.map_err(|error| {
+            Error::Unmet(format!(
+                "{error}. To test a backup while its cluster runs, restore it on a machine that cannot reach these nodes"
+            ))
+        })
+    }
+
+    async fn commit(
+        self,
+        data_dir: &DataDir,
+        settings: &Settings,
+        cluster: ClusterId,
+        restored: &Restored,
+    ) -> Result<(), Error> {
+        let is_repeatable = self.new.header.is_some();
+        let keys = match self.keys {
+            Some(keys) => keys,
+            None => secret::replace_keys(&self.new.tables[0]).await?,
+        };
+        let authority = keys.authority()?;
+        secret::save(&keys, &settings.secrets_path())?;
+
+        self.new.commit(cluster, || {
+            replaced::set_aside(data_dir.path(), &REPLACED)?;
+            data_dir.begin_founding()
+        })?;
+        if let Some(authority) = &authority {
+            authority.save(data_dir.path())?;
+        }
+        if is_repeatable {
+            data_dir.note_restored()?;
+        }
+        data_dir.plan_succession(Succession::of_backup(restored.generation))?;
+
+        // Written last, as it says that everything else is there. A cluster that had no peers makes its
+        // authority when it gets some.
+        data_dir.finish_restore(
+            cluster,
+            restored.node,
+            authority.is_some() && settings.peer.is_some(),
+        )
+    }
+}
+
+/// The full backups and the node's own tables, the newest first.
+fn ranked_bases<'found>(
+    data_dir: &DataDir,
+    cluster: ClusterId,
+    sources: &'found Sources,
+) -> Result<Vec<Base<'found>>, Error> {
+    let backups = sources.backups();
+    let mut bases = Vec::from_iter(backups.iter().copied().map(Base::Stored));
+
+    let groups = inspection::inspect(&data_dir.path().join("tables"))?.unwrap_or_default();
+    let rows: Option<Vec<_>> = groups
+        .iter()
+        .map(|group| group.cluster.as_ref().filter(|row| row.cluster == cluster))
+        .collect();
+    if let Some(row) = rows.as_ref().and_then(|rows| rows.first()) {
+        let changed = groups.iter().map(|group| group.clock).max().unwrap_or_default();
+        let headers = backups.iter().filter_map(|backup| backup.header.as_ref());
+
+        // A repeated restore starts again from the backups, which may be more complete by now.
+        let generation = if data_dir.is_only_restored() { 0 } else { row.generation };
+        let newer = headers
+            .filter(|header| (header.generation, header.taken_at_ms) > (generation, changed.0));
+        bases.insert(newer.count(), Base::OwnTables);
+    }
+
+    if bases.is_empty() {
+        let failures: String = sources.failures.iter().map(|why| format!("\n  {why}")).collect();
+        return Err(Error::Unmet(format!(
+            "the configured backends have no backup of cluster {cluster}: add its other backends, or name a \
+             file from `vaultaire backup create`{failures}"
+        )));
+    }
+    Ok(bases)
+}
+
+async fn first_usable(
+    data_dir: &Path,
+    bases: Vec<Base<'_>>,
+    sealer: Option<&Sealer>,
+) -> Result<NewTables, Error> {
+    let mut first_error = None;
+    for base in bases {
+        match NewTables::create(data_dir, base, sealer).await {
+            Ok(new) => return Ok(new),
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
+    }
+    Err(first_error.unwrap_or_else(|| Error::Found("no backup was found".to_owned())))
 }
 
 /// A cluster that still runs where this machine does not reach it would end with its stores.
@@ -183,31 +391,6 @@ fn ensure_meant(
          original cluster if it still runs. To test a backup, leave these backends out of the \
          configuration; if the original cluster is lost, use --take-over {names}"
     )))
-}
-
-/// Reads the whole file once, so that a damaged one changes nothing.
-async fn check(mut file: BackupFile) -> Result<(), Error> {
-    let checked = Executor::Threads.run_aside(move || file.verify());
-    checked.await.map_err(|error| Error::engine("reading the backup", error))?
-}
-
-async fn install(backup: PathBuf, tables: PathBuf) -> Result<Store, Error> {
-    let installed = Executor::Threads.run_aside(move || {
-        let store = Store::open(&tables)?;
-        let mut file = BackupFile::open(&backup)?;
-        for group in file.header.groups() {
-            let (meta, rows) = Rows::open(file.next_group())?;
-            let meta = Meta { installed: meta.applied, ..meta };
-            store.table(group)?.install(&meta, rows)?;
-        }
-        Ok::<_, Error>(store)
-    });
-    installed.await.map_err(|error| Error::engine("restoring the metadata", error))?
-}
-
-async fn close(store: Store) -> Result<(), Error> {
-    let closed = Executor::Threads.run_aside(move || store.close()).await;
-    closed.map_err(|error| Error::engine("closing the tables", error))
 }
 
 /// The node of the backup that this one is: its disks belong to it. Another machine may be any.

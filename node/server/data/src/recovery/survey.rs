@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::tables::Store;
+use vaultaire_cluster::tables::table::Table;
 use vaultaire_cluster::tables::view::View;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BlobRow, BlobState};
 use vaultaire_proto::state::{key, rows};
-use vaultaire_proto::{BackendKey, BlobKey, GroupId, NodeId};
+use vaultaire_proto::{BackendKey, BlobKey, NodeId};
 use vaultaire_runtime::config::settings::Settings;
 use vaultaire_storage::backend::{Backend, LIST_PAGE_MAX};
 use vaultaire_storage::backends::identity::ANY_GENERATION;
@@ -38,13 +38,12 @@ pub struct BackendSurvey {
 
 /// Looks through every configured backend that the rows know.
 pub async fn of(
-    store: &Store,
+    tables: &[Arc<Table>],
     former: &FormerCluster,
     settings: &Settings,
     node: NodeId,
 ) -> Result<Vec<BackendSurvey>, Error> {
-    let shards = (1..=former.cluster.shards).map(|shard| Ok(store.table(GroupId(shard))?.view()));
-    let shards: Vec<View> = shards.collect::<Result<_, Error>>()?;
+    let shards: Vec<View> = tables[1..].iter().map(|table| table.view()).collect();
     let mut surveys = Vec::new();
     for named in &settings.backends {
         let Some(opening) = former.opening(named, node, ANY_GENERATION) else { continue };

@@ -11,8 +11,8 @@ use super::gc::{self, millis};
 use crate::config::settings::{BackupSettings, NamedBackend};
 use crate::passphrase::check_for_backup;
 
-const EVERY: Duration = Duration::from_secs(24 * 60 * 60);
-const CHANGES_EVERY: Duration = Duration::from_secs(5 * 60);
+pub const EVERY: Duration = Duration::from_secs(24 * 60 * 60);
+pub const CHANGES_EVERY: Duration = Duration::from_secs(5 * 60);
 const KEEP: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -22,18 +22,19 @@ pub struct BackupSection {
     /// not allowed. Required.
     #[serde(default)]
     pub to: Vec<String>,
-    /// File with the passphrase that encrypts the keys in a backup. At least 12 characters.
+    /// File with the passphrase that opens the backups, as the recovery secret does. At least 12 characters.
     /// Required.
     pub passphrase_file: Option<PathBuf>,
     /// Interval between full backups. Default: `"24h"`.
     #[serde(default, deserialize_with = "gc::duration")]
     pub every: Option<Duration>,
-    /// Interval between incremental backups; `"0s"` disables them. Default: `"5m"`.
+    /// Interval between incremental backups; `"0s"` disables them in clouds. Disks get one at least
+    /// every minute. Default: `"5m"`.
     #[serde(default, deserialize_with = "gc::duration")]
     pub changes_every: Option<Duration>,
     /// Retention period of backups, and of the data of deleted and overwritten objects. At least
     /// `every`; `"0s"` without `to`
-    /// [ends backups](../operations/backup-restore.md#schedule-backups). Default: `"7d"`.
+    /// [ends the schedule](../operations/backup-restore.md#schedule-backups). Default: `"7d"`.
     #[serde(default, deserialize_with = "gc::duration")]
     pub keep: Option<Duration>,
 }

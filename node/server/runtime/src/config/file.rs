@@ -80,7 +80,7 @@ pub struct Config {
     /// Communication between the nodes of a cluster. Default: a single node.
     pub peer: Option<PeerSection>,
     /// Scheduled [metadata backups](../operations/backup-restore.md). Use the same values on all
-    /// nodes. Default: no backups.
+    /// nodes. Default: only the default backups, which retain no deleted data.
     pub backup: Option<BackupSection>,
     /// Repair of missing and corrupt copies.
     #[serde(default)]
@@ -431,6 +431,7 @@ impl Config {
             access_log: self.access_log.settle()?,
             log_haste: None,
             taken_over: Vec::new(),
+            is_restoring: false,
             write_to: self.write_to,
             backends,
             backup,

@@ -95,6 +95,9 @@ pub struct Settings {
     pub log_haste: Option<TimeLapse>,
     /// The stores that `--take-over` names.
     pub taken_over: Vec<String>,
+    /// Whether the node runs only for the checks of a restore. It then writes no backups, so that a repeated
+    /// restore finds the same ones.
+    pub is_restoring: bool,
     /// Those that take new objects come first, in order of preference.
     pub backends: Vec<NamedBackend>,
     /// The configured names of backends for new objects. A gateway may name those of other nodes.

@@ -63,8 +63,18 @@ impl Salvage<'_> {
         let contents = found.contents();
         let state = self.read_state(key).await?;
         let Some(content) = self.select(&contents, &state) else { return Ok(None) };
+        if content.newest().written_ms < self.request.written_since_ms {
+            return Ok(None);
+        }
 
-        let (refusal, is_unrecovered) = match self.salvage(key, state, &found, content).await? {
+        let outcome = if self.request.unambiguous_only && contents.len() > 1 {
+            Outcome::Unrecovered(
+                "it has several contents, which can be versions or refused uploads".to_owned(),
+            )
+        } else {
+            self.salvage(key, state, &found, content).await?
+        };
+        let (refusal, is_unrecovered) = match outcome {
             Outcome::Salvaged => (String::new(), false),
             Outcome::Superseded(why) => (why, false),
             Outcome::Unrecovered(why) => (why, true),

@@ -1,0 +1,163 @@
+//! The second half of a restore: runs the node without clients, to relink, salvage and check its objects.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use serde::Serialize;
+use vaultaire_cluster::data_dir::identity::DataDir;
+use vaultaire_cluster::error::Error;
+use vaultaire_data::recovery::restored::Restored;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::config::settings::{Settings, Tls};
+use vaultaire_server::start::node::Node;
+
+use crate::catalog::reconcile::{self, Found};
+use crate::client::{Client, Target, refused};
+use crate::output::{Output, bare};
+
+/// Data is stored before its commit. An older unknown blob belongs to an upload that was never acknowledged.
+const COMMIT_DELAY_MAX_MS: u64 = 60 * 1000;
+
+const NOTES_MAX: usize = 20;
+
+#[derive(Debug, Default, Serialize)]
+pub struct ObjectReport {
+    pub relinked: u64,
+    pub salvaged: u64,
+    /// Objects whose newest content needs a decision.
+    pub not_salvaged: u64,
+    /// Copies that the metadata refers to.
+    pub missing: u64,
+    pub unreadable: u64,
+    pub unlisted_backends: u64,
+    /// Blobs that it does not refer to.
+    pub unknown: u64,
+    /// Those of them that may hold acknowledged objects.
+    pub unrecovered: u64,
+    /// What would have to be read from clouds to relink more.
+    pub unread_bytes: u64,
+    pub deletions_paused: bool,
+    /// The first reasons why something was not salvaged.
+    pub notes: Vec<String>,
+}
+
+pub async fn recover(
+    mut settings: Settings,
+    restored: &Restored,
+    args: reconcile::Args,
+) -> Result<ObjectReport, Error> {
+    let private = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+    settings.s3_addr = private;
+    settings.admin_addr = private;
+    settings.http_addr = private;
+    settings.tls = Tls::Off;
+    settings.is_restoring = true;
+
+    let target = Target::local(&settings.data_dir);
+    let node =
+        Node::start(DataDir::lock(&settings.data_dir)?, settings, vaultaire_console::start).await?;
+    let report = reconcile_and_salvage(&target, restored, args).await;
+    node.stop().await?;
+    report
+}
+
+async fn reconcile_and_salvage(
+    target: &Target,
+    restored: &Restored,
+    args: reconcile::Args,
+) -> Result<ObjectReport, Error> {
+    let client = target.connect().await?;
+    let mut found = Found::list(target, args, Output::Programs).await?;
+    let mut report = ObjectReport { relinked: found.again, ..ObjectReport::default() };
+
+    // After a lossless restore, no unknown blob belongs to an acknowledged object.
+    if found.unknown > 0 && !restored.replay.is_lossless {
+        let since_ms = restored.replay.complete_until.0.saturating_sub(COMMIT_DELAY_MAX_MS);
+        for bucket in buckets(&client).await? {
+            if let Err(error) = report.salvage(&client, &bucket, since_ms).await {
+                report.note(format!("s3://{}: {error}", bare(&bucket.name)));
+            }
+        }
+
+        found = Found::list(target, args, Output::Programs).await?;
+        report.unrecovered = found.unrecovered + found.unexamined;
+    }
+
+    report.missing = found.missing;
+    report.unreadable = found.unreadable;
+    report.unlisted_backends = found.unlisted;
+    report.unknown = found.unknown;
+    report.unread_bytes = found.unread_bytes;
+
+    let is_settled = report.is_complete()
+        && report.unknown == 0
+        && restored.doubts.is_empty()
+        && !restored.has_new_keys;
+    if is_settled {
+        client
+            .call(admin::LetUnknownGoRequest { unknown_max: Some(0), ..Default::default() })
+            .await?;
+    }
+    report.deletions_paused = !is_settled;
+    Ok(report)
+}
+
+impl ObjectReport {
+    pub fn is_complete(&self) -> bool {
+        [self.not_salvaged, self.missing, self.unreadable, self.unlisted_backends, self.unrecovered]
+            == [0; 5]
+    }
+
+    async fn salvage(
+        &mut self,
+        client: &Client,
+        bucket: &admin::Bucket,
+        since_ms: u64,
+    ) -> Result<(), Error> {
+        let request = admin::TakeBackRequest {
+            bucket: bucket.name.clone(),
+            // A label does not show whether its upload was acknowledged, so no choice is made here.
+            unambiguous_only: true,
+            written_since_ms: since_ms,
+            ..Default::default()
+        };
+
+        let mut objects = client.call(request).await?;
+        while let Some(object) = objects.message().await.map_err(refused)? {
+            self.salvaged += u64::from(object.refusal.is_empty());
+            if object.is_unrecovered {
+                self.not_salvaged += 1;
+                self.note(format!(
+                    "s3://{}/{}: {}",
+                    bare(&bucket.name),
+                    object.key.escape_debug(),
+                    object.refusal
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn note(&mut self, text: String) {
+        if self.notes.len() < NOTES_MAX {
+            self.notes.push(text);
+        }
+    }
+}
+
+/// The buckets whose objects the cluster stores itself.
+async fn buckets(client: &Client) -> Result<Vec<admin::Bucket>, Error> {
+    let mut buckets = Vec::new();
+    let mut page_token = String::new();
+
+    loop {
+        let page =
+            client.call(admin::ListBucketsRequest { page_token, ..Default::default() }).await?;
+        buckets.extend(
+            page.buckets.into_iter().filter(|bucket| bucket.is_owned || !bucket.is_adopted),
+        );
+        if page.next_page_token.is_empty() {
+            return Ok(buckets);
+        }
+        page_token = page.next_page_token;
+    }
+}

@@ -1,0 +1,157 @@
+//! Says what a restore has reached, and what the operator does next.
+
+use serde_json::{Value, json};
+use vaultaire_data::recovery::restored::Restored;
+
+use super::objects::ObjectReport;
+use crate::offline::StoppedNode;
+use crate::output::{bytes, table, time};
+
+pub fn to_json(restored: &Restored, objects: Option<&ObjectReport>) -> Value {
+    let backends = restored.backends.iter().map(|backend| {
+        json!({
+            "backend": backend.name,
+            "found": backend.found,
+            "missing": backend.missing,
+            "unknown": backend.unknown,
+            "problem": backend.problem,
+        })
+    });
+
+    json!({
+        "node": restored.node.0,
+        "generation": restored.generation,
+        "taken_at_ms": restored.taken_at.0,
+        "changed_at_ms": restored.changed.0,
+        "complete_until_ms": restored.replay.complete_until.0,
+        "is_lossless": restored.replay.is_lossless,
+        "replayed_entries": restored.replay.entries,
+        "accepted": restored.doubts,
+        "has_new_keys": restored.has_new_keys,
+        "backends": backends.collect::<Vec<_>>(),
+        "objects": objects,
+    })
+}
+
+pub fn to_text(restored: &Restored, objects: Option<&ObjectReport>, node: &StoppedNode) -> String {
+    let mut paragraphs = vec![metadata_text(restored)];
+    paragraphs.push(objects.map_or_else(|| survey_table(restored), objects_text));
+
+    let steps = next_steps(restored, objects, node);
+    let steps = (1..).zip(steps).map(|(number, step)| format!("\n  {number}. {step}"));
+    paragraphs.push(format!("Next:{}", String::from_iter(steps)));
+    paragraphs.join("\n\n")
+}
+
+fn metadata_text(restored: &Restored) -> String {
+    let node = restored.node;
+    let until = time(restored.replay.complete_until.0);
+    if restored.replay.is_lossless {
+        return format!(
+            "Restored node {node} from its log mirror. The last change is from {until}. No acknowledged change is \
+             lost, unless the node was already warning that it had no log mirror."
+        );
+    }
+
+    let newer = restored.replay.newer.map(|newer| {
+        format!(
+            " The backends have a newer backup, from {}. To use it instead, run this command without a \
+             backup file before you start the node.",
+            time(newer.0)
+        )
+    });
+    format!(
+        "Restored node {node} of the cluster as it was at {until}. Access keys, policies and locks are also \
+         as of that time, including any that were revoked later: review `vaultaire access-key list`.{}",
+        newer.unwrap_or_default()
+    )
+}
+
+fn survey_table(restored: &Restored) -> String {
+    let rows = restored.backends.iter().map(|backend| {
+        let mut cells = vec![backend.name.clone()];
+        cells.extend(
+            [backend.found, backend.missing, backend.unknown].map(|count| count.to_string()),
+        );
+        cells.push(backend.problem.clone());
+        cells
+    });
+    table(&["BACKEND", "FOUND", "MISSING", "UNKNOWN", "PROBLEM"], rows)
+}
+
+fn objects_text(objects: &ObjectReport) -> String {
+    let counts = [
+        (objects.relinked, "moved blob(s) were relinked."),
+        (
+            objects.salvaged,
+            "newer object(s) were salvaged, without their headers and tags. They can include objects that were deleted later.",
+        ),
+        (objects.missing, "blob copies are missing."),
+        (objects.unreadable, "blob copies cannot be read."),
+        (objects.unlisted_backends, "backend(s) cannot be reached."),
+        (objects.unrecovered, "unknown blob(s) may hold objects that are not salvaged."),
+    ];
+    let mut lines = Vec::from_iter(
+        counts
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, text)| format!("{count} {text}")),
+    );
+    lines.extend(objects.notes.iter().map(|note| format!("  {note}")));
+
+    if objects.is_complete() {
+        lines.push("The data of every object is on its backends.".to_owned());
+    }
+    lines.join("\n")
+}
+
+fn next_steps(
+    restored: &Restored,
+    objects: Option<&ObjectReport>,
+    node: &StoppedNode,
+) -> Vec<String> {
+    let mut steps = vec![format!("Start the node: {}", node.start_command())];
+    let mut add_if = |applies: bool, step: &str| steps.extend(applies.then(|| step.to_owned()));
+
+    add_if(
+        restored.has_new_keys,
+        "The former secret is lost, so objects with SSE-S3 or SSE-KMS CANNOT BE READ. Save the new one with \
+         `vaultaire backup secret FILE`. Create each access key again with `vaultaire access-key create`, and \
+         set the credentials of remotes, webhooks and adopted buckets again.",
+    );
+    add_if(
+        restored.other_nodes > 0,
+        "Other nodes must join again, each with a new `data_dir`; their disks keep their data.",
+    );
+    add_if(
+        restored.has_remotes,
+        "Replication to other regions is paused: run `vaultaire remote resume NAME` for each.",
+    );
+
+    if let Some(objects) = objects {
+        add_if(
+            objects.unlisted_backends + objects.unreadable > 0,
+            "For each disk in `vaultaire backend list` that will not return, run `vaultaire backend remove NAME \
+             --lost`. Then restart the node, so that it uses its empty disks.",
+        );
+        add_if(
+            objects.missing > 0 && objects.unread_bytes > 0,
+            &format!(
+                "Missing blobs may be among {} in clouds. `vaultaire catalog reconcile --read-clouds` reads them, \
+                 at the provider's price.",
+                bytes(objects.unread_bytes)
+            ),
+        );
+        add_if(
+            objects.not_salvaged + objects.unrecovered > 0,
+            "List the remaining objects with `vaultaire catalog salvage s3://BUCKET/ --dry-run`, and salvage them. A bucket that is newer \
+             than the backup must be created first.",
+        );
+    }
+
+    add_if(
+        objects.is_none_or(|objects| objects.deletions_paused),
+        "Garbage collection is paused until you have reviewed the unknown blobs: vaultaire catalog reconcile",
+    );
+    steps
+}

@@ -1,0 +1,210 @@
+"""Damage to a file of the data directory gives right answers, or a refusal whose advice works.
+
+`--all` tries a sample of the files and kinds of damage, and `--soak` every pair.
+"""
+
+import hashlib
+import random
+import shutil
+import subprocess
+
+import pytest
+
+from cluster import BUCKET
+from metadata_nodes import ENCRYPTED
+
+BLOCK = 4096
+KINDS = ["bit", "zeroed block", "truncation", "deletion", "older copy"]
+
+# These files hold most of the metadata, so every sample includes them.
+LOGS = (".segment", ".jnl")
+SAMPLES = pytest.mark.parametrize("sample", [6, pytest.param(None, marks=pytest.mark.soak, id="all")])
+
+
+def files(folder):
+    return sorted(path.relative_to(folder) for path in folder.rglob("*") if path.is_file())
+
+
+def copy(source, target):
+    shutil.rmtree(target, ignore_errors=True)
+    subprocess.run(["cp", "-a", "--sparse=always", source, target], check=True)
+
+
+def used_bytes(path):
+    """Both journals are preallocated with zeros."""
+    with path.open("rb") as file:
+        return file.read(16 << 20).rstrip(b"\0")
+
+
+def digests(data_dir):
+    paths = [data_dir / name / path for name in ("journal", "tables") for path in files(data_dir / name)]
+    return {path: hashlib.sha1(used_bytes(path)).digest() for path in paths}
+
+
+def damage(path, kind, older, dice):
+    """Returns whether this kind of damage applies to the file."""
+    content = used_bytes(path)
+    if kind == "deletion":
+        path.unlink()
+        return True
+    if kind == "older copy":
+        return older.exists() and used_bytes(older) != content and shutil.copyfile(older, path)
+    if not content:
+        return False
+
+    offset = dice.choice([offset for offset, byte in enumerate(content) if byte])
+    with path.open("r+b") as file:
+        if kind == "truncation":
+            file.truncate(offset)
+        elif kind == "bit":
+            file.seek(offset)
+            file.write(bytes([content[offset] ^ 1 << dice.randrange(8)]))
+        else:
+            start = file.seek(offset - offset % BLOCK)
+            file.write(bytes(min(BLOCK, len(content) - start)))
+    return True
+
+
+def cases(data_dir, sample, dice):
+    pairs = [(path, kind) for path in files(data_dir) for kind in KINDS]
+    if sample is None:
+        return pairs
+    return dice.sample([pair for pair in pairs if pair[0].suffix in LOGS], sample // 2) + dice.sample(pairs, sample)
+
+
+def write_history(node, older):
+    """Leaves the node stopped, with a purged log, and with changes that only its journal and mirror have."""
+    node.fill("report", content="outdated")
+    deleted = node.fill("deleted")
+    node.stop()
+    copy(node.data_dir, older)
+
+    node.start()
+    objects = node.fill("report", 40)
+    for key in deleted:
+        node.s3.delete_object(Bucket=BUCKET, Key=key)
+    node.back_up()
+
+    objects |= node.fill("encrypted", **ENCRYPTED)
+    node.kill()
+    return objects
+
+
+def start_as_advised(site, node, member=None):
+    before = digests(node.data_dir)
+    refusal = node.try_start()
+    print(refusal or "started")
+    if not refusal:
+        return
+
+    if "recovery secret" in refusal:
+        shutil.copyfile(site.secret, node.data_dir / "secrets.key")
+    elif member and "copy the directory from another node" in refusal:
+        copy(member.data_dir / "peer", node.data_dir / "peer")
+    elif member:
+        assert "--keep-disks" in refusal
+        rejoin(node, member)
+        return
+    else:
+        assert "vaultaire cluster restore" in refusal
+        assert digests(node.data_dir) == before
+        node.restore()
+    node.start()
+
+
+def rejoin(node, member):
+    own = next(one for one in member.cli("info")["nodes"] if one["name"] == node.folder.name)
+    member.cli("cluster", "remove", own["node"], "--keep-disks", "--wait")
+    shutil.rmtree(node.data_dir)
+    node.join(member)
+
+
+def assert_right(node, objects):
+    node.assert_serves(objects)
+    assert node.keys() == objects.keys()
+    node.cli("verify")
+
+
+@SAMPLES
+@pytest.mark.parametrize("disks", [1, 2])
+def test_damage_on_one_node(site, disks, sample):
+    dice = random.Random(f"{site.job.seed} {disks}")
+    node = site.one_node(disks)
+    node.cli("backup", "secret", site.secret)
+    objects = write_history(node, site.folder / "older")
+    copy(node.folder, site.folder / "intact")
+
+    for path, kind in cases(node.data_dir, sample, dice):
+        copy(site.folder / "intact", node.folder)
+        if damage(node.data_dir / path, kind, site.folder / "older" / path, dice):
+            print(f"{kind} of {path}: ", end="")
+            start_as_advised(site, node)
+            assert_right(node, objects)
+            node.kill()
+
+
+@SAMPLES
+def test_damage_on_one_of_three_nodes(site, sample):
+    dice = random.Random(site.job.seed)
+    member, _, node = site.three_nodes()
+    member.cli("backup", "secret", site.secret)
+    objects = write_history(node, site.folder / "older")
+
+    # The other nodes keep running, so each case damages the files that the former one has left.
+    for path, kind in cases(node.data_dir, sample, dice):
+        if (node.data_dir / path).exists() and damage(node.data_dir / path, kind, site.folder / "older" / path, dice):
+            print(f"{kind} of {path}: ", end="")
+            start_as_advised(site, node, member)
+            assert_right(node, objects)
+            node.stop()
+
+
+def test_a_replica_without_backups_fetches_its_tables_and_keeps_its_log(site):
+    first, _, node = site.three_nodes()
+    objects = write_history(node, site.folder / "older")
+    for folder in [node.data_dir / "tables/rows", *node.folder.glob("disk*/blobs/b")]:
+        shutil.rmtree(folder)
+    objects |= first.fill("meanwhile")
+
+    node.start()
+    assert_right(node, objects)
+    assert "repaired" in node.warnings()
+    assert not list(node.data_dir.glob("replaced/*/journal"))
+    first.cli("cluster", "compare")
+
+
+def test_a_corrupt_sequence_number_brings_back_no_old_row(site):
+    node = site.one_node(disks=1)
+    objects = write_history(node, site.folder / "older")
+
+    journal = node.data_dir / "tables/rows/0.jnl"
+    content = bytearray(used_bytes(journal))
+    batch = content.rindex(b"FJL\x03", 0, content.index(b"report-5")) + 4
+
+    # A batch begins with a tag, a count of four bytes, and its sequence number.
+    content[batch + 1 + 4 + 3] ^= 1
+    journal.write_bytes(content)
+
+    node.start()
+    assert_right(node, objects)
+
+
+def test_a_refused_start_changes_nothing(site):
+    node = site.one_node(disks=1)
+    write_history(node, site.folder / "older")
+    shutil.rmtree(node.disks[0] / "blobs/b")
+    with (node.data_dir / "tables/rows/0.jnl").open("r+b") as journal:
+        journal.write(bytes(BLOCK))
+
+    before = digests(node.data_dir)
+    assert "Nothing was changed" in node.try_start()
+    assert digests(node.data_dir) == before
+
+
+def test_an_older_data_directory_catches_up_from_the_log_mirror(site):
+    node = site.one_node(disks=2)
+    objects = write_history(node, site.folder / "older")
+
+    copy(site.folder / "older", node.data_dir)
+    node.start()
+    assert_right(node, objects)
