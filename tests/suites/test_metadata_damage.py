@@ -99,6 +99,8 @@ def start_as_advised(site, node, member=None):
 
     if "recovery secret" in refusal:
         shutil.copyfile(site.secret, node.data_dir / "secrets.key")
+    elif "vaultaire.lock was deleted" in refusal:
+        (node.data_dir / "vaultaire.lock").touch()
     elif member and "copy the directory from another node" in refusal:
         copy(member.data_dir / "peer", node.data_dir / "peer")
     elif member:
