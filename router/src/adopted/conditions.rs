@@ -32,7 +32,7 @@ impl<'a> Expected<'a> {
         Self { etag: call.header("if-match"), size: call.header("x-amz-if-match-size") }
     }
 
-    fn check(self, object: &HeaderMap) -> Result<(), Error> {
+    pub fn check(self, object: &HeaderMap) -> Result<(), Error> {
         let matches = |name: HeaderName, expected: Option<&str>| {
             let stored = object.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
             expected.is_none_or(|expected| {
@@ -79,7 +79,12 @@ pub async fn protects_concurrent_upload(origin: &Origin) -> Result<bool, Error> 
         payload: Payload::Empty,
     };
     let document = whole(origin.send(request).await?.into_body()).await.map_err(answer::error)?;
-    Ok(texts(&document, &["Status"]).map_err(answer::error)? == ["Enabled"])
+    let values = |name: &str| texts(&document, &[name]).map_err(answer::error);
+
+    // MinIO can exclude keys from versioning.
+    let has_exclusions =
+        !values("ExcludedPrefixes")?.is_empty() || values("ExcludeFolders")? == ["true"];
+    Ok(values("Status")? == ["Enabled"] && !has_exclusions)
 }
 
 /// Whether a copy has a condition on its destination that the store may ignore.

@@ -32,6 +32,8 @@ use crate::{attributes, checksum, headers, http_date, limits, s3};
 /// What the headers about the source begin with.
 const OF_SOURCE: &str = "x-amz-copy-source-";
 
+const SOURCE_IF_MATCH: &str = "x-amz-copy-source-if-match";
+
 /// Whether a copy gets the checksum of its source. Another store may not support the algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SourceChecksum {
@@ -76,11 +78,27 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
             conditions::check_destination(&to, &call).await?;
         }
 
-        // The store would copy whichever object is current by then, whatever its tags are.
-        if from.client.origin().is_beside(to.client.origin())
-            && !access::object::affects_decision(ctx, &source, wanted).await?
-        {
-            check_source(ctx, &source, wanted).await?;
+        // The source is the destination, and the store honors conditions on the source.
+        let is_edit =
+            is_same_key && named.version.is_none() && call.operation == Operation::CopyObject;
+        let mut source_etag = call
+            .headers
+            .get(IF_MATCH)
+            .filter(|etag| is_edit && may_overwrite && etag.as_bytes() != b"*")
+            .cloned();
+
+        // The store would copy whichever object is current by then, whatever its tags are. An edit is
+        // still left to the store, because a GET and a PUT would undo a write between them.
+        let is_beside = from.client.origin().is_beside(to.client.origin());
+        let depends_on_object =
+            is_beside && access::object::affects_decision(ctx, &source, wanted).await?;
+        if is_beside && (is_edit || !depends_on_object) {
+            if depends_on_object {
+                access::reload(ctx, &named.bucket, wanted).await?;
+                source_etag = Some(permitted_etag(ctx, &call, &named).await?);
+            } else {
+                check_source(ctx, &source, wanted).await?;
+            }
 
             // MinIO decides the conditions of a PUT atomically, but blocks a PUT during a GET of the same key.
             if may_overwrite && !is_same_key {
@@ -102,13 +120,11 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
                 .headers
                 .insert(SOURCE, place.try_into().map_err(|_| Error::new(Code::InvalidArgument))?);
 
-            // The source is the destination, and the store honors conditions on the source.
-            if may_overwrite
-                && named.version.is_none()
-                && let Some(etag) =
-                    call.headers.get(IF_MATCH).filter(|etag| etag.as_bytes() != b"*")
+            // The permission check has already evaluated the client's own condition on the source.
+            if let Some(etag) = source_etag
+                && (depends_on_object || !request.headers.contains_key(SOURCE_IF_MATCH))
             {
-                request.headers.entry("x-amz-copy-source-if-match").or_insert(etag.clone());
+                request.headers.insert(SOURCE_IF_MATCH, etag);
             }
 
             let outcome = to.send(request).await;
@@ -164,6 +180,18 @@ async fn onto_itself(
         }
     }
     Err(Error::new(Code::SlowDown))
+}
+
+/// The ETag of an edited object, if the sender may read the object and it meets the conditions of the request.
+async fn permitted_etag(
+    ctx: &Arc<Context>,
+    call: &Call,
+    named: &SourceName,
+) -> Result<HeaderValue, Error> {
+    let response = read(ctx, call, named, SourceChecksum::Omit).await?;
+    conditions::Expected::of(call).check(response.headers())?;
+
+    response.headers().get(ETAG).cloned().ok_or_else(answer::unavailable)
 }
 
 async fn check_source(ctx: &Context, source: &Bucket, wanted: Wanted<'_>) -> Result<(), Error> {

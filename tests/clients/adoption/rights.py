@@ -152,6 +152,35 @@ def copied_tags(case):
         user.get_object_tagging(Bucket=HERE, Key="source")
 
 
+def overwritten_edit(case):
+    """Under a tag condition, a copy onto the same key does not undo a write at the store."""
+    store = stores.node(case)
+    store.s3.put_object(Bucket=THERE, Key="page", Body=b"old", Tagging="open=yes")
+    witness = Witness(case, store)
+    here = stores.front(case, witness.endpoint)
+
+    policy = allowing("s3:GetObject", f"{HERE}/page")
+    policy["Statement"][0]["Condition"] = {"StringEquals": {"s3:ExistingObjectTag/open": "yes"}}
+    policy["Statement"] += allowing("s3:PutObject", f"{HERE}/page")["Statement"]
+    editor = client(stores.user(here, "editor", json.dumps(policy)))
+
+    edit = {"Bucket": HERE, "Key": "page", "CopySource": f"{HERE}/page", "MetadataDirective": "REPLACE"}
+    editor.copy_object(**edit, Metadata={"team": "a"})
+    equal(store.s3.head_object(Bucket=THERE, Key="page")["Metadata"], {"team": "a"}, "the edited metadata")
+
+    def overwrite_before_write(method, _key, _query):
+        if method == "PUT":
+            store.s3.put_object(Bucket=THERE, Key="page", Body=b"new")
+
+    witness.before = overwrite_before_write
+    with refused("PreconditionFailed"):
+        editor.copy_object(**edit)
+    equal(store.s3.get_object(Bucket=THERE, Key="page")["Body"].read(), b"new", "the object")
+
+    with refused("AccessDenied"):
+        editor.copy_object(**edit)
+
+
 def overwritten_source(case):
     """An object that replaces a readable one at the store, after its tags were read, is neither served nor copied."""
     store = stores.node(case)

@@ -54,7 +54,7 @@ impl S3 {
             DeletionGuard::Digest(digest) => delete.header(IF_SOURCE, &digest.to_string()),
             DeletionGuard::Unsupported => {
                 return Err(Problem::input(
-                    "The source of this adopted bucket may ignore conditional deletions, so a move could destroy a concurrent upload. Copy the object, and then delete it.",
+                    "The source of this adopted bucket may ignore conditional deletions, so a move could destroy a concurrent upload. Enable versioning for all keys at the source, or stop all writers while you copy and delete the object.",
                 ));
             }
             DeletionGuard::ETag => delete,
@@ -70,7 +70,11 @@ impl S3 {
 
         let mut tags = Vec::new();
         if !matches!(header(&head.headers, "x-amz-tagging-count"), "" | "0") {
-            tags = sorted_tags(&self.object(Method::GET, bucket, key, "tagging").xml().await?);
+            match self.object(Method::GET, bucket, key, "tagging").xml().await {
+                // A move needs no permission to read the tags.
+                Err(problem) if problem.status == StatusCode::FORBIDDEN => {}
+                tagging => tags = sorted_tags(&tagging?),
+            }
         }
         Ok(ObjectState { headers: headers.to_vec(), tags })
     }
