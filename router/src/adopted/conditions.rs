@@ -13,6 +13,9 @@ use crate::call::Call;
 use crate::error::Error;
 use crate::error::code::Code;
 
+/// The responses to HEAD for an SSE-C object and for a delete marker. Any other refusal must fail the request.
+const UNDESCRIBED: [StatusCode; 2] = [StatusCode::BAD_REQUEST, StatusCode::METHOD_NOT_ALLOWED];
+
 /// The ETag and size that an object must have.
 #[derive(Clone, Copy, Debug)]
 pub struct Expected<'a> {
@@ -117,7 +120,7 @@ async fn head(origin: &Origin, key: &str, version: Option<&str>) -> Result<Store
     match origin.send(request).await {
         Ok(response) => Ok(Stored::Object(response.into_parts().0.headers)),
         Err(error) if error.status() == StatusCode::NOT_FOUND => Ok(Stored::Absent),
-        Err(error) if error.status().is_client_error() => Ok(Stored::Unknown),
+        Err(error) if UNDESCRIBED.contains(&error.status()) => Ok(Stored::Unknown),
         Err(error) => Err(error),
     }
 }
