@@ -46,7 +46,7 @@ pub enum DeletionGuard {
     Digest(u64),
     /// Only with `If-Match`.
     ETag,
-    /// The source of an adopted bucket may ignore every condition, and keeps no versions.
+    /// The source of an adopted bucket may ignore every condition.
     Unsupported,
 }
 
@@ -172,7 +172,7 @@ impl LocalClient {
 
             if bucket.rules.is_forwarded() {
                 let origin = ctx.origins.of(ctx, &bucket).await?;
-                return Ok(if conditions::protects_concurrent_upload(&origin).await? {
+                return Ok(if conditions::honors_for_deletion(&origin) {
                     DeletionGuard::ETag
                 } else {
                     DeletionGuard::Unsupported

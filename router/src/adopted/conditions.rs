@@ -3,8 +3,7 @@
 
 use http::header::{CONTENT_LENGTH, ETAG, IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderName, Method, StatusCode};
-use vaultaire_storage::origin::documents::texts;
-use vaultaire_storage::origin::{OriginRequest, Payload, whole};
+use vaultaire_storage::origin::{OriginRequest, Payload, histories, listing};
 use vaultaire_storage::provider::{Provider, Support};
 
 use super::answer;
@@ -13,21 +12,14 @@ use crate::call::Call;
 use crate::error::Error;
 use crate::error::code::Code;
 
-/// The responses to HEAD for an SSE-C object and for a delete marker. Any other refusal must fail the request.
-const UNDESCRIBED: [StatusCode; 2] = [StatusCode::BAD_REQUEST, StatusCode::METHOD_NOT_ALLOWED];
+/// The responses to HEAD for an absent key and for a delete marker.
+const NO_OBJECT: [StatusCode; 2] = [StatusCode::NOT_FOUND, StatusCode::METHOD_NOT_ALLOWED];
 
 /// The ETag and size that an object must have.
 #[derive(Clone, Copy, Debug)]
 pub struct Expected<'a> {
     pub etag: Option<&'a str>,
     pub size: Option<&'a str>,
-}
-
-enum Stored {
-    Absent,
-    /// HEAD cannot describe the object, as with SSE-C, so the store decides.
-    Unknown,
-    Object(HeaderMap),
 }
 
 impl<'a> Expected<'a> {
@@ -57,37 +49,15 @@ pub async fn check_deletion(
     version: Option<&str>,
     expected: Expected<'_>,
 ) -> Result<(), Error> {
-    let is_honored = origin.client.capabilities().conditional_deletes == Support::Yes;
-    if is_honored || (expected.etag.is_none() && expected.size.is_none()) {
+    if honors_for_deletion(origin) || (expected.etag.is_none() && expected.size.is_none()) {
         return Ok(());
     }
 
-    match head(origin, key, version).await? {
-        Stored::Object(object) => expected.check(&object),
-        Stored::Absent | Stored::Unknown => Ok(()),
-    }
+    head(origin, key, version).await?.map_or(Ok(()), |object| expected.check(&object))
 }
 
-/// Whether a conditional deletion cannot destroy an object that is uploaded at the same time.
-pub async fn protects_concurrent_upload(origin: &Origin) -> Result<bool, Error> {
-    if origin.client.capabilities().conditional_deletes == Support::Yes {
-        return Ok(true);
-    }
-
-    let request = OriginRequest {
-        method: Method::GET,
-        key: "",
-        query: vec![("versioning", "")],
-        headers: HeaderMap::new(),
-        payload: Payload::Empty,
-    };
-    let document = whole(origin.send(request).await?.into_body()).await.map_err(answer::error)?;
-    let values = |name: &str| texts(&document, &[name]).map_err(answer::error);
-
-    // MinIO can exclude keys from versioning.
-    let has_exclusions =
-        !values("ExcludedPrefixes")?.is_empty() || values("ExcludeFolders")? == ["true"];
-    Ok(values("Status")? == ["Enabled"] && !has_exclusions)
+pub fn honors_for_deletion(origin: &Origin) -> bool {
+    origin.client.capabilities().conditional_deletes == Support::Yes
 }
 
 /// Whether a copy has a condition on its destination that the store may ignore.
@@ -99,16 +69,20 @@ pub fn may_ignore_for_copy(origin: &Origin, call: &Call) -> bool {
 
 pub async fn check_destination(origin: &Origin, call: &Call) -> Result<(), Error> {
     match head(origin, call.object_key()?.as_str(), None).await? {
-        Stored::Absent if call.headers.contains_key(IF_MATCH) => Err(Error::new(Code::NoSuchKey)),
-        Stored::Object(_) if call.header("if-none-match") == Some("*") => {
+        None if call.headers.contains_key(IF_MATCH) => Err(Error::new(Code::NoSuchKey)),
+        Some(_) if call.header("if-none-match") == Some("*") => {
             Err(Error::new(Code::PreconditionFailed))
         }
-        Stored::Object(object) => Expected::of(call).check(&object),
-        Stored::Absent | Stored::Unknown => Ok(()),
+        Some(object) => Expected::of(call).check(&object),
+        None => Ok(()),
     }
 }
 
-async fn head(origin: &Origin, key: &str, version: Option<&str>) -> Result<Stored, Error> {
+async fn head(
+    origin: &Origin,
+    key: &str,
+    version: Option<&str>,
+) -> Result<Option<HeaderMap>, Error> {
     let request = OriginRequest {
         method: Method::HEAD,
         key,
@@ -118,9 +92,35 @@ async fn head(origin: &Origin, key: &str, version: Option<&str>) -> Result<Store
     };
 
     match origin.send(request).await {
-        Ok(response) => Ok(Stored::Object(response.into_parts().0.headers)),
-        Err(error) if error.status() == StatusCode::NOT_FOUND => Ok(Stored::Absent),
-        Err(error) if UNDESCRIBED.contains(&error.status()) => Ok(Stored::Unknown),
+        Ok(response) => Ok(Some(response.into_parts().0.headers)),
+        Err(error) if NO_OBJECT.contains(&error.status()) => Ok(None),
+        Err(error) if error.status() == StatusCode::BAD_REQUEST => {
+            listed(origin, key, version).await.map(Some)
+        }
         Err(error) => Err(error),
     }
+}
+
+/// HEAD refuses to describe an SSE-C object without its key, but listings show its ETag and size.
+async fn listed(origin: &Origin, key: &str, version: Option<&str>) -> Result<HeaderMap, Error> {
+    let found = match version {
+        None => {
+            let current = listing::find(&origin.client, key).await.map_err(answer::error)?;
+            current.map(|object| (object.etag, object.size_bytes))
+        }
+        Some(id) => {
+            let history = histories::of_key(&origin.client, key).await.map_err(answer::error)?;
+            let named = history.into_iter().find(|one| one.id.as_deref().unwrap_or("null") == id);
+            named.and_then(|object| Some((object.etag?, object.size_bytes)))
+        }
+    };
+
+    let (etag, size_bytes) = found.ok_or_else(|| {
+        Error::with(
+            Code::InvalidRequest,
+            "The source bucket does not describe this object, so the condition cannot be checked.",
+        )
+    })?;
+    let etag = etag.to_string().try_into().map_err(|_| answer::unavailable())?;
+    Ok(HeaderMap::from_iter([(ETAG, etag), (CONTENT_LENGTH, size_bytes.into())]))
 }

@@ -54,7 +54,7 @@ impl S3 {
             DeletionGuard::Digest(digest) => delete.header(IF_SOURCE, &digest.to_string()),
             DeletionGuard::Unsupported => {
                 return Err(Problem::input(
-                    "The source of this adopted bucket may ignore conditional deletions, so a move could destroy a concurrent upload. Enable versioning for all keys at the source, or stop all writers while you copy and delete the object.",
+                    "The source of this adopted bucket may ignore conditional deletions, so a move could delete a concurrent upload. Copy the object and then delete it, while no other client writes to its key.",
                 ));
             }
             DeletionGuard::ETag => delete,

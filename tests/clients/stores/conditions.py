@@ -1,0 +1,83 @@
+"""Conditional requests and console renames in buckets that are adopted from MinIO."""
+
+import base64
+import os
+
+import estate
+import servers
+import stores
+from case import equal, refused
+from harness import check
+from stores import HERE, THERE, Answer
+from transport import minio_with_tls
+from web import Console
+
+CUSTOMER_KEY = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": b"k" * 32}
+
+
+def rename(here, key, new_name):
+    return Console(here).post("/folder/rename", bucket=HERE, chosen=key, to_name=new_name, confirmed="yes")
+
+
+def keys(s3, bucket):
+    return [entry["Key"] for entry in s3.list_objects_v2(Bucket=bucket).get("Contents", [])]
+
+
+def minio_customer_key_conditions(case):
+    """Conditions protect an SSE-C object, which HEAD cannot describe without its key."""
+    store = minio_with_tls(case)
+    store.s3.create_bucket(Bucket=THERE)
+    store.s3.put_object(Bucket=THERE, Key="plain", Body=b"other")
+    s3 = stores.front(case, store.endpoint).s3
+
+    for version in ({}, {"VersionId": "null"}):
+        etag = store.s3.put_object(Bucket=THERE, Key="secret", Body=b"content", **CUSTOMER_KEY)["ETag"]
+        with refused("PreconditionFailed"):
+            s3.delete_object(Bucket=HERE, Key="secret", IfMatch=f'"{"0" * 32}"', **version)
+        with refused("PreconditionFailed"):
+            s3.copy_object(Bucket=HERE, Key="secret", CopySource=f"{HERE}/plain", IfNoneMatch="*")
+        equal(keys(store.s3, THERE), ["plain", "secret"], "the keys after the refusals")
+
+        s3.delete_object(Bucket=HERE, Key="secret", IfMatch=etag, IfMatchSize=7, **version)
+        equal(keys(store.s3, THERE), ["plain"], "the keys after the deletion")
+
+
+def minio_refused_check(case):
+    """A conditional deletion is not forwarded if the source refuses to show the object."""
+    store = servers.minio_server(case)
+    store.s3.create_bucket(Bucket=THERE)
+    etag = store.s3.put_object(Bucket=THERE, Key="page", Body=b"content")["ETag"]
+    witness = stores.Witness(case, store)
+    s3 = stores.front(case, witness.endpoint).s3
+
+    for status in (403, 503):
+
+        def refuse_head(method, _key, _query, status=status):
+            witness.outage = Answer(status, {}, b"") if method == "HEAD" else None
+
+        witness.before = refuse_head
+        outcome = s3.delete_objects(Bucket=HERE, Delete={"Objects": [{"Key": "page", "ETag": etag}]})
+        equal([error["Key"] for error in outcome["Errors"]], ["page"], f"the errors after {status}")
+        equal(keys(store.s3, THERE), ["page"], f"the keys after {status}")
+
+
+def minio_renames(case):
+    """The console renames only once the cluster decides conditions, also in a versioned bucket."""
+    store = servers.minio_server(case, MINIO_KMS_SECRET_KEY=f"own-key:{base64.b64encode(os.urandom(32)).decode()}")
+    store.s3.create_bucket(Bucket=THERE)
+    store.s3.put_bucket_versioning(Bucket=THERE, VersioningConfiguration={"Status": "Enabled"})
+    store.s3.put_object(Bucket=THERE, Key="draft", Body=b"content")
+    store.s3.put_object(Bucket=THERE, Key="keyed", Body=b"x", ServerSideEncryption="aws:kms", SSEKMSKeyId="own-key")
+    here = stores.front(case, store.endpoint)
+
+    refusal = rename(here, "draft", "final")
+    check("may ignore conditional deletions" in refusal.text, refusal.text)
+    equal(keys(store.s3, THERE), ["draft", "keyed"], "the keys after the refusal")
+
+    copy = {"chosen": "keyed", "to_bucket": HERE, "to_name": "second"}
+    Console(here).post("/folder/copy", bucket=HERE, confirmed="yes", **copy).says("Copied 1 object")
+    equal(store.s3.head_object(Bucket=THERE, Key="second")["SSEKMSKeyId"], "arn:aws:kms:own-key", "the copy's key")
+
+    estate.own(here)
+    rename(here, "draft", "final").says("Renamed 1 object")
+    equal(keys(here.s3, HERE), ["final", "keyed", "second"], "the keys after the rename")
