@@ -71,8 +71,10 @@ fn a_directory_of_a_newer_format() {
     let path = data.path().join("identity.json");
     let text = std::fs::read_to_string(&path).expect("the identity");
     let newer = text.replace("\"format\": 1", "\"format\": 2");
-    assert_ne!(newer, text);
-    std::fs::write(&path, newer).expect("a file can be written");
+    std::fs::write(&path, &newer).expect("a file can be written");
+    try_dev(data.path(), &[]).refused(1, &["wrong checksum"]);
+
+    std::fs::write(&path, newer.replace("crc32c", "unchecked")).expect("a file can be written");
     try_dev(data.path(), &[]).refused(1, &["format version 2", "newer release"]);
 }
 

@@ -210,3 +210,25 @@ def test_an_older_data_directory_catches_up_from_the_log_mirror(site):
     copy(site.folder / "older", node.data_dir)
     node.start()
     assert_right(node, objects)
+
+
+def test_an_outdated_log_mirror_replaces_no_newer_tables(site):
+    node = site.one_node(disks=2)
+    node.fill("early")
+    node.stop()
+    for disk in node.disks:
+        copy(disk, site.folder / disk.name)
+
+    node.start()
+    node.s3.delete_object(Bucket=BUCKET, Key="early-0")
+    node.stop()
+
+    # Read-only disks would have kept these backups, and a mirror that is still open.
+    for disk in node.disks:
+        for folder in ("log-mirror", "blobs/b", "blobs/l"):
+            if (disk / folder).exists():
+                copy(site.folder / disk.name / folder, disk / folder)
+    shutil.rmtree(node.data_dir / "journal")
+
+    start_as_advised(site, node)
+    assert "early-0" not in node.keys()

@@ -1,8 +1,10 @@
 """With default settings, one command brings back the objects whose bytes have survived."""
 
+import contextlib
 import json
 import shutil
 import signal
+import subprocess
 
 import pytest
 from botocore.exceptions import ClientError
@@ -47,7 +49,7 @@ def test_a_node_with_four_disks_loses_no_write_with_its_metadata_disk(site):
 
     assert "vaultaire cluster restore" in node.try_start()
     assert "--secret-file" in node.refused_restore()
-    assert node.restore(*secret)["is_lossless"]
+    assert node.restore(*secret)["from_log_mirror"]
 
     node.start()
     node.assert_serves(acknowledged | node.fill("later"))
@@ -171,7 +173,7 @@ def test_one_disk_fills_the_gap_of_another(site):
     increments(node.disks[0])[-4].write_bytes(b"corrupt")
     increments(node.disks[1])[-2].unlink()
 
-    assert node.restore(*secret)["is_lossless"]
+    assert node.restore(*secret)["from_log_mirror"]
     node.start()
     node.assert_serves(objects)
 
@@ -241,10 +243,10 @@ def test_a_repeated_restore_uses_a_disk_that_has_returned(site):
 
     disk = mirror_disk(node)
     disk.rename(site.folder / "away")
-    assert not node.restore(*secret, "--accept-incomplete", code=1)["is_lossless"]
+    assert not node.restore(*secret, "--accept-incomplete", code=1)["from_log_mirror"]
 
     (site.folder / "away").rename(disk)
-    assert node.restore(*secret)["is_lossless"]
+    assert node.restore(*secret)["from_log_mirror"]
     node.start()
     node.assert_serves(objects)
     assert node.s3.head_object(Bucket=BUCKET, Key="late-7")["Metadata"] == {"color": "blue"}
@@ -274,3 +276,49 @@ def test_a_backup_file_can_undo_later_deletions(site):
     node.restore(*backup, "--no-incrementals")
     node.start()
     node.assert_serves(objects)
+
+
+@pytest.mark.parametrize("options", [{}, ENCRYPTED], ids=["plain", "encrypted"])
+def test_a_locked_noncurrent_version_is_not_discarded(site, options):
+    node = site.one_node(disks=1)
+    secret = save_secret(site, node)
+    node.s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    node.back_up()
+    for body in (b"older", b"newer"):
+        node.s3.put_object(Bucket="locked", Key="deed", Body=body, ObjectLockLegalHoldStatus="ON", **options)
+    node.lose_metadata()
+    node.restore(*secret, code=1)
+    node.start()
+
+    salvage = ("catalog", "salvage", "s3://locked/deed")
+    discard = ("catalog", "reconcile", "--discard", "2")
+    older = node.cli(*salvage)["listed"][0]["contents"][1]["id"]
+    assert node.cli("catalog", "reconcile")["unrecovered"] == 1
+    assert "Object Lock" in node.attempt(*discard).stderr
+
+    node.cli(*salvage, "--content", older, "--replace-older")
+    node.cli(*discard)
+
+
+def test_the_directory_of_dev_is_restored(job, tmp_path):
+    data_dir = ("--data-dir", tmp_path / "dev")
+    addresses = [f"--{name}-addr=127.0.0.1:0" for name in ("s3", "admin", "http")]
+
+    @contextlib.contextmanager
+    def running():
+        with subprocess.Popen([job.server, "--json", "dev", *data_dir, *addresses], stdout=subprocess.PIPE) as process:
+            try:
+                ready = json.loads(process.stdout.readline())
+                yield client(ready["s3_url"], ready["access_key"], ready["secret_key"])
+            finally:
+                process.terminate()
+
+    with running() as s3:
+        s3.create_bucket(Bucket="notes")
+        s3.put_object(Bucket="notes", Key="page", Body=b"content")
+    for name in ("journal", "tables"):
+        shutil.rmtree(tmp_path / "dev" / name)
+
+    assert "vaultaire dev" in job.run(job.server, "cluster", "restore", *data_dir).output
+    with running() as s3:
+        assert s3.get_object(Bucket="notes", Key="page")["Body"].read() == b"content"

@@ -14,12 +14,12 @@ use vaultaire_runtime::config::settings::Settings;
 use vaultaire_server::start::environment;
 use vaultaire_storage::config::BackendConfig;
 
-use crate::applied;
 use crate::backup::secret;
 use crate::catalog::reconcile;
 use crate::client::Target;
 use crate::offline::StoppedNode;
 use crate::output::Output;
+use crate::{applied, dev};
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -59,6 +59,16 @@ pub struct Args {
 pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Error> {
     let node = StoppedNode::new(args.config, target);
     let mut settings = node.settings()?;
+    let mut start_command = node.start_command();
+
+    let of_dev = dev::settings_of_stopped(&settings.data_dir).filter(|_| node.config.is_none());
+    let is_dev = of_dev.is_some();
+    let uses_variables = node.config.is_none() && !is_dev;
+    if let Some(of_dev) = of_dev {
+        settings = of_dev;
+        start_command = format!("vaultaire dev --data-dir {}", settings.data_dir.display());
+    }
+
     let request = RestoreRequest {
         backup: args.backup,
         secret: args.secret_file.as_deref().map(secret::read).transpose()?,
@@ -71,17 +81,20 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
 
     let runs_node = request.backup.is_none();
     if runs_node {
-        ensure_stopped(&settings)?;
         ensure_owner(&settings)?;
     }
-    if node.config.is_none() {
+    // The disks of `dev` are in its data directory, which the restore locks.
+    if runs_node && !is_dev {
+        ensure_stopped(&settings)?;
+    }
+    if uses_variables {
         environment::accept_backend_folder(&settings.data_dir)?;
     }
 
     let restored =
         output.while_showing("restoring the metadata", restore(&settings, &request)).await?;
     applied::record(format!("restore the metadata into {}", settings.data_dir.display()));
-    if node.config.is_none() {
+    if uses_variables {
         environment::allow_no_config(&settings.data_dir)?;
     }
 
@@ -105,7 +118,7 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
     // The metadata is restored even if the check of the objects has failed.
     let checked = objects.as_ref().and_then(|objects| objects.as_ref().ok());
     output.print(&report::to_json(&restored, checked), || {
-        report::to_text(&restored, checked, &node)
+        report::to_text(&restored, checked, &start_command)
     })?;
 
     if objects.transpose()?.is_some_and(|objects| !objects.is_complete()) {

@@ -142,7 +142,9 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         let why = "--demo requires the access log; remove --no-access-log";
         return Err(Error::Usage(why.to_owned()));
     }
-    let mut settings = settings(&path, &args);
+    let mut settings = settings(&path, args.archives);
+    settings.tls = if args.tls { Tls::Own } else { Tls::Off };
+    settings.first.buckets = vec![args.bucket.clone()];
     let memory = std::env::var(memory::VARIABLE).ok().filter(|text| !text.is_empty());
     settings.memory_bytes = memory::settle(None, memory.as_deref())?;
     settings.first.user = credentials_from_args(&args)?.map(first_user);
@@ -245,9 +247,15 @@ fn disks(folder: &Path, archives: bool) -> Vec<(&'static str, Takes, DiskConfig)
     instant.into_iter().chain(archive).collect()
 }
 
-fn settings(path: &Path, args: &Args) -> Settings {
+/// The settings of the single node that `dev` has created in a directory.
+pub fn settings_of_stopped(path: &Path) -> Option<Settings> {
+    let has_tier = |name: &str| path.join(BACKENDS_FOLDER).join(name).is_dir();
+    TIERS.iter().all(|(name, _)| has_tier(name)).then(|| settings(path, has_tier(ARCHIVE.0)))
+}
+
+fn settings(path: &Path, archives: bool) -> Settings {
     let local = |port| SocketAddr::from(([127, 0, 0, 1], port));
-    let disks = disks(&path.join(BACKENDS_FOLDER), args.archives);
+    let disks = disks(&path.join(BACKENDS_FOLDER), archives);
     let backends = disks.into_iter().map(|(name, takes, disk)| NamedBackend {
         name: name.to_owned(),
         config: BackendConfig::Disk(disk),
@@ -273,7 +281,7 @@ fn settings(path: &Path, args: &Args) -> Settings {
         trusted_proxies: Vec::new(),
         cors_origins: Vec::new(),
         idle_timeout: IDLE_TIMEOUT,
-        tls: if args.tls { Tls::Own } else { Tls::Off },
+        tls: Tls::Off,
         repair: RepairSettings::default(),
         replication_bytes_per_second: None,
         replication_requires_remote: false,
@@ -289,7 +297,7 @@ fn settings(path: &Path, args: &Args) -> Settings {
         garbage: GcSettings::default(),
         write_to: Vec::new(),
         backends: backends.collect(),
-        first: FirstStart { buckets: vec![args.bucket.clone()], ..FirstStart::default() },
+        first: FirstStart::default(),
     }
 }
 

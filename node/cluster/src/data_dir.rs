@@ -3,6 +3,7 @@
 
 pub mod identity;
 pub mod files;
+mod checked_json;
 pub mod secrets;
 pub mod discovery;
 pub mod succession;

@@ -28,7 +28,7 @@ pub struct Args {
     /// Resume garbage collection, and permanently delete up to this many unknown blobs.
     #[arg(long, alias = "let-go", value_name = "BLOBS")]
     discard: Option<u64>,
-    /// Also delete this many blobs that could not be examined. Each may hold the only copies of up to 1,000 objects.
+    /// Also delete this many blobs that could not be examined, or are locked and not salvaged. Each may hold the only copies of up to 1,000 objects.
     #[arg(long, value_name = "BLOBS", requires = "discard")]
     accept_loss: Option<u64>,
 }
@@ -112,8 +112,10 @@ pub struct Found {
     pub unknown: u64,
     /// Those of the unknown blobs that may be the only copies of objects.
     pub unexamined: u64,
-    /// Those that hold the newest content of their key.
+    /// Those that hold the newest content of their key, or a locked version.
     pub unrecovered: u64,
+    /// When the last unknown blob was written.
+    pub newest_unknown_ms: u64,
     archived: ArchivedBlobs,
     pub missing: u64,
     pub unreadable: u64,
@@ -171,6 +173,7 @@ impl Found {
     fn count(&mut self, finding: &admin::VerifyFinding) -> bool {
         self.unexamined += u64::from(!finding.unexamined_reason.is_empty());
         self.unrecovered += u64::from(finding.is_unrecovered);
+        self.newest_unknown_ms = self.newest_unknown_ms.max(finding.written_ms);
         self.archived.add(finding);
 
         let is_unlisted = finding.backend_key.is_empty() && finding.unchecked_copies == 0;

@@ -17,6 +17,9 @@ use crate::output::{Output, bare};
 /// Data is stored before its commit. An older unknown blob belongs to an upload that was never acknowledged.
 const COMMIT_DELAY_MAX_MS: u64 = 60 * 1000;
 
+/// A node renews its log mirror every minute. A later blob shows that the node continued without one.
+const MIRROR_PAUSE_MAX_MS: u64 = 75 * 1000;
+
 const NOTES_MAX: usize = 20;
 
 #[derive(Debug, Default, Serialize)]
@@ -69,8 +72,10 @@ async fn reconcile_and_salvage(
     let mut found = Found::list(target, args, Output::Programs).await?;
     let mut report = ObjectReport { relinked: found.again, ..ObjectReport::default() };
 
-    // After a lossless restore, no unknown blob belongs to an acknowledged object.
-    if found.unknown > 0 && !restored.replay.is_lossless {
+    // While the mirror was written, no unknown blob belonged to an acknowledged object.
+    let mirror_end = restored.replay.complete_until.plus_ms(MIRROR_PAUSE_MAX_MS);
+    let is_mirrored = restored.replay.from_log_mirror && found.newest_unknown_ms <= mirror_end.0;
+    if found.unknown > 0 && !is_mirrored {
         let since_ms = restored.replay.complete_until.0.saturating_sub(COMMIT_DELAY_MAX_MS);
         for bucket in buckets(&client).await? {
             if let Err(error) = report.salvage(&client, &bucket, since_ms).await {

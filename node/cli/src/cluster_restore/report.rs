@@ -4,7 +4,6 @@ use serde_json::{Value, json};
 use vaultaire_data::recovery::restored::Restored;
 
 use super::objects::ObjectReport;
-use crate::offline::StoppedNode;
 use crate::output::{bytes, table, time};
 
 pub fn to_json(restored: &Restored, objects: Option<&ObjectReport>) -> Value {
@@ -24,7 +23,7 @@ pub fn to_json(restored: &Restored, objects: Option<&ObjectReport>) -> Value {
         "taken_at_ms": restored.taken_at.0,
         "changed_at_ms": restored.changed.0,
         "complete_until_ms": restored.replay.complete_until.0,
-        "is_lossless": restored.replay.is_lossless,
+        "from_log_mirror": restored.replay.from_log_mirror,
         "replayed_entries": restored.replay.entries,
         "accepted": restored.doubts,
         "has_new_keys": restored.has_new_keys,
@@ -33,11 +32,11 @@ pub fn to_json(restored: &Restored, objects: Option<&ObjectReport>) -> Value {
     })
 }
 
-pub fn to_text(restored: &Restored, objects: Option<&ObjectReport>, node: &StoppedNode) -> String {
+pub fn to_text(restored: &Restored, objects: Option<&ObjectReport>, start_command: &str) -> String {
     let mut paragraphs = vec![metadata_text(restored)];
     paragraphs.push(objects.map_or_else(|| survey_table(restored), objects_text));
 
-    let steps = next_steps(restored, objects, node);
+    let steps = next_steps(restored, objects, start_command);
     let steps = (1..).zip(steps).map(|(number, step)| format!("\n  {number}. {step}"));
     paragraphs.push(format!("Next:{}", String::from_iter(steps)));
     paragraphs.join("\n\n")
@@ -46,10 +45,11 @@ pub fn to_text(restored: &Restored, objects: Option<&ObjectReport>, node: &Stopp
 fn metadata_text(restored: &Restored) -> String {
     let node = restored.node;
     let until = time(restored.replay.complete_until.0);
-    if restored.replay.is_lossless {
+    if restored.replay.from_log_mirror {
         return format!(
-            "Restored node {node} from its log mirror. The last change is from {until}. No acknowledged change is \
-             lost, unless the node was already warning that it had no log mirror."
+            "Restored node {node} to the end of its log mirror, which was last written at {until}. A running \
+             node writes the mirror at least every minute. If the node served longer, the mirror's disk had \
+             failed first, and later changes are lost: repeat any revocations."
         );
     }
 
@@ -108,9 +108,9 @@ fn objects_text(objects: &ObjectReport) -> String {
 fn next_steps(
     restored: &Restored,
     objects: Option<&ObjectReport>,
-    node: &StoppedNode,
+    start_command: &str,
 ) -> Vec<String> {
-    let mut steps = vec![format!("Start the node: {}", node.start_command())];
+    let mut steps = vec![format!("Start the node: {start_command}")];
     let mut add_if = |applies: bool, step: &str| steps.extend(applies.then(|| step.to_owned()));
 
     add_if(

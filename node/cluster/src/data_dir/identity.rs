@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use vaultaire_proto::{ClusterId, NodeId};
 
+use crate::data_dir::checked_json;
 use crate::data_dir::files::{self, Readers};
 use crate::error::Error;
 
@@ -142,7 +143,7 @@ impl DataDir {
     /// The identity; `None` if the directory does not belong to a cluster yet.
     pub fn identity(&self) -> Result<Option<Identity>, Error> {
         let path = self.path.join(IDENTITY);
-        match files::read_json(&path)? {
+        match checked_json::read(&path)? {
             Some(Identity { format, .. }) if format > FORMAT => Err(Error::DataDirNewer {
                 path: self.path.clone(),
                 found: format,
@@ -191,7 +192,7 @@ impl DataDir {
 
     /// Ties the directory to a new cluster for ever. Journal, tables and keys must exist by now.
     pub fn finish_founding(&self, cluster: ClusterId) -> Result<(), Error> {
-        files::write_json(&self.path.join(IDENTITY), &Identity::of(cluster), Readers::Everyone)?;
+        checked_json::write(&self.path.join(IDENTITY), &Identity::of(cluster))?;
         self.clear_founding_marker()
     }
 
@@ -238,7 +239,7 @@ impl DataDir {
         let (node, first_made, joined) = (node.0, true, true);
         let identity =
             Identity { node, first_made, joined, gateway, generation, ..Identity::of(cluster) };
-        files::write_json(&self.path.join(IDENTITY), &identity, Readers::Everyone)
+        checked_json::write(&self.path.join(IDENTITY), &identity)
     }
 
     /// Ties the directory to a cluster whose rows were restored in it. `joined`: it may have peers.
@@ -249,7 +250,7 @@ impl DataDir {
         joined: bool,
     ) -> Result<(), Error> {
         let identity = Identity { node: node.0, first_made: true, joined, ..Identity::of(cluster) };
-        files::write_json(&self.path.join(IDENTITY), &identity, Readers::Everyone)?;
+        checked_json::write(&self.path.join(IDENTITY), &identity)?;
         self.clear_founding_marker()
     }
 
@@ -298,7 +299,7 @@ impl DataDir {
         let Some(identity) = self.identity()? else {
             return Err(files::damaged(path, "missing".to_owned()));
         };
-        files::write_json(&path, &change(identity), Readers::Everyone)
+        checked_json::write(&path, &change(identity))
     }
 }
 
@@ -308,7 +309,7 @@ pub fn has_served(path: &Path) -> Result<bool, Error> {
     match fs::read_dir(path) {
         Ok(_) => {
             refuse_foreign(path)?;
-            let identity = files::read_json::<Identity>(&path.join(IDENTITY))?;
+            let identity = checked_json::read::<Identity>(&path.join(IDENTITY))?;
             Ok(identity.is_some_and(|identity| identity.first_made))
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
@@ -437,10 +438,30 @@ mod tests {
     }
 
     #[test]
+    fn no_flipped_bit_changes_the_identity() {
+        let (folder, held) = locked();
+        held.finish_restore(CLUSTER, NodeId(3), true).unwrap();
+        let path = folder.path().join(IDENTITY);
+        let intact = fs::read(&path).unwrap();
+        let expected = held.identity().unwrap();
+
+        for bit in 0..intact.len() * 8 {
+            let mut bytes = intact.clone();
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            fs::write(&path, bytes).unwrap();
+
+            match held.identity() {
+                Ok(identity) => assert_eq!(identity, expected),
+                Err(error) => assert!(matches!(error, Error::Damaged { .. }), "{error}"),
+            }
+        }
+    }
+
+    #[test]
     fn a_newer_format_is_refused_and_named() {
         let (folder, held) = locked();
         let newer = Identity { format: FORMAT + 1, ..Identity::of(CLUSTER) };
-        files::write_json(&folder.path().join(IDENTITY), &newer, Readers::Everyone).unwrap();
+        checked_json::write(&folder.path().join(IDENTITY), &newer).unwrap();
         let error = held.identity().unwrap_err();
         assert!(matches!(error, Error::DataDirNewer { found, .. } if found == FORMAT + 1));
     }

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use vaultaire_cluster::data_dir::files::{self, Readers};
 use vaultaire_cluster::data_dir::identity::{DataDir, LOCK};
+use vaultaire_cluster::data_dir::recovery_hints;
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::config::environment::{ACCESS_KEY, BACKEND_FOLDER};
 
@@ -98,7 +99,7 @@ fn ensure_identity_is_kept(data_dir: &DataDir) -> Result<(), Error> {
         Some(name) => Err(Error::Damaged {
             path: path.join("identity.json"),
             problem: format!("missing, although {name} exists"),
-            advice: "restore the data directory from a backup, or choose an empty directory for a new cluster",
+            advice: recovery_hints::RESTORE,
         }),
     }
 }

@@ -41,8 +41,9 @@ pub struct Outcome {
     pub entries: u64,
     /// The tables have every change that was acknowledged before this time.
     pub complete_until: TimeMs,
-    /// Whether the log mirror shows that no later change was acknowledged.
-    pub is_lossless: bool,
+    /// Whether the tables end with an open log mirror. Later changes exist only if the mirror's disk had
+    /// stopped accepting writes, which that disk cannot record.
+    pub from_log_mirror: bool,
     /// Whether any incremental backup belongs to the restored history.
     pub has_chain: bool,
     /// The newest backup that could not be applied, and why.
@@ -288,9 +289,9 @@ impl<'run> Replay<'run> {
         self.outcome.gap = unapplied.into_iter().filter(|(time, _)| *time >= covered).max();
         self.outcome.newer = self.outcome.newer.filter(|time| *time > covered);
 
-        self.outcome.is_lossless = is_at_mirror_end && self.outcome.gap.is_none();
-        if self.outcome.is_lossless {
-            self.outcome.complete_until = self.outcome.complete_until.max(changed);
+        self.outcome.from_log_mirror = is_at_mirror_end && self.outcome.gap.is_none();
+        if self.outcome.from_log_mirror {
+            self.outcome.complete_until = self.outcome.complete_until.max(covered);
         }
         Ok(self.outcome)
     }

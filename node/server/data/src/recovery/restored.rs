@@ -209,7 +209,9 @@ impl Metadata {
                 .map_or(former.changed, |header| TimeMs(header.taken_at_ms)),
             changed: former.changed,
             replay: Outcome {
-                is_lossless: self.outcome.is_lossless && doubts.is_empty() && was_reconciled,
+                from_log_mirror: self.outcome.from_log_mirror
+                    && doubts.is_empty()
+                    && was_reconciled,
                 ..self.outcome.clone()
             },
             doubts,

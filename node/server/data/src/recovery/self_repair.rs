@@ -161,8 +161,13 @@ impl Repair<'_> {
         }
 
         let Ok(journal) = &self.found.journal else {
+            let mut own = self.found.tables.iter().flatten().zip(&points);
+            if own.any(|(own, new)| own.meta.applied.unwrap_or_default().index > new.index) {
+                return fail("the log mirror ends before this node's tables");
+            }
+
             // The mirror may have moved to a disk that is missing now.
-            let is_proven = outcome.is_lossless && sources.failures.is_empty() && is_sole_voter;
+            let is_proven = outcome.from_log_mirror && sources.failures.is_empty() && is_sole_voter;
             return if is_proven { Ok(new) } else { fail("no complete log mirror was found") };
         };
         ensure_log_follows(journal, &points)?;

@@ -254,13 +254,16 @@ impl Verifier {
             backend.restore(&key, order).await?;
         }
 
-        let is_reconciling = self.keeps_unknown && self.reunion.is_some();
-        let is_unrecovered = is_reconciling
-            && obstacle.is_none()
-            && self.is_newest(&attributes, written.unwrap_or_default()).await?;
+        let may_be_salvaged = self.keeps_unknown && self.reunion.is_some() && obstacle.is_none();
+        let is_locked =
+            may_be_salvaged && self.locked.is_unsalvaged(&self.proposer, &attributes).await?;
+        let is_unrecovered = is_locked
+            || (may_be_salvaged
+                && self.is_newest(&attributes, written.unwrap_or_default()).await?);
 
         let end = match &obstacle {
             Some(obstacle) => format!("the blob is unexamined: {obstacle}"),
+            None if is_locked => "this locked version is NOT SALVAGED".to_owned(),
             None if is_unrecovered => "the object is NOT SALVAGED".to_owned(),
             None if self.keeps_unknown => "they are kept until they are discarded".to_owned(),
             None if awaits_sweep => "garbage collection will delete them".to_owned(),
@@ -284,6 +287,7 @@ impl Verifier {
             unexamined_reason: obstacle.map(|obstacle| obstacle.to_string()).unwrap_or_default(),
             is_archived,
             is_unrecovered,
+            is_locked,
             content_bytes: attributes.size_bytes,
             envelope: attributes.envelope,
         })

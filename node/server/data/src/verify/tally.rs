@@ -12,6 +12,8 @@ pub struct Tally {
     pub unexamined: u64,
     /// Why the first of them is unexamined.
     pub first_reason: String,
+    /// Unknown blobs under Object Lock that are not salvaged.
+    pub locked: u64,
     pub unlisted_backends: u64,
 }
 
@@ -23,6 +25,7 @@ impl Tally {
         }
         if matches!(finding.kind, FindingKind::Unswept | FindingKind::Orphan) {
             self.unknown += 1;
+            self.locked += u64::from(finding.is_locked);
         }
 
         if !finding.unexamined_reason.is_empty() {
@@ -35,7 +38,7 @@ impl Tally {
 
     /// Fails unless the operator has accepted the loss of everything that was counted.
     pub fn ensure_accepted(&self, accepted: &LetUnknownGoRequest) -> Result<(), Error> {
-        let Self { unknown, unexamined, first_reason, unlisted_backends } = self;
+        let Self { unknown, unexamined, first_reason, locked, unlisted_backends } = self;
         let refuse = |reason: String| Err(Error::Unmet(format!("nothing was deleted: {reason}")));
 
         if *unlisted_backends > 0 {
@@ -50,6 +53,14 @@ impl Tally {
                 "{unexamined} blob(s) could not be examined, and may hold the only copies of \
                  objects (the first: {first_reason}); remove the causes that `vaultaire catalog \
                  reconcile` lists, or discard these blobs with --accept-loss"
+            ));
+        }
+        if unexamined + locked > accepted.unexamined_max {
+            return refuse(format!(
+                "{locked} blob(s) are under Object Lock and not salvaged; salvage each version with \
+                 `vaultaire catalog salvage s3://BUCKET/KEY --content ID --replace-older`, or discard \
+                 them with --accept-loss {}",
+                unexamined + locked
             ));
         }
         match accepted.unknown_max.filter(|max| unknown > max) {

@@ -59,10 +59,10 @@ pub async fn all(
         plan.disk = ctx.disks.get(&row.name).map(|disk| disk.path.clone());
 
         let is_cloud_with_data = is_cloud(row) && with_data.contains(&row.id);
+        let is_active_disk = plan.disk.is_some() && row.state == BackendState::Active;
         let is_default =
-            plan.disk.is_some() || (is_cloud_with_data && status.cloud_backups == Some(true));
-        let is_wanted =
-            plan.is_scheduled || (has_defaults && is_default && row.state == BackendState::Active);
+            is_active_disk || (is_cloud_with_data && status.cloud_backups == Some(true));
+        let is_wanted = plan.is_scheduled || (has_defaults && is_default);
         if !is_wanted {
             continue;
         }
