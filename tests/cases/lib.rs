@@ -3,7 +3,7 @@
 /// The percentage of cases to run. The default is 100.
 const VARIABLE: &str = "VAULTAIRE_CASES_PERCENT";
 
-/// The number of cases to run in a test that runs `full` cases in CI. Never zero.
+/// The number of cases to run in a test that has `full` cases. Never zero.
 pub fn count(full: u64) -> u64 {
     scale(full, percent())
 }

@@ -60,7 +60,7 @@ def _run(session: Session, tier: str, args: argparse.Namespace) -> None:
     elif tier == "soak":
         tiers.soak(session, args.soak)
     elif tier == "lane":
-        tiers.lanes(session, args.lane, variant)
+        tiers.lanes(session, args.lane or lane.LANES, variant)
     elif tier == "exec":
         _execute(session, args.exec[0], args.exec[1:])
     elif args.crate == END_TO_END:
@@ -89,7 +89,9 @@ def _tier(args: argparse.Namespace) -> str:
     for name in ("crate", "fast", "all", "soak", "lane", "exec"):
         if getattr(args, name) not in (None, False):
             return name
-    return "all" if args.strict or args.update_readme else "default"
+    if args.update_readme:
+        return "lane"
+    return "all" if args.strict else "default"
 
 
 def _packages() -> dict[str, str]:
@@ -133,7 +135,7 @@ def _arguments() -> argparse.Namespace:
     tier.add_argument("--exec", nargs=argparse.REMAINDER, help="build and run a program, such as vaultaire-simulate")
 
     parser.add_argument("--strict", action="store_true", help="fail if a test cannot run; alone, implies --all")
-    parser.add_argument("--update-readme", action="store_true", help="write the table of clients; alone, implies --all")
+    parser.add_argument("--update-readme", action="store_true", help="run the client lanes, and write their table")
     parser.add_argument("--optimised", action="store_true", help="with CRATE or --lane: use the build of --all")
     parser.add_argument("--show-output", action="store_true", help="with CRATE: print the output of passed Rust tests")
     parser.add_argument("--cases", type=int, metavar="PERCENT", help="share of randomised cases [1; with --all, 100]")
@@ -146,8 +148,8 @@ def _arguments() -> argparse.Namespace:
         parser.error("--exec needs the name of a program, such as vaultaire-simulate")
     if args.optimised and _tier(args) in ("default", "fast"):
         parser.error("--optimised needs CRATE or --lane")
-    if args.update_readme and _tier(args) not in ("all", "lane"):
-        parser.error("--update-readme needs the client lanes: use it alone, with --all or with --lane")
+    if args.update_readme and _tier(args) != "lane":
+        parser.error("--update-readme needs the client lanes: use it alone or with --lane")
     if args.cases is not None and args.soak is not None:
         parser.error("--soak has fixed case counts; select fewer tests with a FILTER")
     if args.cases is not None and args.cases < 1:

@@ -13,8 +13,8 @@ from runner.session import CORES, Session
 # Each test has its own, much shorter limit.
 SUITES_TIMEOUT_S = 12 * 3600
 
-# Most tests wait for timers, so there is one worker more than there are cores.
-WORKERS = CORES + 1
+# Most tests wait for timers, so there are more workers than cores.
+WORKERS = CORES + 2
 
 LANE_OUTCOMES: dict[str, report.Outcome] = {"pass": "passed", "fail": "failed", "n/a": "skipped"}
 

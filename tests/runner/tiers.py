@@ -17,13 +17,16 @@ RACE_TEST = "reads_racing_with_overwrites"
 # The tests of these packages only compute, so they run optimised and need no prompt scheduling.
 COMPUTE = ["vaultaire-learner", "vaultaire-simulation", "vaultaire-model"]
 
+# The share of their cases, and of those of the unit tests, that `--all` runs.
+SAMPLE_PERCENT = 25
+
 # Its tests take ten minutes to optimise. `--all` runs them unoptimised, with this share of the cases.
 STATE_MACHINE = "vaultaire-proto"
 STATE_MACHINE_PERCENT = 4
 
 # `--all` leaves these searches over many simulations to `--soak`, and the marked tests of these files.
 SOAK_TESTS = ["disasters_cost_nothing", "what_is_planted"]
-SOAK_SUITES = [f"tests/suites/{name}.py" for name in ("soak", "test_campaigns", "test_cases", "test_metadata_damage")]
+SOAK_SUITES = ["soak", "test_campaigns", "test_cases", "test_lanes", "test_metadata_damage"]
 
 # The default tier leaves these packages to `--all`, because they add minutes to a first build.
 COSTLY_TO_BUILD = ["vaultaire-functions", "vaultaire-jepsen", "vaultaire-benches"]
@@ -110,7 +113,8 @@ def everything(session: Session) -> None:
         return
 
     session.start("lints without test features", checks.without_test_features)
-    unit = Queue("unit", _tests_except([STATE_MACHINE, *COMPUTE]))
+    sample = _share_of_cases(session, SAMPLE_PERCENT)
+    unit = Queue("unit", _tests_except([STATE_MACHINE, *COMPUTE]), variables=sample)
     session.step("unit tests", lambda: rust.test(session, unit))
 
     if not (_build_server(session, OPTIMISED, []) and installing.result()):
@@ -122,7 +126,9 @@ def everything(session: Session) -> None:
 
     # The tests that compute use the time in which real processes wait.
     session.start("state machine", lambda: rust.test(session, _state_machine(session)))
-    compute = Queue("compute", selection, OPTIMISED, skip=SOAK_TESTS, threads=CORES, low_priority=True)
+    compute = Queue(
+        "compute", selection, OPTIMISED, skip=SOAK_TESTS, threads=CORES, low_priority=True, variables=sample
+    )
     session.start("simulations and properties", lambda: rust.test(session, compute))
 
     # The suites keep two cores busy, and would slow the end-to-end tests towards their timeouts.
@@ -140,20 +146,26 @@ def soak(session: Session, keywords: Sequence[str]) -> None:
         race = Queue("compute", [*cargo.packages(["vaultaire-router"]), "--tests"], only=[RACE_TEST], variables=reads)
         session.step("100,000 racing reads", lambda: rust.test(session, race))
 
+        journal = Queue("unit", [*cargo.packages(["vaultaire-cluster"]), "--tests"], only=["journal::"])
+        session.step("journal corruption", lambda: rust.test(session, journal))
+
         compute = Queue("compute", [*cargo.packages([STATE_MACHINE, *COMPUTE]), "--tests"], OPTIMISED)
         session.step("simulations and properties", lambda: rust.test(session, compute))
 
     programs = cargo.programs("vaultaire-simulate", "vaultaire-model")
     if session.step("build simulators", lambda: cargo.build(session, OPTIMISED, programs)):
-        tests = [*SOAK_SUITES, "-m", "soak"]
+        tests = [*(f"tests/suites/{name}.py" for name in SOAK_SUITES), "-m", "soak"]
         _run_suites(session, OPTIMISED, list(installs.INSTALLERS), tests, workers=1, only=keywords)
 
 
 def _state_machine(session: Session) -> Queue:
-    percent = max(1, session.cases_percent * STATE_MACHINE_PERCENT // 100)
     selection = [*cargo.packages([STATE_MACHINE]), "--tests"]
-    variables = [("VAULTAIRE_CASES_PERCENT", str(percent))]
+    variables = _share_of_cases(session, STATE_MACHINE_PERCENT)
     return Queue("state-machine", selection, threads=1, low_priority=True, variables=variables)
+
+
+def _share_of_cases(session: Session, percent: int) -> list[tuple[str, str]]:
+    return [("VAULTAIRE_CASES_PERCENT", str(max(1, session.cases_percent * percent // 100)))]
 
 
 def _cheap_checks(session: Session) -> bool:

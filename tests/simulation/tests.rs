@@ -114,12 +114,13 @@ const SEEDS_PER_STEP: u64 = 60;
 #[test]
 fn a_crash_at_any_step_costs_nothing() {
     let crashing = Plan { chaos: CRASHING, in_parts_permille: 500, ..Plan::default() };
+    let ends = &[ProcessEnd::PowerFailure, ProcessEnd::Kill][..count(2).min(2) as usize];
     let next = AtomicU64::new(0);
     on_all_cores(|| {
         loop {
             let at = next.fetch_add(1, Ordering::SeqCst) as usize;
-            let Some(step) = steps::ALL.get(at / 2).copied() else { return };
-            let how = [ProcessEnd::Kill, ProcessEnd::PowerFailure][at % 2];
+            let Some(step) = steps::ALL.get(at / ends.len()).copied() else { return };
+            let how = ends[at % ends.len()];
             let came = (1..=SEEDS_PER_STEP).any(|seed| {
                 let crash = Some(Crash { step, times: 1 + seed % 3, how });
                 let outcome = run(seed, Plan { crash, ..crashing });

@@ -12,6 +12,8 @@ NEED_FAKETIME = {"two-months", "copy-up", "overdue", "wrong-clock", "site-partit
 # These cases are long, or repeat another case with a further store. `--all` leaves them to `--soak`.
 SOAK = {
     "adoption": ["two-months", "container"],
+    "applications": ["languages", "placement"],
+    "console": ["demo-home", "keyboard", "many-objects", "other-places", "sorting", "without-script"],
     "integrity": ["unreachable-services", "corrupt-indexes"],
     "stores": [
         "azurite-faults",
@@ -27,8 +29,8 @@ SOAK = {
         "seaweedfs-migration",
         "seaweedfs-versions",
     ],
-    "regions": ["mass-deletion", "terraform"],
-    "questions": ["half-a-year", "terraform"],
+    "regions": ["mass-deletion", "temporary-files", "terraform"],
+    "questions": ["half-a-year", "kills", "terraform"],
 }
 
 

@@ -5,9 +5,17 @@ import pytest
 from lane import LANES
 from runner.installs import LANE_TOOLS
 
+# These clients start an interpreter for each operation, so `--all` runs each with one scheme.
+SOAK = {("awscli", "tls"), ("awscli_debian", "http"), ("s3cmd", "tls")}
 
-@pytest.mark.parametrize("scheme", ["http", "tls"])
-@pytest.mark.parametrize("client", LANES)
+PAIRS = [
+    pytest.param(client, scheme, marks=pytest.mark.soak if (client, scheme) in SOAK else ())
+    for client in LANES
+    for scheme in ("http", "tls")
+]
+
+
+@pytest.mark.parametrize(("client", "scheme"), PAIRS)
 def test_lane(job, client, scheme):
     python = job.tool("debian-python" if client.endswith("_debian") else "clients-python")
     if client in LANE_TOOLS:

@@ -99,6 +99,10 @@ fn appends_again(journal: Journal, torn: &Image, next: u64) {
     assert_eq!(journal.state(0).last, Some(at(2, next)));
 }
 
+fn bits_per_byte() -> u64 {
+    vaultaire_cases::count(8).min(8)
+}
+
 /// Flips every bit of some bytes of a segment. Records may be missing only if the last batch is
 /// `lossy`, that is, has no mark after it.
 fn flip_every_bit(
@@ -111,7 +115,11 @@ fn flip_every_bit(
     let expected = groups(&journal);
     let (mut recovered, mut refused) = (0, 0);
     let mut flipped = image.clone();
-    for bit in bytes.start * 8..bytes.end * 8 {
+
+    // A reduced run flips some bits of every byte.
+    let bits_per_byte = bits_per_byte() as usize;
+    for bit in bytes.flat_map(|byte| (0..bits_per_byte).map(move |nth| byte * 8 + (byte + nth) % 8))
+    {
         flipped.0.get_mut(&path(number)).unwrap()[bit / 8] ^= 1 << (bit % 8);
         match open_image(&flipped) {
             Ok((journal, _)) => {
@@ -135,7 +143,7 @@ fn a_flip_of_every_bit_of_a_full_segment_is_found() {
     let image = closed(varied);
     assert!(image.0.contains_key(&path(1)) && image.0.len() >= 3, "{} segments", image.0.len());
     let (recovered, refused) = flip_every_bit(&image, 2, 0..SEGMENT_BYTES as usize, false);
-    let both = recovered > 0 && refused > SEGMENT_BYTES * 2;
+    let both = recovered > 0 && refused > SEGMENT_BYTES * bits_per_byte() / 4;
     assert!(both, "{recovered} recovered, {refused} refused");
 }
 
