@@ -176,6 +176,27 @@ class Vaultaire(Deployment):
         return json.loads(subprocess.check_output(full, timeout=COMMAND_MAX_S))
 
 
+class VaultaireWithDisks(Vaultaire):
+    """One node with four data disks. It stores two copies of each object, and has a log mirror."""
+
+    def start(self) -> None:
+        self.addresses = [f"{LOCALHOST}:{self.ports(1)[0]}"]
+        disks = [f"disk-{number}" for number in range(4)]
+
+        (self.folder / "secret").write_text(self.secret_key)
+        (self.folder / "node.toml").write_text(f"""
+            data_dir = "{self.data_dir.name}"
+            s3.addr = "{self.address}"
+            admin.addr = "{LOCALHOST}:0"
+            http.addr = "{LOCALHOST}:0"
+            first = {{ access_key = "{self.access_key}", secret_key_file = "secret" }}
+            backends.hot = {{ kind = "disk", paths = {json.dumps(disks)} }}
+        """)
+
+        self.spawn([self.binary, "server", "--config", "node.toml"], {"VAULTAIRE_LOG": "warn"})
+        self.wait_until_writable()
+
+
 class VaultaireCluster(Vaultaire):
     """Three voters with a disk each. With two copies, it has the durability of MinIO's one parity drive."""
 

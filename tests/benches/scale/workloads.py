@@ -96,16 +96,18 @@ class Load:
         keys = keys or min(self.objects, server.objects_max)
         return self._run(server, "open" if rate else "closed", keys, options)
 
-    def medians(self, measurements: Mapping[str, Callable[[], Figures]]) -> dict[str, Figures]:
+    def interleave(self, measurements: Mapping[str, Callable[[], Figures]]) -> dict[str, list[Figures]]:
         """The order alternates, because one server's background work may slow the next one."""
         found: dict[str, list[Figures]] = {name: [] for name in measurements}
         for number in range(self.rounds):
             for name in reversed(list(measurements)) if number % 2 else measurements:
                 found[name].append(measurements[name]())
+        return found
 
+    def medians(self, measurements: Mapping[str, Callable[[], Figures]]) -> dict[str, Figures]:
         return {
             name: {figure: round(statistics.median(one[figure] for one in rounds), 1) for figure in rounds[0]}
-            for name, rounds in found.items()
+            for name, rounds in self.interleave(measurements).items()
         }
 
     def _run(self, server: Deployment, loop: str, keys: int, options: list[str]) -> Figures:
