@@ -33,7 +33,6 @@ use vaultaire_storage::origin::refusal::LOOP;
 use vaultaire_storage::origin::{self, OriginRequest, VIA};
 
 use self::clients::Origin;
-use self::conditions::Expected;
 use self::permit::Permit;
 use self::table::Way;
 use crate::accesses::AccessKind;
@@ -161,10 +160,9 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     }
     let origin = ctx.origins.of(ctx, &bucket).await?;
 
-    if call.operation == Operation::DeleteObject {
-        let key = call.object_key()?.as_str();
-        conditions::check_deletion(&origin, key, call.query.get("versionId"), Expected::of(&call))
-            .await?;
+    if let Err(error) = conditions::check_write(&origin, &call).await {
+        let wanted = access::Wanted::of(&call);
+        return Err(Box::pin(access::hide_absence(ctx, &bucket, wanted, error)).await);
     }
 
     let mut permit = Permit::default();

@@ -51,5 +51,6 @@ pub mod inventories;
 
 // What several have in common.
 pub mod batch;
+mod confirmed;
 pub mod edit;
 pub mod pickers;

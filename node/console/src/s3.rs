@@ -3,6 +3,7 @@
 pub mod xml;
 pub mod lists;
 mod deletion;
+mod object_state;
 pub mod copy;
 pub mod history;
 pub mod cors;

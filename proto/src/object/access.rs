@@ -2,7 +2,7 @@
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-use super::guards::{Grantee, Permission};
+use super::guards::{Grantee, Permission, RetentionMode};
 use super::{Body, Version};
 
 /// A digest of the owner, tags and ACL of a version, or of its absence. Commands in the log carry
@@ -43,13 +43,20 @@ pub fn digest(version: Option<&Version>) -> [u8; 16] {
     xxh3_128(&bytes).to_be_bytes()
 }
 
-/// A digest of everything that a copy takes from its source: of that, only the tags change under the
+/// A digest of everything that a move takes from its source: of that, only tags and locks change under the
 /// same version ID. Commands in the log carry the digest, so its encoding must never change.
 pub fn source_digest(version: &Version) -> u64 {
     let mut bytes = version.id.to_string().into_bytes();
     for text in version.attributes.tags.iter().flat_map(|(name, value)| [name, value]) {
         bytes.push(0xff);
         bytes.extend(text.as_bytes());
+    }
+
+    let guards = &version.attributes.guards;
+    bytes.extend([0xfe, u8::from(guards.legal_hold)]);
+    if let Some(retention) = guards.retention {
+        bytes.push(u8::from(retention.mode == RetentionMode::Compliance));
+        bytes.extend(retention.until.0.to_be_bytes());
     }
 
     xxh3_64(&bytes)

@@ -1,8 +1,9 @@
-//! Some stores, such as MinIO, ignore the conditions of copies and deletions, so the node checks them first.
+//! Some stores, such as MinIO, ignore the conditions of some requests, so the node checks them first.
 //! The check is not atomic with the request. It only protects an object that was replaced before the request.
 
-use http::header::{CONTENT_LENGTH, ETAG, IF_MATCH, IF_NONE_MATCH};
+use http::header::{CONTENT_LENGTH, ETAG, IF_MATCH, IF_NONE_MATCH, LAST_MODIFIED};
 use http::{HeaderMap, HeaderName, Method, StatusCode};
+use vaultaire_proto::TimeMs;
 use vaultaire_storage::origin::{OriginRequest, Payload, histories, listing};
 use vaultaire_storage::provider::{Provider, Support};
 
@@ -11,20 +12,27 @@ use super::clients::Origin;
 use crate::call::Call;
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::http_date;
+use crate::operation::Operation;
 
 /// The responses to HEAD for an absent key and for a delete marker.
 const NO_OBJECT: [StatusCode; 2] = [StatusCode::NOT_FOUND, StatusCode::METHOD_NOT_ALLOWED];
 
-/// The ETag and size that an object must have.
-#[derive(Clone, Copy, Debug)]
+/// The ETag, size and date that an object must have.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Expected<'a> {
     pub etag: Option<&'a str>,
     pub size: Option<&'a str>,
+    pub modified: Option<&'a str>,
 }
 
 impl<'a> Expected<'a> {
     pub fn of(call: &'a Call) -> Self {
-        Self { etag: call.header("if-match"), size: call.header("x-amz-if-match-size") }
+        Self {
+            etag: call.header("if-match"),
+            size: call.header("x-amz-if-match-size"),
+            modified: call.header("x-amz-if-match-last-modified-time"),
+        }
     }
 
     pub fn check(self, object: &HeaderMap) -> Result<(), Error> {
@@ -35,11 +43,34 @@ impl<'a> Expected<'a> {
             })
         };
 
-        if matches(ETAG, self.etag) && matches(CONTENT_LENGTH, self.size) {
+        // The header has whole seconds.
+        let second = |text: &str| http_date::parse_any(text).map(|TimeMs(ms)| ms / 1000);
+        let modified = object.get(LAST_MODIFIED).and_then(|value| second(value.to_str().ok()?));
+        let has_date =
+            self.modified.is_none_or(|text| modified.is_some() && second(text) == modified);
+
+        if has_date && matches(ETAG, self.etag) && matches(CONTENT_LENGTH, self.size) {
             Ok(())
         } else {
             Err(Error::new(Code::PreconditionFailed))
         }
+    }
+}
+
+pub async fn check_write(origin: &Origin, call: &Call) -> Result<(), Error> {
+    match call.operation {
+        Operation::DeleteObject => {
+            let key = call.object_key()?.as_str();
+            check_deletion(origin, key, call.query.get("versionId"), Expected::of(call)).await
+        }
+        // MinIO compares the ETag atomically, but only if the object exists.
+        Operation::PutObject | Operation::CompleteMultipartUpload
+            if call.headers.contains_key(IF_MATCH) && may_ignore(origin, call) =>
+        {
+            let found = head(origin, call.object_key()?.as_str(), None).await?;
+            found.map(drop).ok_or_else(|| Error::new(Code::NoSuchKey))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -49,7 +80,7 @@ pub async fn check_deletion(
     version: Option<&str>,
     expected: Expected<'_>,
 ) -> Result<(), Error> {
-    if honors_for_deletion(origin) || (expected.etag.is_none() && expected.size.is_none()) {
+    if honors_for_deletion(origin) || expected == Expected::default() {
         return Ok(());
     }
 
@@ -60,8 +91,8 @@ pub fn honors_for_deletion(origin: &Origin) -> bool {
     origin.client.capabilities().conditional_deletes == Support::Yes
 }
 
-/// Whether a copy has a condition on its destination that the store may ignore.
-pub fn may_ignore_for_copy(origin: &Origin, call: &Call) -> bool {
+/// Whether a write has a condition on its destination that the store may ignore.
+pub fn may_ignore(origin: &Origin, call: &Call) -> bool {
     let is_conditional =
         call.headers.contains_key(IF_MATCH) || call.headers.contains_key(IF_NONE_MATCH);
     is_conditional && origin.client.capabilities().provider != Provider::Amazon
@@ -101,26 +132,30 @@ async fn head(
     }
 }
 
-/// HEAD refuses to describe an SSE-C object without its key, but listings show its ETag and size.
+/// HEAD refuses to describe an SSE-C object without its key, but listings do.
 async fn listed(origin: &Origin, key: &str, version: Option<&str>) -> Result<HeaderMap, Error> {
     let found = match version {
         None => {
             let current = listing::find(&origin.client, key).await.map_err(answer::error)?;
-            current.map(|object| (object.etag, object.size_bytes))
+            current.map(|object| (object.etag, object.size_bytes, object.modified))
         }
         Some(id) => {
             let history = histories::of_key(&origin.client, key).await.map_err(answer::error)?;
             let named = history.into_iter().find(|one| one.id.as_deref().unwrap_or("null") == id);
-            named.and_then(|object| Some((object.etag?, object.size_bytes)))
+            named.and_then(|object| Some((object.etag?, object.size_bytes, object.modified)))
         }
     };
 
-    let (etag, size_bytes) = found.ok_or_else(|| {
+    let (etag, size_bytes, modified) = found.ok_or_else(|| {
         Error::with(
             Code::InvalidRequest,
             "The source bucket does not describe this object, so the condition cannot be checked.",
         )
     })?;
     let etag = etag.to_string().try_into().map_err(|_| answer::unavailable())?;
-    Ok(HeaderMap::from_iter([(ETAG, etag), (CONTENT_LENGTH, size_bytes.into())]))
+    Ok(HeaderMap::from_iter([
+        (ETAG, etag),
+        (CONTENT_LENGTH, size_bytes.into()),
+        (LAST_MODIFIED, http_date::header(modified)),
+    ]))
 }

@@ -73,7 +73,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         source.filter(|source| source.rules.is_forwarded() && bucket.rules.is_forwarded())
     {
         let (from, to) = (ctx.origins.of(ctx, &source).await?, ctx.origins.of(ctx, &bucket).await?);
-        let may_overwrite = conditions::may_ignore_for_copy(&to, &call);
+        let may_overwrite = conditions::may_ignore(&to, &call);
         if may_overwrite {
             conditions::check_destination(&to, &call).await?;
         }

@@ -17,11 +17,11 @@ use crate::access::{self, Wanted, actions};
 use crate::accesses::AccessKind;
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::gate;
 use crate::markup::Markup;
 use crate::operation::Operation;
 use crate::ops::delete_objects;
 use crate::reply::{self, Reply};
+use crate::{gate, http_date};
 
 const ROOT: &str = "DeleteResult";
 
@@ -94,7 +94,11 @@ async fn check(
 
     let etag = object.e_tag.as_ref().map(|etag| etag.value());
     let size = object.size.map(|size| size.to_string());
-    let expected = Expected { etag, size: size.as_deref() };
+    let modified = object.last_modified_time.as_ref().map(|time| {
+        // An impossible date matches no object.
+        http_date::of_timestamp(time).map(http_date::imf).unwrap_or_default()
+    });
+    let expected = Expected { etag, size: size.as_deref(), modified: modified.as_deref() };
     conditions::check_deletion(origin, key.as_str(), version, expected).await?;
     Ok(key)
 }

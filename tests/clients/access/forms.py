@@ -4,7 +4,7 @@ import functools
 import time
 
 from accounts import READ, allow, arns, deny, new_user, policy, policy_file, sdk
-from case import each, equal, put, refused
+from case import each, equal, eventually, put, refused, rules
 from cluster import ACCESS_KEY, BUCKET, SECRET_KEY
 from web import Console
 
@@ -168,3 +168,43 @@ def check_forms_after_writes(region, console):
 
     console.post("/buckets/delete?bucket=locked").press("Delete permanently", typed="locked").says("Failed: 1")
     equal(s3.get_object(Bucket="locked", Key="k")["Body"].read(), b"new", "the version above a locked one")
+
+
+def folder_restore(case):
+    """A restore includes overwritten metadata, and undoes no request that followed its confirmation page."""
+    region = case.region("eu")
+    s3 = region.s3
+    s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
+    for key in ("edited", "written", "deleted"):
+        s3.put_object(Bucket=BUCKET, Key=key, Body=b"old", ContentType="text/html")
+
+    # The form has whole seconds.
+    time.sleep(1.1)
+    target = f"/folder/past?bucket={BUCKET}&at={time.strftime('%Y-%m-%dT%H:%M:%S', time.gmtime())}"
+    time.sleep(1.1)
+    s3.copy_object(Bucket=BUCKET, Key="edited", CopySource=f"{BUCKET}/edited", MetadataDirective="REPLACE")
+
+    console = Console(region)
+    confirmation = console.post(target).says("overwritten objects: 1 object")
+    put(region, "written", b"new")
+    s3.delete_object(Bucket=BUCKET, Key="deleted")
+
+    confirmation.press("Restore", replaced="yes").says("Restored 1 object")
+    equal(s3.head_object(Bucket=BUCKET, Key="edited")["ContentType"], "text/html", "the restored type")
+    equal(s3.get_object(Bucket=BUCKET, Key="written")["Body"].read(), b"new", "the later write")
+    console.post(target).press("Restore", replaced="yes").says("Restored 2 objects")
+
+
+def late_replica(case):
+    """A deletion skips a replica that arrives after its confirmation page, with an earlier date."""
+    eu, us = case.pair()
+    eu.s3.put_bucket_replication(Bucket=BUCKET, ReplicationConfiguration=rules())
+    eu.cli("remote", "pause", "us")
+    put(eu, "in/replica", b"x")
+    put(us, "in/own", b"x")
+    confirmation = Console(us).post(f"/folder/delete?bucket={BUCKET}", chosen="in/").says("Delete 1 object")
+
+    eu.cli("remote", "resume", "us")
+    eventually(lambda: us.s3.list_objects_v2(Bucket=BUCKET)["KeyCount"] == 2, "the replica")
+    confirmation.press("Delete").says("Deleted 1 object")
+    us.s3.head_object(Bucket=BUCKET, Key="in/replica")

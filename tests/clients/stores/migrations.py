@@ -356,3 +356,9 @@ def minio_conditions(case):
 
     with refused("PreconditionFailed"):
         s3.delete_object(**address("copy"), IfMatchSize=1)
+    with refused("PreconditionFailed"):
+        s3.delete_object(**address("copy"), IfMatchLastModifiedTime="2020-01-01")
+
+    s3.delete_object(**address("copy"), IfMatchLastModifiedTime=copied["LastModified"])
+    with refused("NoSuchKey"):
+        s3.put_object(**address("copy"), Body=b"stale", IfMatch=copied["ETag"])

@@ -2,15 +2,13 @@
 
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
-use maud::{Markup, html};
+use maud::html;
 
-use crate::html::parts::{folder_link, hidden, prose, table};
+use crate::html::parts::{folder_link, prose, table};
 use crate::html::words::{counted, grouped, size};
 use crate::problem::{Outcome, Problem};
 use crate::s3::lists::Listed;
 use crate::visit::Visit;
-
-const LISTED_AT: &str = "listed_at";
 
 const AT_ONCE: usize = 32;
 const FAILURES_SHOWN_MAX: usize = 20;
@@ -66,17 +64,6 @@ impl Progress {
             p { a href=(back) { "Back to the folder" } }
         })
     }
-}
-
-/// Records the time of a confirmation page, since the user does not confirm objects that come later.
-pub fn listed_at_field(visit: &Visit<'_>, listed: &[Listed]) -> Markup {
-    // The node that stamped an object may have a clock that is ahead of this one.
-    let time_ms = listed.iter().map(|object| object.modified_ms).fold(visit.now_ms(), u64::max);
-    hidden(LISTED_AT, &time_ms.to_string())
-}
-
-pub fn listed_at(visit: &Visit<'_>) -> Outcome<u64> {
-    Ok(visit.number(LISTED_AT)?.unwrap_or(u64::MAX))
 }
 
 /// How much some objects are, which were listed until there were too many.

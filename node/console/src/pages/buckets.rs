@@ -10,6 +10,7 @@ use crate::html::parts::{
     or_why_not, question, table, tabs, unit,
 };
 use crate::html::words::{bare, counted, grouped, size};
+use crate::pages::confirmed::{self, ConfirmedObjects};
 use crate::pages::{batch, settings};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem, optional};
@@ -149,7 +150,8 @@ async fn create_empty(visit: &Visit<'_>) -> Outcome<()> {
 
 pub async fn delete(visit: &Visit<'_>) -> Outcome {
     let name = visit.bucket();
-    let versions = visit.s3.versions(ListScope::tree(name, "", ""), "").await?.entries;
+    let page = visit.s3.versions(ListScope::tree(name, "", ""), "").await?;
+    let versions = page.entries;
     let bucket = visit
         .ask_about_own(admin::GetBucketRequest { name: visit.bucket_resource() })
         .await?
@@ -164,7 +166,7 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
         return visit.confirm(&format!("Delete the bucket {name}?"), "Delete permanently", html! {
             p { "The bucket has " (counted(bucket.objects, "object")) " and uses " (size(bucket.size_bytes)) ", including all versions. The deletion cannot be undone." }
             (hidden("id", &bucket.bucket_id.to_string()))
-            (batch::listed_at_field(visit, &versions))
+            (confirmed::fields(visit, &versions, &page.next))
             (input("Type the bucket name to confirm", "typed", ""))
         });
     }
@@ -174,8 +176,8 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
         ));
     }
 
-    let listed_at = batch::listed_at(visit)?;
-    if versions.iter().any(|version| version.modified_ms > listed_at) {
+    let confirmed = ConfirmedObjects::of(visit)?;
+    if versions.iter().any(|version| !confirmed.includes(version)) {
         return Err(Problem::new(
             StatusCode::CONFLICT,
             "The bucket has objects that were written after you were asked, so it was not deleted. Older objects may already be deleted. Stop the applications that write to the bucket, and start again.",

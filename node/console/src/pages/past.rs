@@ -7,6 +7,7 @@ use crate::html::parts::{
 };
 use crate::html::words::{folder_of, parse_time, quoted, size, time};
 use crate::pages::batch::{self, COUNTED_MAX, Job};
+use crate::pages::confirmed::{self, ConfirmedObjects};
 use crate::pages::{buckets, settings};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
@@ -62,9 +63,11 @@ pub async fn bring_back(visit: &Visit<'_>) -> Outcome {
         return ask(visit).await;
     }
     let (page, mut jobs) = (page(visit, visit.field("after")).await?, Vec::<Job<'_>>::new());
+    let confirmed = ConfirmedObjects::of(visit)?;
     for history in &page.entries {
         if let Some((object, fate)) = history.object()
             && (fate == Fate::Deleted || fate == Fate::Replaced && visit.has("replaced"))
+            && history.since.first().is_some_and(|current| confirmed.includes(current))
         {
             jobs.push((
                 &object.key,
@@ -81,6 +84,7 @@ pub async fn bring_back(visit: &Visit<'_>) -> Outcome {
 
 async fn ask(visit: &Visit<'_>) -> Outcome {
     let (mut deleted, mut replaced, mut after) = (Vec::new(), Vec::new(), String::new());
+    let mut current = Vec::new();
     for _ in 0..COUNTED_MAX / PAGE_MAX {
         let page = page(visit, &after).await?;
         for (object, fate) in page.entries.iter().filter_map(KeyHistory::object) {
@@ -90,6 +94,9 @@ async fn ask(visit: &Visit<'_>) -> Outcome {
                 Fate::Unchanged => {}
             }
         }
+        current.extend(
+            page.entries.into_iter().filter_map(|history| history.since.into_iter().next()),
+        );
         after = page.next;
         if after.is_empty() {
             break;
@@ -102,6 +109,7 @@ async fn ask(visit: &Visit<'_>) -> Outcome {
         @if visit.has("at") { (checkbox(&format!("Also restore overwritten objects: {}", batch::amount(&replaced)), "replaced", "yes", false)) }
         @if !after.is_empty() { p { "The count stops at " bdi { (after) } ". Later keys are restored too." } }
         p { "Each object is restored as a copy of its earlier version. No object or version is deleted." }
+        (confirmed::fields(visit, &current, &after))
     })
 }
 

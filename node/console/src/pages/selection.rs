@@ -6,6 +6,7 @@ use percent_encoding::percent_decode_str;
 use crate::download;
 use crate::html::words::folder_of;
 use crate::pages::batch::{self, COUNTED_MAX, Job};
+use crate::pages::confirmed::{self, ConfirmedObjects};
 use crate::problem::{Outcome, Problem};
 use crate::s3::S3;
 use crate::s3::lists::{ListScope, Listed, PAGE_MAX, SHOWN_MAX};
@@ -94,18 +95,19 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
             Err(_) => "Unless versioning is enabled, the deletion cannot be undone.",
         };
         let counted = selection.counted(&visit.s3).await?;
+        let uncounted_from = counted.get(COUNTED_MAX - 1).map_or("", |last| &last.key);
         return visit.confirm(
             &format!("Delete {}?", batch::amount(&counted)),
             "Delete",
-            html! { (names(&selection)) p { (afterwards) } (batch::listed_at_field(visit, &counted)) },
+            html! { (names(&selection)) p { (afterwards) } (confirmed::fields(visit, &counted, uncounted_from)) },
         );
     }
     let (objects, mut jobs) = (
         selection.objects(&visit.s3, visit.field("after"), PAGE_MAX).await?,
         Vec::<Job<'_>>::new(),
     );
-    let listed_at = batch::listed_at(visit)?;
-    for object in objects.iter().filter(|object| object.modified_ms <= listed_at) {
+    let confirmed = ConfirmedObjects::of(visit)?;
+    for object in objects.iter().filter(|object| confirmed.includes(object)) {
         jobs.push((&object.key, Box::pin(visit.s3.delete_unchanged(visit.bucket(), object))));
     }
     batch::run(visit, jobs).await?.answer(

@@ -4,35 +4,25 @@ use axum::http::{Method, StatusCode};
 use vaultaire_proto::TimeMs;
 use vaultaire_router::http_date;
 use vaultaire_router::local::{DeletionGuard, IF_SOURCE};
-use vaultaire_router::object_lock::{HOLD, MODE, UNTIL};
 
 use crate::problem::{Outcome, Problem, optional};
-use crate::request::header;
 use crate::s3::lists::Listed;
-use crate::s3::xml::sorted_tags;
+use crate::s3::object_state::ObjectState;
 use crate::s3::{S3, S3Request};
-
-const STATE_HEADERS: [&str; 6] = ["etag", "last-modified", "x-amz-version-id", HOLD, MODE, UNTIL];
-
-#[derive(Debug, PartialEq, Eq)]
-struct ObjectState {
-    headers: Vec<String>,
-    tags: Vec<(String, String)>,
-}
 
 /// The deletion that ends a move.
 pub struct SourceDeletion<'a> {
     s3: &'a S3,
     bucket: &'a str,
     key: &'a str,
-    /// From before the copy. The conditions of the request cover no locks, and at a source only the ETag.
+    /// From before the copy. At a source, the conditions of the request cover only the ETag.
     state: ObjectState,
     request: S3Request<'a>,
 }
 
 impl SourceDeletion<'_> {
     pub async fn send(self) -> Outcome<()> {
-        let state = optional(self.s3.object_state(self.bucket, self.key).await)?;
+        let state = optional(self.s3.object_state(self.bucket, self.key, "").await)?;
         if state != Some(self.state) {
             return Err(Problem::new(StatusCode::PRECONDITION_FAILED, "The source has changed."));
         }
@@ -60,23 +50,8 @@ impl S3 {
             DeletionGuard::ETag => delete,
         };
 
-        let state = self.object_state(bucket, &listed.key).await?;
+        let state = self.object_state(bucket, &listed.key, "").await?;
         Ok(SourceDeletion { s3: self, bucket, key: &listed.key, state, request })
-    }
-
-    async fn object_state(&self, bucket: &str, key: &str) -> Outcome<ObjectState> {
-        let head = self.object(Method::HEAD, bucket, key, "").send().await?.into_parts().0;
-        let headers = STATE_HEADERS.map(|name| header(&head.headers, name).to_owned());
-
-        let mut tags = Vec::new();
-        if !matches!(header(&head.headers, "x-amz-tagging-count"), "" | "0") {
-            match self.object(Method::GET, bucket, key, "tagging").xml().await {
-                // A move needs no permission to read the tags.
-                Err(problem) if problem.status == StatusCode::FORBIDDEN => {}
-                tagging => tags = sorted_tags(&tagging?),
-            }
-        }
-        Ok(ObjectState { headers: headers.to_vec(), tags })
     }
 
     /// Deletes the listed versions of one key, the oldest first. After a failure, such as for a locked

@@ -1,5 +1,7 @@
 //! What keys had at a time, and bringing that back. No version is ever removed for it.
 
+use futures::future::join_all;
+
 use crate::problem::{Outcome, Problem};
 use crate::s3::S3;
 use crate::s3::copy::CopyPurpose;
@@ -11,12 +13,16 @@ const PAGES_OF_KEY_MAX: usize = 100;
 /// The largest object that S3 copies.
 const COPY_BYTES_MAX: u64 = 5 << 30;
 
+const COMPARED_AT_ONCE: usize = 32;
+
 #[derive(Debug, Default)]
 pub struct KeyHistory {
     /// What came later, the newest first.
     pub since: Vec<Listed>,
     /// None: the key had no version yet.
     pub then: Option<Listed>,
+    /// Whether the current version may differ from that one in headers or tags, although their ETags are equal.
+    pub has_other_metadata: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +38,7 @@ impl KeyHistory {
         let then = self.then.as_ref().filter(|then| !then.is_marker)?;
         let fate = match self.since.first() {
             Some(now) if now.is_marker => Fate::Deleted,
-            Some(now) if now.etag != then.etag => Fate::Replaced,
+            Some(now) if now.etag != then.etag || self.has_other_metadata => Fate::Replaced,
             Some(_) | None => Fate::Unchanged,
         };
         Some((then, fate))
@@ -79,7 +85,23 @@ impl S3 {
             }
             keys.push(history);
         }
+
+        for some in keys.chunks_mut(COMPARED_AT_ONCE) {
+            join_all(some.iter_mut().map(|history| self.compare_metadata(scope.bucket, history)))
+                .await;
+        }
         Ok(Listing { folders, entries: keys, next, next_version: String::new() })
+    }
+
+    async fn compare_metadata(&self, bucket: &str, history: &mut KeyHistory) {
+        let (Some((then, Fate::Unchanged)), Some(now)) = (history.object(), history.since.first())
+        else {
+            return;
+        };
+
+        let former = self.object_state(bucket, &then.key, &then.version).await;
+        let current = self.object_state(bucket, &now.key, &now.version).await;
+        history.has_other_metadata = !matches!((former, current), (Ok(former), Ok(current)) if former.has_metadata_of(&current));
     }
 
     /// While versioning is suspended, a copy would take the place of the null version.

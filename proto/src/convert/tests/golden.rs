@@ -1,7 +1,7 @@
 //! Bytes that are on disks already must stay readable: `golden.txt` has the bytes of each sample.
 //! Its lines never change. A new format version adds lines, and the old ones still decode.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Debug, Write};
 
 use super::samples::{
@@ -13,7 +13,9 @@ use super::samples::{
 use crate::convert::shape::Field;
 use crate::convert::{DecodeError, Stored};
 use crate::id::ClusterId;
+use crate::object::access::source_digest;
 use crate::object::archived::{Archived, Restore, RestoreSpeed};
+use crate::object::guards::{Retention, RetentionMode};
 use crate::object::{
     Attributes, Body, ChecksumAlgorithm, ChecksumScope, Manifest, TierAssignment, Version,
     VersionEntry,
@@ -55,6 +57,26 @@ impl Golden {
         let read: Result<T, DecodeError> = T::decode(&hex::decode(written).unwrap());
         assert_eq!(read.as_ref(), Ok(value), "{name}");
     }
+}
+
+#[test]
+fn the_digest_of_a_source_covers_its_locks() {
+    let retained = |mode, until_ms| Some(Retention { mode, until: crate::TimeMs(until_ms) });
+    let locks = [
+        (false, None),
+        (true, None),
+        (false, retained(RetentionMode::Governance, 1)),
+        (false, retained(RetentionMode::Governance, 2)),
+        (false, retained(RetentionMode::Compliance, 1)),
+    ];
+
+    let digests = BTreeSet::from(locks.map(|(legal_hold, retention)| {
+        let mut source = version();
+        source.attributes.guards.legal_hold = legal_hold;
+        source.attributes.guards.retention = retention;
+        source_digest(&source)
+    }));
+    assert_eq!(digests.len(), locks.len());
 }
 
 #[test]

@@ -77,7 +77,11 @@ pub async fn bring_back(visit: &Visit<'_>) -> Outcome {
         .collect();
     visit
         .s3
-        .bring_back(visit.bucket(), &KeyHistory { since, then: Some(then) }, visit.now_ms())
+        .bring_back(
+            visit.bucket(),
+            &KeyHistory { since, then: Some(then), ..KeyHistory::default() },
+            visit.now_ms(),
+        )
         .await?;
     visit.done(
         &object_link(visit.bucket(), visit.field("key")),
