@@ -12,7 +12,7 @@ use vaultaire_proto::object::{Attributes, Blob};
 use vaultaire_proto::row::{Bucket, Upload};
 use vaultaire_proto::{Consistency, ObjectKey, TimeMs};
 use vaultaire_storage::backend::BlobAttributes;
-use vaultaire_storage::envelope::Envelope;
+use vaultaire_storage::envelope::{Envelope, WriteKind};
 use vaultaire_storage::pipeline::seal::{self, MasterKey};
 
 use crate::body::store::{self, BlobSource, UncommittedBlob};
@@ -49,6 +49,7 @@ pub struct NewVersion<'a> {
     tier: Option<&'a str>,
     /// None: the version is written now.
     earlier: Option<Envelope>,
+    write: WriteKind,
 }
 
 impl<'a> NewVersion<'a> {
@@ -73,7 +74,16 @@ impl<'a> NewVersion<'a> {
         source.lock(ctx, bucket, &mut attributes.guards)?;
 
         let keeps_etag = source.keeps_etag();
-        Ok(Self { bucket, key, attributes, sealing_key, keeps_etag, tier: None, earlier: None })
+        Ok(Self {
+            bucket,
+            key,
+            attributes,
+            sealing_key,
+            keeps_etag,
+            tier: None,
+            earlier: None,
+            write: source.write_kind(),
+        })
     }
 
     /// The version that was decided when a multipart upload began.
@@ -90,7 +100,16 @@ impl<'a> NewVersion<'a> {
         let may_be_default = bucket.rules.encrypts && !names_encryption(call);
         let keeps_etag = may_be_default && call.headers.contains_key("content-md5");
 
-        Ok(Self { bucket, key, attributes, sealing_key, keeps_etag, tier: None, earlier: None })
+        Ok(Self {
+            bucket,
+            key,
+            attributes,
+            sealing_key,
+            keeps_etag,
+            tier: None,
+            earlier: None,
+            write: WriteKind::Unconditional,
+        })
     }
 
     /// The same for the upload of a replica. The parts of an SSE-C object arrive without their key.
@@ -109,6 +128,7 @@ impl<'a> NewVersion<'a> {
             keeps_etag: true,
             tier: None,
             earlier: None,
+            write: WriteKind::Unconditional,
         };
         if keyless.has_customer_key() {
             return Ok(keyless);
@@ -236,12 +256,31 @@ impl<'a> NewVersion<'a> {
             Some(envelope) => envelope,
             None => Envelope { is_upload_start: true, ..Envelope::new(ctx.clock.now()) },
         };
-        copy.envelope = Some(envelope.with_settings(&self.attributes));
+        copy.envelope = Some(self.complete_envelope(ctx, envelope));
         copy
+    }
+
+    /// Adds the facts about this version that salvage needs.
+    pub fn complete_envelope(&self, ctx: &Context, envelope: Envelope) -> Envelope {
+        Envelope { write: self.write, ..envelope }
+            .with_settings(&self.attributes)
+            .in_bucket(&*ctx.catalog, self.bucket.id)
     }
 }
 
 impl Source<'_> {
+    fn write_kind(self) -> WriteKind {
+        match self {
+            Self::Request(call) => match (call.header("if-match"), call.header("if-none-match")) {
+                (None, None) => WriteKind::Unconditional,
+                (None, Some("*")) => WriteKind::IfAbsent,
+                _ => WriteKind::IfMatch,
+            },
+            Self::Replica { .. } | Self::Migration { .. } => WriteKind::Unconditional,
+            Self::Salvage { .. } => WriteKind::Salvage,
+        }
+    }
+
     fn keeps_etag(self) -> bool {
         match self {
             Self::Replica { .. } | Self::Migration { .. } => true,

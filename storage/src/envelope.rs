@@ -3,28 +3,35 @@
 //!
 //! | Bytes, little-endian | |
 //! |---|---|
-//! | 0 | the format: 1, or 2 if the [`Settings`] follow |
-//! | 1 | flags: 1 compressed, 2 encrypted, 4 has a checksum, 8 the time is the start of the upload, 16 migrated |
+//! | 0 | the format: 1; 2 with the [`Settings`]; 3 with the bucket; 4 with both |
+//! | 1 | flags: 1 compressed, 2 encrypted, 4 has a checksum, 8 the time is the start of the upload, 16 migrated, 32 `If-None-Match`, 64 `If-Match`, 128 salvaged |
 //! | 2 to 7 | when the object was written, in milliseconds |
 //! | 8 to 15 | the CRC-64/NVME of the stored bytes |
 //! | 16 to 23 | the settings, unless they are the defaults |
+//! | the last 4 | the [`BucketDigest`] |
 
 pub mod settings;
 
 use bytes::{Buf, BufMut};
-use vaultaire_proto::TimeMs;
+use vaultaire_proto::command::level::DEFAULT_BACKUPS_LEVEL;
 use vaultaire_proto::object::{Attributes, Blob};
+use vaultaire_proto::{BucketId, Catalog, TimeMs};
 
 use settings::Settings;
 
 const WITHOUT_SETTINGS: u8 = 1;
 const WITH_SETTINGS: u8 = 2;
+const WITH_BUCKET: u8 = 3;
+const WITH_SETTINGS_AND_BUCKET: u8 = 4;
 const FIXED_BYTES: usize = 16;
 const COMPRESSED: u8 = 1;
 const ENCRYPTED: u8 = 2;
 const HAS_CHECKSUM: u8 = 4;
 const UPLOAD_START: u8 = 8;
 const MIGRATED: u8 = 16;
+const IF_ABSENT: u8 = 32;
+const IF_MATCH: u8 = 64;
+const SALVAGED: u8 = 128;
 const TIME_BYTES: usize = 6;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +50,46 @@ pub struct Envelope {
     /// the envelope after it has seen the whole body.
     pub crc64nvme: Option<u64>,
     pub settings: Settings,
+    pub write: WriteKind,
+    /// Distinguishes buckets that have had the same name.
+    pub bucket: Option<BucketDigest>,
+}
+
+/// A blob is stored before its request is decided, so that of a conditional write may have been refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WriteKind {
+    /// Also a move, a repair, or any write of an earlier release.
+    Unconditional,
+    IfAbsent,
+    IfMatch,
+    /// A copy of another blob that had no row.
+    Salvage,
+}
+
+/// The CRC-32C of a bucket's ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BucketDigest([u8; 4]);
+
+impl BucketDigest {
+    pub fn of(bucket: BucketId) -> Self {
+        Self(crc_fast::crc32_iscsi(&bucket.0.to_le_bytes()).to_le_bytes())
+    }
+}
+
+impl WriteKind {
+    fn flag(self) -> u8 {
+        match self {
+            Self::Unconditional => 0,
+            Self::IfAbsent => IF_ABSENT,
+            Self::IfMatch => IF_MATCH,
+            Self::Salvage => SALVAGED,
+        }
+    }
+
+    fn of_flags(flags: u8) -> Self {
+        let mut flagged = [Self::IfAbsent, Self::IfMatch, Self::Salvage].into_iter();
+        flagged.find(|kind| flags & kind.flag() != 0).unwrap_or(Self::Unconditional)
+    }
 }
 
 impl Envelope {
@@ -56,6 +103,8 @@ impl Envelope {
             is_encrypted: false,
             crc64nvme: None,
             settings: Settings::default(),
+            write: WriteKind::Unconditional,
+            bucket: None,
         }
     }
 
@@ -68,12 +117,22 @@ impl Envelope {
             is_encrypted: blob.sealing.is_some(),
             crc64nvme: Some(blob.crc64nvme),
             settings: Settings::default(),
+            write: WriteKind::Unconditional,
+            bucket: None,
         }
     }
 
     /// Records the storage class and the lock of the object.
     pub fn with_settings(self, attributes: &Attributes) -> Self {
         Self { settings: Settings::of(attributes), ..self }
+    }
+
+    /// Records the bucket, once every node can read that.
+    pub fn in_bucket(self, catalog: &dyn Catalog, bucket: BucketId) -> Self {
+        Self {
+            bucket: catalog.supports(DEFAULT_BACKUPS_LEVEL).then(|| BucketDigest::of(bucket)),
+            ..self
+        }
     }
 
     /// When the object took effect, given the time at which its backend stored this copy.
@@ -86,18 +145,25 @@ impl Envelope {
             + u8::from(self.is_encrypted) * ENCRYPTED
             + u8::from(self.crc64nvme.is_some()) * HAS_CHECKSUM
             + u8::from(self.is_upload_start) * UPLOAD_START
-            + u8::from(self.is_migrated) * MIGRATED;
+            + u8::from(self.is_migrated) * MIGRATED
+            + self.write.flag();
 
         let has_settings = self.settings != Settings::default();
 
         let mut fields = Vec::with_capacity(FIXED_BYTES + settings::BYTES);
-        fields.put_u8(if has_settings { WITH_SETTINGS } else { WITHOUT_SETTINGS });
+        fields.put_u8(match (has_settings, self.bucket) {
+            (false, None) => WITHOUT_SETTINGS,
+            (true, None) => WITH_SETTINGS,
+            (false, Some(_)) => WITH_BUCKET,
+            (true, Some(_)) => WITH_SETTINGS_AND_BUCKET,
+        });
         fields.put_u8(flags);
         fields.put_uint_le(self.created.0, TIME_BYTES);
         fields.put_u64_le(self.crc64nvme.unwrap_or_default());
         if has_settings {
             self.settings.encode(&mut fields);
         }
+        fields.extend(self.bucket.iter().flat_map(|digest| digest.0));
         fields
     }
 
@@ -110,10 +176,17 @@ impl Envelope {
     /// The envelope at the start of some bytes, and the bytes after it.
     pub fn split(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let (mut fields, rest) = bytes.split_at_checked(FIXED_BYTES)?;
-        let (settings, rest) = match fields.get_u8() {
-            WITHOUT_SETTINGS => (Settings::default(), rest),
-            WITH_SETTINGS => Settings::split(rest)?,
+        let format = fields.get_u8();
+        let (settings, rest) = match format {
+            WITHOUT_SETTINGS | WITH_BUCKET => (Settings::default(), rest),
+            WITH_SETTINGS | WITH_SETTINGS_AND_BUCKET => Settings::split(rest)?,
             _ => return None,
+        };
+        let (bucket, rest) = match format {
+            WITH_BUCKET | WITH_SETTINGS_AND_BUCKET => rest
+                .split_first_chunk()
+                .map(|(digest, rest)| (Some(BucketDigest(*digest)), rest))?,
+            _ => (None, rest),
         };
 
         let flags = fields.get_u8();
@@ -125,6 +198,8 @@ impl Envelope {
             is_encrypted: flags & ENCRYPTED != 0,
             crc64nvme: (flags & HAS_CHECKSUM != 0).then(|| fields.get_u64_le()),
             settings,
+            write: WriteKind::of_flags(flags),
+            bucket,
         };
         Some((envelope, rest))
     }
@@ -157,6 +232,8 @@ mod tests {
             is_encrypted: true,
             crc64nvme: Some(9),
             settings: Settings::default(),
+            write: WriteKind::Unconditional,
+            bucket: None,
         };
 
         assert_eq!(envelope.encode(), stored);
@@ -166,6 +243,21 @@ mod tests {
         let migrated = Envelope { is_migrated: true, ..envelope };
         assert_eq!(migrated.encode()[..2], [1, 30]);
         assert_eq!(Envelope::decode(&migrated.encode()), Some(migrated));
+    }
+
+    #[test]
+    fn the_bucket_comes_last() {
+        let stored = [3, 64, 5, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x8a, 0xb2, 0x28, 0x8c];
+        let bucket = Some(BucketDigest::of(BucketId(0)));
+        let envelope = Envelope { write: WriteKind::IfMatch, bucket, ..Envelope::new(TimeMs(5)) };
+        assert_eq!(envelope.encode(), stored);
+        assert_eq!(Envelope::decode(&stored), Some(envelope));
+        assert_eq!(Envelope::decode(&stored[..19]), None);
+
+        let both = envelope
+            .with_settings(&Attributes { storage_class: "GLACIER".into(), ..Default::default() });
+        assert_eq!((both.encode()[0], &both.encode()[24..]), (4, &stored[16..]));
+        assert_eq!(Envelope::decode(&both.encode()), Some(both));
     }
 
     #[test]

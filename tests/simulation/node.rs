@@ -262,6 +262,7 @@ impl Node {
     /// Lets deletions wait if the backends know of changes that the log does not have, like every start.
     async fn check_rows(&self, proposer: &Proposer, groups: &Groups, log_ends: LogEnds) {
         let about = NodeReporter {
+            backup_warnings: Default::default(),
             directory: Arc::default(),
             data_dir: PathBuf::new(),
             started: std::time::Instant::now(),

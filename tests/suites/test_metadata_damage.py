@@ -10,7 +10,7 @@ import subprocess
 
 import pytest
 
-from cluster import BUCKET
+from cluster import BUCKET, wait_until
 from metadata_nodes import ENCRYPTED
 
 BLOCK = 4096
@@ -117,6 +117,7 @@ def start_as_advised(site, node, member=None):
 def rejoin(node, member):
     own = next(one for one in member.cli("info")["nodes"] if one["name"] == node.folder.name)
     member.cli("cluster", "remove", own["node"], "--keep-disks", "--wait")
+    assert "its node was removed" in member.warnings()
     shutil.rmtree(node.data_dir)
     node.join(member)
 
@@ -171,6 +172,7 @@ def test_a_replica_without_backups_fetches_its_tables_and_keeps_its_log(site):
     node.start()
     assert_right(node, objects)
     assert "repaired" in node.warnings()
+    wait_until(lambda: "(n3): the metadata" in first.warnings(), "the warning on another node")
     assert not list(node.data_dir.glob("replaced/*/journal"))
     first.cli("cluster", "compare")
 
@@ -231,4 +233,30 @@ def test_an_outdated_log_mirror_replaces_no_newer_tables(site):
     shutil.rmtree(node.data_dir / "journal")
 
     start_as_advised(site, node)
-    assert "early-0" not in node.keys()
+    assert node.keys() == {f"early-{number}" for number in range(1, 8)}
+
+
+@pytest.mark.parametrize("pattern", ["b/*/@*", "l/*/*/@*"], ids=["full", "incremental"])
+def test_a_corrupt_backup_is_replaced(site, pattern):
+    node = site.one_node(disks=1)
+    node.cli("backup", "secret", site.secret)
+    node.back_up()
+    objects = node.fill("report", Metadata={"color": "blue"})
+    node.back_up()
+    path = max((node.disks[0] / "blobs").glob(pattern))
+    before = node.cli("backup", "list")["backups"]
+    objects |= node.fill("later")
+    node.stop()
+
+    content = bytearray(path.read_bytes())
+    content[-20] ^= 1
+    path.write_bytes(content)
+
+    node.start()
+    wait_until(lambda: node.cli("backup", "list")["backups"] != before, "a new full backup")
+    node.back_up()
+    node.lose_metadata()
+    node.restore("--secret-file", site.secret)
+    node.start()
+    assert_right(node, objects)
+    assert node.s3.head_object(Bucket=BUCKET, Key="report-0")["Metadata"] == {"color": "blue"}

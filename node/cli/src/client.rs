@@ -123,7 +123,7 @@ impl Client {
             return self.exchange(request, None).await;
         };
 
-        // A stream can still be refused after it has opened, so its first item settles the change.
+        // A stream can still be refused after it has opened, so its first item or its end settles the change.
         let sent = SentChange::new(change);
         let outcome = self.exchange(request, M::Answer::IS_STREAM.then(|| sent.clone())).await;
 
@@ -142,12 +142,19 @@ impl Client {
         request: &M,
         mut unsettled: Option<SentChange>,
     ) -> Result<Response<M::Answer>, Status> {
-        let (metadata, messages, extensions) =
+        let (metadata, mut messages, extensions) =
             self.send(M::PATH, encode(request)).await?.into_parts();
-        let messages = messages.inspect(move |item| match (unsettled.take(), item) {
-            (Some(sent), Ok(_)) => sent.confirm(),
-            (Some(sent), Err(status)) if !changes::may_have_applied(status) => sent.withdraw(),
-            _ => {}
+        let messages = futures::stream::poll_fn(move |context| {
+            messages.poll_next_unpin(context).map(|item| {
+                match (unsettled.take(), &item) {
+                    (Some(sent), Some(Ok(_)) | None) => sent.confirm(),
+                    (Some(sent), Some(Err(status))) if !changes::may_have_applied(status) => {
+                        sent.withdraw()
+                    }
+                    _ => {}
+                }
+                item
+            })
         });
 
         let answer = M::Answer::from_messages(Answers(Box::pin(messages))).await?;

@@ -9,7 +9,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use vaultaire_proto::command::level::ENVELOPE_LEVEL;
 use vaultaire_proto::object::{
-    Attributes, Blob, Checksum, ChecksumAlgorithm, ChecksumScope, Compression, Location, Sealing,
+    Blob, Checksum, ChecksumAlgorithm, ChecksumScope, Compression, Location, Sealing,
 };
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BackendId, ObjectKey};
@@ -418,7 +418,7 @@ fn describe(
 pub async fn describe_clone(
     ctx: &Context,
     (bucket, key): (&Bucket, &ObjectKey),
-    (blob, settings): (&Blob, &Attributes),
+    (blob, envelope): (&Blob, Envelope),
 ) -> Result<BlobAttributes, Error> {
     // Without an envelope, the blob's key can seal only the name of the source.
     if !ctx.catalog.supports(ENVELOPE_LEVEL) {
@@ -429,7 +429,7 @@ pub async fn describe_clone(
         bucket: bucket.name.to_string(),
         key: key.as_str().to_owned(),
         size_bytes: Some(blob.content_bytes()),
-        envelope: Some(Envelope::of(blob, ctx.clock.now()).with_settings(settings)),
+        envelope: Some(envelope),
         ..BlobAttributes::default()
     };
     let Some(sealing) = &blob.sealing else { return Ok(attributes) };

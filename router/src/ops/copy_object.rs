@@ -14,6 +14,7 @@ use vaultaire_proto::response::PutOutcome;
 use vaultaire_proto::row::{Bucket, Versioning, named_key};
 use vaultaire_proto::{Preconditions, Rejection, UserId};
 use vaultaire_storage::backend::Backend;
+use vaultaire_storage::envelope::Envelope;
 use vaultaire_storage::pipeline::compress::CONTENT_BYTES_MIN;
 
 use crate::acl::NewOwner;
@@ -201,7 +202,7 @@ async fn inside_backend(
     let lease = ctx.epochs.allocate(ctx.shard(bucket, call.object_key()?)).await?;
     let cluster = ctx.catalog.cluster().cluster;
     let to = lease.key.backend_key(cluster);
-    let content = (blob, version.attributes());
+    let content = (blob, version.complete_envelope(ctx, Envelope::of(blob, ctx.clock.now())));
     let attributes = &store::describe_clone(ctx, (bucket, call.object_key()?), content).await?;
     let made = sources.iter().map(|(backend, from)| {
         let (from, to) = (from.key.backend_key(cluster), &to);

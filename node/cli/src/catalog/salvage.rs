@@ -29,6 +29,10 @@ pub struct Args {
     /// truncated object, so check the sizes.
     #[arg(long)]
     assemble_parts: bool,
+    /// Also salvage objects that other users may be able to read: a policy depends on their lost tags, or
+    /// they were written to another bucket with this name.
+    #[arg(long)]
+    accept_access: bool,
     /// Salvage only this content of one key, such as a noncurrent version. The list shows the IDs.
     #[arg(long, value_name = "ID")]
     content: Option<String>,
@@ -43,6 +47,7 @@ pub async fn run(target: &Target, args: Args, output: Output) -> Result<(), Erro
         allow_stale: args.allow_stale,
         replace_older: args.replace_older,
         assemble_parts: args.assemble_parts,
+        accept_access: args.accept_access,
         content_id: args.content.clone().unwrap_or_default(),
         ..Default::default()
     };

@@ -161,6 +161,7 @@ impl World {
         let parts = port::PeerServices {
             calls: PeerHandler {
                 about: Arc::new(NodeReporter {
+                    backup_warnings: Default::default(),
                     directory: Arc::default(),
                     data_dir: PathBuf::new(),
                     started: std::time::Instant::now(),

@@ -25,8 +25,9 @@ pub const AHEAD: &str = "nothing was changed in this directory. To keep this nod
     directory for `data_dir`; keep the old one until you know that nothing is missing";
 
 /// For a node that the cluster has removed.
-pub const JOIN_ANEW: &str = "to use this machine again, join it as a new node, with new \
-    directories for `data_dir` and for its disks";
+pub const JOIN_ANEW: &str = "to use this machine again, join it as a new node, with a new \
+    directory for `data_dir`. If it was removed with --keep-disks, keep its disks and their data; \
+    otherwise use new directories for the disks too";
 
 /// For a node that the cluster has gone on without. The disks that it had are taken back.
 pub const JOIN_AFTER_SUCCESSION: &str = "to use this machine again, join it as a new node, \

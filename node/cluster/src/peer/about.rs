@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use rustix::fs::statvfs;
 use vaultaire_proto::command::level::supported_command_level;
 use vaultaire_proto::wire::v1 as wire;
@@ -29,6 +30,8 @@ pub struct NodeReporter {
     pub started: Instant,
     /// Empty while the node starts.
     pub diagnosis: OnceLock<Arc<dyn SelfDiagnosis>>,
+    /// As of the last step of the backup worker.
+    pub backup_warnings: Mutex<Vec<String>>,
 }
 
 impl NodeReporter {
@@ -54,6 +57,7 @@ impl NodeReporter {
             clock_ms: SystemClock.now().0,
             problems: self.diagnosis.get().map(|node| node.problems()).unwrap_or_default(),
             redundancy: self.diagnosis.get().and_then(|node| node.redundancy()),
+            backup_warnings: self.backup_warnings.lock().clone(),
         }
     }
 

@@ -17,6 +17,7 @@ use vaultaire_proto::row::{NodePhase, NodeRow};
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_runtime::blob_counts::BlobCounts;
 use vaultaire_runtime::grpc::handler::reads;
+use vaultaire_runtime::grpc::labels::full_backend;
 use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::{admin, handlers};
 
@@ -68,7 +69,7 @@ async fn list_warnings(
     _: admin::ListWarningsRequest,
 ) -> Result<admin::ListWarningsResponse, Error> {
     let (backups, disks, functions, policies, links) = join5(
-        bounded("backups", ctx.members.backups.warnings()),
+        bounded("backups", backup_warnings(ctx)),
         bounded("disks", disk_warnings(ctx)),
         bounded("functions", functions::warnings(&ctx.proposer)),
         bounded("policies", users::warnings(&ctx.proposer)),
@@ -82,10 +83,43 @@ async fn list_warnings(
     })
 }
 
+/// Includes those of the other nodes. `info` reports a node that does not respond.
+async fn backup_warnings(ctx: &StatusContext) -> Result<Vec<String>, Error> {
+    let mut warnings = ctx.members.backups.warnings().await?;
+
+    let mut others = queries::nodes(ctx.proposer.catalog(), Consistency::Stale).await?;
+    others.retain(|row| row.phase != NodePhase::Removed && row.id != ctx.members.node);
+    let ask =
+        |row: &NodeRow| tokio::time::timeout(WARNINGS_WAIT_MAX / 2, ask_one(&ctx.members, row.id));
+    let replies = join_all(others.iter().map(ask)).await;
+
+    for (row, reply) in others.iter().zip(replies) {
+        let Ok(Ok(report)) = reply else { continue };
+        warnings.extend(
+            report
+                .backup_warnings
+                .iter()
+                .map(|text| format!("node {} ({}): {text}", row.id, row.name)),
+        );
+    }
+    Ok(warnings)
+}
+
 /// Where objects have less redundancy than the configuration suggests.
 async fn disk_warnings(ctx: &StatusContext) -> Result<Vec<String>, Error> {
     let rows = queries::backends(ctx.proposer.catalog(), Consistency::Stale).await?;
     let mut warnings = redundancy::shared_devices(&rows);
+
+    let nodes = queries::nodes(ctx.proposer.catalog(), Consistency::Stale).await?;
+    let is_removed =
+        |id| nodes.iter().any(|node| node.id == id && node.phase == NodePhase::Removed);
+    for row in rows.iter().filter(|row| !row.state.is_gone() && row.node.is_some_and(is_removed)) {
+        let name = full_backend(row);
+        warnings.push(format!(
+            "the copies on disk {name} cannot be read, because its node was removed: join that machine again, \
+             or run `vaultaire backend remove {name} --lost`"
+        ));
+    }
 
     if let Some(tier) = ctx.backends.targets.hot_tier() {
         let buckets = buckets::all(&ctx.proposer).await?;

@@ -244,6 +244,7 @@ pub fn backup_keeper(engine: &Engine, settings: &Settings, metrics: &Arc<Metrics
         proposer: proposer.clone(),
         support: engine.support(),
         metrics: Arc::clone(metrics),
+        reporter: Arc::clone(&engine.about),
     })
 }
 

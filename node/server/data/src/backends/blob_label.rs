@@ -41,7 +41,9 @@ pub async fn complete(
     Ok(BlobAttributes {
         version,
         size_bytes: Some(blob.content_bytes()),
-        envelope: catalog.supports(ENVELOPE_LEVEL).then_some(envelope),
+        envelope: catalog
+            .supports(ENVELOPE_LEVEL)
+            .then(|| envelope.in_bucket(catalog, owner.bucket())),
         ..names
     })
 }

@@ -1,13 +1,14 @@
 //! The worker that keeps backups of the metadata on the backends that hold the data.
 //!
 //! `plan` says which backend gets what. Each `destination` runs in its own task, so that a slow cloud holds
-//! up no disk, and writes a `chain`. `retention` deletes old backups, `mirror_disk` chooses the disk for the
-//! log mirror, and `health` reports.
+//! up no disk, and writes a `chain`. `retention` deletes old backups, `scrub` finds corrupt ones,
+//! `mirror_disk` chooses the disk for the log mirror, and `health` reports.
 
 pub mod plan;
 mod destination;
 pub mod chain;
 mod retention;
+mod scrub;
 mod mirror_disk;
 mod health;
 
@@ -24,6 +25,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer::about::NodeReporter;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
 use vaultaire_cluster::runtime::executor::{Executor, blocking};
 use vaultaire_proto::catalog::queries;
@@ -64,6 +66,7 @@ pub struct KeeperContext {
     pub proposer: Proposer,
     pub support: CommandLevelCheck,
     pub metrics: Arc<Metrics>,
+    pub reporter: Arc<NodeReporter>,
 }
 
 #[derive(Debug)]
@@ -116,6 +119,9 @@ impl BackupKeeper {
         for _ in 0..2 {
             self.begin(Urgency::WhenDue).await;
             self.wait_for(|plan| plan.has_mirror, START_WAIT_MAX / 2).await;
+            if self.has_mirror() {
+                break;
+            }
         }
     }
 
@@ -123,6 +129,7 @@ impl BackupKeeper {
         self.begin(Urgency::WhenDue).await;
         self.wait_for(|_| true, STEP_WAIT_MAX).await;
         self.publish_metrics().await;
+        *self.ctx.reporter.backup_warnings.lock() = self.node_warnings();
     }
 
     /// Stores the latest changes on all destinations that respond in time.

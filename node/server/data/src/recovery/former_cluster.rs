@@ -153,7 +153,9 @@ impl FormerCluster {
             // A disk that is lost has no other user. The start says what to do about it.
             Err(_) if named.kind().is_of_node() => Ok(ours),
             Err(error) => Err(Error::Unmet(format!(
-                "backend {} cannot be checked for an earlier recovery of another node: {error}",
+                "backend {} cannot be checked for an earlier recovery of another node: {error}. If no other \
+                 node was recovered, you can continue without this backend: remove its section from the \
+                 configuration, repeat the command, and add the section again when the backend responds",
                 named.name
             ))),
         }

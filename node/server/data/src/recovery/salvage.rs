@@ -2,6 +2,7 @@
 //! acknowledged object from one that was deleted later, or whose upload was refused. So no object is
 //! recreated or overwritten unless an operator asks.
 
+mod access;
 mod candidates;
 mod known_parts;
 mod object;
@@ -9,6 +10,7 @@ mod object;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use access::AccessCheck;
 use candidates::{Candidate, Candidates};
 use object::Salvage;
 use tokio::sync::mpsc;
@@ -69,6 +71,7 @@ async fn run(
         bucket: &bucket,
         request: &request,
         search: &search,
+        access: AccessCheck::of(ctx.proposer.catalog(), &bucket).await?,
         source_outage: OnceLock::new(),
     };
 

@@ -16,7 +16,7 @@ use vaultaire_storage::error::Class;
 
 use super::chain::{self, Chain, Extension};
 use super::plan::Plan;
-use super::retention;
+use super::{retention, scrub};
 use crate::backup::create::BackupSource;
 use crate::backup::mirror::{MirrorFile, MirrorHandle};
 
@@ -24,6 +24,9 @@ const CHANGES_BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::
 
 /// A whole backup may have been sent in vain, and paid for.
 const FULL_BACKOFF: Backoff = Backoff::new(Duration::from_secs(20), Duration::from_secs(3600));
+
+/// For disks. A cloud provider checks its own media, and charges for reads.
+const SCRUB_EVERY: Duration = Duration::from_secs(6 * 3600);
 
 const RUN_MAX: Duration = Duration::from_secs(12 * 3600);
 
@@ -59,6 +62,8 @@ pub struct Destination {
     /// When changes were last stored, and how much log this process had written by then.
     last_changes: Option<(Instant, u64)>,
     has_old_backups: bool,
+    /// When the full backup was written or last read.
+    checked_at: Option<Instant>,
     /// When the newest mirror on this disk began.
     mirror_began: TimeMs,
     failures: Failures,
@@ -80,6 +85,7 @@ impl Destination {
             chain: None,
             last_changes: None,
             has_old_backups: false,
+            checked_at: None,
             mirror_began: TimeMs(0),
             failures: Failures::default(),
             full_failures: Failures::default(),
@@ -139,6 +145,14 @@ impl Destination {
             return Ok(false);
         }
 
+        // A start and a flush wait for the runs that store changes.
+        if !is_due
+            && plan.disk.is_some()
+            && self.checked_at.is_none_or(|at| at.elapsed() >= SCRUB_EVERY)
+        {
+            self.scrub(chain).await;
+        }
+
         if self.is_full_due(chain, plan) && !self.full_failures.is_waiting() {
             // Without incremental backups, each full backup is a chain of its own.
             if plan.changes_every.is_none() {
@@ -153,6 +167,7 @@ impl Destination {
             if self.full_failures.record(stored, FULL_BACKOFF) {
                 tracing::info!(backend = chain.backend.name(), "a metadata backup was stored");
                 self.has_old_backups = true;
+                self.checked_at = Some(Instant::now());
                 if !self.store_changes(chain, plan).await? {
                     return Ok(false);
                 }
@@ -170,6 +185,18 @@ impl Destination {
             self.has_old_backups = false;
         }
         Ok(true)
+    }
+
+    /// Makes a full backup due if the present ones cannot be restored.
+    async fn scrub(&mut self, chain: &mut Chain) {
+        let Some(full) = &chain.full else { return };
+        self.checked_at = Some(Instant::now());
+
+        if let Err(error) = scrub::check(&self.source, &chain.backend, full).await {
+            tracing::warn!(%error, "a metadata backup cannot be restored, and will be replaced; check this disk");
+            self.report.lock().restorable_until = TimeMs(0);
+            chain.full = None;
+        }
     }
 
     fn are_changes_due(&self, plan: &Plan, urgency: Urgency) -> bool {

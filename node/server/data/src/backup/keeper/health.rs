@@ -38,6 +38,13 @@ impl BackupKeeper {
         if status.kinds >= DEFAULT_BACKUPS_LEVEL {
             warnings.extend(self.cloud_warning(&status).await?);
         }
+        warnings.extend(self.node_warnings());
+        Ok(warnings)
+    }
+
+    /// The warnings that other nodes cannot derive from the metadata.
+    pub(super) fn node_warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
         if self.lacks_mirror() {
             warnings.push(NO_MIRROR.to_owned());
         }
@@ -60,7 +67,7 @@ impl BackupKeeper {
                 replaced.display()
             ));
         }
-        Ok(warnings)
+        warnings
     }
 
     /// For data in clouds whose names would be lost with the servers.

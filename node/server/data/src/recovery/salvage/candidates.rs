@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use vaultaire_proto::TimeMs;
 use vaultaire_proto::object::{Body, Location, Version, VersionEntry};
 use vaultaire_proto::row::UploadPart;
-use vaultaire_storage::envelope::Envelope;
+use vaultaire_storage::envelope::{BucketDigest, Envelope, WriteKind};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::verify::{Finding, imported};
@@ -76,6 +76,14 @@ impl Candidate {
     pub fn may_differ_from(&self, current: &Version) -> bool {
         let checksum = self.envelope.and_then(|envelope| envelope.crc64nvme);
         !matches!(&current.body, Body::Whole(blob) if checksum == Some(blob.crc64nvme))
+    }
+
+    pub fn bucket(&self) -> Option<BucketDigest> {
+        self.envelope?.bucket
+    }
+
+    pub fn write_kind(&self) -> WriteKind {
+        self.envelope.map_or(WriteKind::Unconditional, |envelope| envelope.write)
     }
 
     pub fn is_migrated(&self) -> bool {

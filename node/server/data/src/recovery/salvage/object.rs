@@ -10,7 +10,9 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{Consistency, ObjectKey};
 use vaultaire_router::salvage::{Destination, FoundBlob};
 use vaultaire_runtime::admin;
+use vaultaire_storage::envelope::WriteKind;
 
+use super::access::AccessCheck;
 use super::candidates::{Blobs, Candidate, Candidates, Content, Form, MAY_BE_ABORTED};
 use super::{Search, known_parts};
 use crate::recovery::RecoveryContext;
@@ -36,6 +38,7 @@ pub(super) struct Salvage<'run> {
     pub bucket: &'run Bucket,
     pub request: &'run admin::TakeBackRequest,
     pub search: &'run Search,
+    pub access: AccessCheck,
     /// Why the source of a migration is unavailable. It is not asked again in this run.
     pub source_outage: OnceLock<String>,
 }
@@ -67,7 +70,16 @@ impl Salvage<'_> {
             return Ok(None);
         }
 
-        let outcome = if self.request.unambiguous_only && contents.len() > 1 {
+        // A repeated restore also finds the copies that its first run has made.
+        let is_upload = |one: &&Content| one.newest().write_kind() != WriteKind::Salvage;
+        let has_several = contents.iter().filter(is_upload).count() > 1;
+
+        let outcome = if !self.is_chosen() && may_be_refused(content.newest(), &state, has_several)
+        {
+            Outcome::Unrecovered(format!(
+                "its last write was conditional, and may have been refused: keep the key as it is, or {CHOOSE}"
+            ))
+        } else if self.request.unambiguous_only && has_several {
             Outcome::Unrecovered(
                 "it has several contents, which can be versions or refused uploads".to_owned(),
             )
@@ -181,6 +193,14 @@ impl Salvage<'_> {
             return Ok(Outcome::Unrecovered(why));
         }
 
+        if !request.accept_access
+            && let Some(risk) = self.access.risk(bucket, content.newest())
+        {
+            return Ok(Outcome::Unrecovered(format!(
+                "other users may be able to read it: {risk}. Review or restrict access, and then pass --accept-access"
+            )));
+        }
+
         let replaced = current.and_then(VersionEntry::object).map(|current| current.etag);
         self.create(Destination { bucket, key, replaced }, content, pieces).await
     }
@@ -255,13 +275,14 @@ impl Salvage<'_> {
                 "{EXISTS} ({} bytes), and {MAY_BE_ABORTED}: keep the object, or {CHOOSE}",
                 current.size_bytes
             )))
+        } else if !newest.may_differ_from(current) {
+            // Replacing an object with the same bytes would only lose its headers and tags.
+            Some(Outcome::Superseded(EXISTS.to_owned()))
         } else if self.request.replace_older {
             None
-        } else if newest.may_differ_from(current) {
+        } else {
             let why = format!("{EXISTS} and is OLDER; --replace-older overwrites it");
             Some(Outcome::Unrecovered(why))
-        } else {
-            Some(Outcome::Superseded(EXISTS.to_owned()))
         }
     }
 
@@ -363,4 +384,20 @@ impl Salvage<'_> {
 
 fn found_blob(copy: &Candidate) -> FoundBlob {
     FoundBlob { location: copy.location, stored_bytes: copy.size_bytes }
+}
+
+/// Whether a blob is newer than the key's state, and had a condition that may not have held.
+fn may_be_refused(blob: &Candidate, state: &KeyState, has_other_uploads: bool) -> bool {
+    let current = state.current.as_ref();
+    if current.is_some_and(|current| current.modified().0 >= blob.written_ms) {
+        return false;
+    }
+
+    match blob.write_kind() {
+        WriteKind::Unconditional | WriteKind::Salvage => false,
+        WriteKind::IfAbsent => {
+            has_other_uploads || matches!(current, Some(VersionEntry::Object(_)))
+        }
+        WriteKind::IfMatch => true,
+    }
 }

@@ -1,0 +1,99 @@
+//! Finds out whether a salvaged object could be read by users who could not read the original.
+
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::policy::Policy;
+use vaultaire_proto::row::{AccessKey, Bucket};
+use vaultaire_proto::{Catalog, Consistency, TimeMs};
+use vaultaire_storage::envelope::BucketDigest;
+
+use super::candidates::Candidate;
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+pub(super) struct AccessCheck {
+    /// The owner of a policy that depends on the tags of objects, which labels do not have.
+    tag_policy: Option<String>,
+    recovered_at: Option<TimeMs>,
+}
+
+impl AccessCheck {
+    pub async fn of(catalog: &dyn Catalog, bucket: &Bucket) -> Result<Self, Error> {
+        Ok(Self {
+            tag_policy: find_tag_policy(catalog, bucket).await?,
+            recovered_at: queries::cluster_status(catalog, FRESH).await?.unknown_since,
+        })
+    }
+
+    /// Why other users may get access to the content of this blob.
+    pub fn risk(&self, bucket: &Bucket, blob: &Candidate) -> Option<String> {
+        // A bucket from after the recovery was created to receive these objects.
+        let is_replacement = bucket.created > self.recovered_at.unwrap_or(TimeMs(blob.written_ms));
+        let is_other = blob.bucket().is_some_and(|own| own != BucketDigest::of(bucket.id));
+        if is_other && !is_replacement {
+            return Some(
+                "it was written to another bucket with this name, which may have had another owner"
+                    .to_owned(),
+            );
+        }
+
+        let owner = self.tag_policy.as_ref()?;
+        Some(format!("its tags are lost, and the policy of {owner} depends on object tags"))
+    }
+}
+
+async fn find_tag_policy(catalog: &dyn Catalog, bucket: &Bucket) -> Result<Option<String>, Error> {
+    let own = queries::bucket_extras(catalog, FRESH, bucket.id).await?.policy;
+    if Policy::parse(&own, bucket.name.as_str()).is_ok_and(|policy| policy.asks_for_tags()) {
+        return Ok(Some("the bucket".to_owned()));
+    }
+
+    let groups = queries::user_groups(catalog, FRESH).await?;
+    if let Some(group) = groups.iter().find(|group| uses_tags(&group.policy)) {
+        return Ok(Some(format!("group {}", group.name)));
+    }
+
+    match find_user(catalog).await? {
+        None => find_access_key(catalog).await,
+        user => Ok(user),
+    }
+}
+
+/// The policy of a role belongs to a user too.
+async fn find_user(catalog: &dyn Catalog) -> Result<Option<String>, Error> {
+    let mut after = None;
+    loop {
+        let users = queries::users(catalog, FRESH, after, queries::PAGE).await?;
+        for user in &users {
+            let (rules, _) = queries::user_rules(catalog, Consistency::Stale, user.id).await?;
+            if uses_tags(&rules.policy) {
+                return Ok(Some(format!("user {}", user.name)));
+            }
+        }
+
+        let Some(last) = users.last() else { return Ok(None) };
+        after = Some(last.id);
+    }
+}
+
+async fn find_access_key(catalog: &dyn Catalog) -> Result<Option<String>, Error> {
+    let mut after = None;
+    loop {
+        let mut keys = queries::access_keys(catalog, FRESH, None, after, queries::PAGE).await?;
+        if let Some(key) = keys.iter().find(|key| is_limited_by_tags(key)) {
+            return Ok(Some(format!("access key {}", key.access_key)));
+        }
+
+        let Some(last) = keys.pop() else { return Ok(None) };
+        after = Some(last.access_key);
+    }
+}
+
+fn is_limited_by_tags(key: &AccessKey) -> bool {
+    uses_tags(&key.limits.policy)
+        || key.session.as_ref().is_some_and(|session| uses_tags(&session.policy))
+}
+
+fn uses_tags(policy: &str) -> bool {
+    Policy::parse_of_user(policy).is_ok_and(|policy| policy.asks_for_tags())
+}
