@@ -73,7 +73,9 @@ impl<'a> NewVersion<'a> {
 
         source.lock(ctx, bucket, &mut attributes.guards)?;
 
-        let keeps_etag = source.keeps_etag();
+        // The console names the key of a copy only to keep it. Clients of such a bucket expect an MD5.
+        let is_local = matches!(source, Source::Request(call) if call.identity.is_local);
+        let keeps_etag = source.keeps_etag() || (is_local && bucket.rules.encrypts);
         Ok(Self {
             bucket,
             key,

@@ -147,7 +147,10 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     {
         return Box::pin(onto_itself(ctx, &call, &bucket, &named)).await;
     }
-    through_node(ctx, call, &named, SourceChecksum::Omit).await
+
+    let checksum =
+        if bucket.rules.is_forwarded() { SourceChecksum::Omit } else { SourceChecksum::Keep };
+    through_node(ctx, call, &named, checksum).await
 }
 
 /// Starts again after a concurrent change of the object, which the copy would otherwise undo.
@@ -174,7 +177,7 @@ async fn onto_itself(
             copied_source: Some(digest),
             ..about(call, named, call.operation, call.query.clone())
         };
-        match through_node(ctx, attempt, named, SourceChecksum::Omit).await {
+        match through_node(ctx, attempt, named, SourceChecksum::Keep).await {
             Err(error) if is_failed_condition(&error) && current().await? != Some(digest) => {}
             outcome => return outcome,
         }
@@ -251,8 +254,13 @@ async fn through_node(
     Ok(reply)
 }
 
-/// A composite checksum ends with the number of parts, and does not describe a single PUT.
+/// A composite checksum does not describe a single PUT.
 fn inherit_checksum(source: &HeaderMap, put: &mut HeaderMap) -> Result<(), Error> {
+    let has_parts = source.get(ETAG).is_some_and(|etag| etag.as_bytes().contains(&b'-'));
+    if has_parts && source.get("x-amz-checksum-type").is_none_or(|kind| kind != "FULL_OBJECT") {
+        return Ok(());
+    }
+
     let requested = checksum::wanted(put)?;
     let inherited = checksum::ALL
         .into_iter()

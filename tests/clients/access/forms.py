@@ -189,7 +189,7 @@ def folder_restore(case):
     put(region, "written", b"new")
     s3.delete_object(Bucket=BUCKET, Key="deleted")
 
-    confirmation.press("Restore", replaced="yes").says("Restored 1 object")
+    confirmation.press("Restore", replaced="yes").says("Restored 1 object", "Skipped 2 objects")
     equal(s3.head_object(Bucket=BUCKET, Key="edited")["ContentType"], "text/html", "the restored type")
     equal(s3.get_object(Bucket=BUCKET, Key="written")["Body"].read(), b"new", "the later write")
     console.post(target).press("Restore", replaced="yes").says("Restored 2 objects")
@@ -208,3 +208,25 @@ def late_replica(case):
     eventually(lambda: us.s3.list_objects_v2(Bucket=BUCKET)["KeyCount"] == 2, "the replica")
     confirmation.press("Delete").says("Deleted 1 object")
     us.s3.head_object(Bucket=BUCKET, Key="in/replica")
+
+
+def moves_and_encryption(case):
+    """A move takes only confirmed objects and keeps their MD5. A deleted SSE-C object can be restored."""
+    region = case.region("eu")
+    s3 = region.s3
+    default = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms"}}
+    s3.put_bucket_encryption(Bucket=BUCKET, ServerSideEncryptionConfiguration={"Rules": [default]})
+    etag = s3.put_object(Bucket=BUCKET, Key="in/early", Body=b"x")["ETag"]
+
+    console = Console(region)
+    confirmation = console.post(f"/folder/rename?bucket={BUCKET}", chosen="in/")
+    put(region, "in/late", b"x")
+    confirmation.press("Rename", to_name="a/b").press("Rename", to_name="out").says("Renamed 1", "Skipped 1")
+    equal(s3.head_object(Bucket=BUCKET, Key="out/early")["ETag"], etag, "the ETag")
+
+    secret = {"Bucket": BUCKET, "Key": "secret", "SSECustomerAlgorithm": "AES256", "SSECustomerKey": b"k" * 32}
+    s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
+    s3.put_object(**secret, Body=b"content")
+    s3.delete_object(Bucket=BUCKET, Key="secret")
+    console.post(f"/folder/past?bucket={BUCKET}").press("Restore").says("Restored 1 object")
+    equal(s3.get_object(**secret)["Body"].read(), b"content", "the restored object")

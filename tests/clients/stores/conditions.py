@@ -66,7 +66,7 @@ def minio_renames(case):
     store = servers.minio_server(case, MINIO_KMS_SECRET_KEY=f"own-key:{base64.b64encode(os.urandom(32)).decode()}")
     store.s3.create_bucket(Bucket=THERE)
     store.s3.put_bucket_versioning(Bucket=THERE, VersioningConfiguration={"Status": "Enabled"})
-    store.s3.put_object(Bucket=THERE, Key="draft", Body=b"content")
+    store.s3.put_object(Bucket=THERE, Key="draft", Body=b"content", ChecksumAlgorithm="SHA256")
     store.s3.put_object(Bucket=THERE, Key="keyed", Body=b"x", ServerSideEncryption="aws:kms", SSEKMSKeyId="own-key")
     here = stores.front(case, store.endpoint)
 
@@ -78,6 +78,12 @@ def minio_renames(case):
     Console(here).post("/folder/copy", bucket=HERE, confirmed="yes", **copy).says("Copied 1 object")
     equal(store.s3.head_object(Bucket=THERE, Key="second")["SSEKMSKeyId"], "arn:aws:kms:own-key", "the copy's key")
 
+    # A later batch continues after a key that only the first of the folders contains.
+    store.s3.put_object(Bucket=THERE, Key="b/1", Body=b"x")
+    batch = {"chosen": ["a/", "b/"], "after": "a/1"}
+    Console(here).post("/folder/delete", bucket=HERE, confirmed="yes", **batch).says("Deleted 1 object")
+
     estate.own(here)
     rename(here, "draft", "final").says("Renamed 1 object")
     equal(keys(here.s3, HERE), ["final", "keyed", "second"], "the keys after the rename")
+    check("ChecksumSHA256" in here.s3.head_object(Bucket=HERE, Key="final", ChecksumMode="ENABLED"), "no checksum")

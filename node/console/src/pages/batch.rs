@@ -6,6 +6,7 @@ use maud::html;
 
 use crate::html::parts::{folder_link, prose, table};
 use crate::html::words::{counted, grouped, size};
+use crate::pages::confirmed::ConfirmedObjects;
 use crate::problem::{Outcome, Problem};
 use crate::s3::lists::Listed;
 use crate::visit::Visit;
@@ -16,21 +17,50 @@ const FAILURES_SHOWN_MAX: usize = 20;
 /// How many objects are counted before somebody is asked.
 pub const COUNTED_MAX: usize = 10_000;
 
+pub type Work<'a> = BoxFuture<'a, Outcome<()>>;
+
 /// A key, with what is done to it.
-pub type Job<'a> = (&'a str, BoxFuture<'a, Outcome<()>>);
+pub type Job<'a> = (&'a str, Work<'a>);
 
 pub struct Progress {
     /// Since the first batch.
     done: u64,
     skipped: u64,
+    /// Objects that changed after the confirmation page.
+    changed: u64,
     /// Of this batch.
     failures: Vec<(String, Problem)>,
 }
 
+/// Runs the work for each object that the user has confirmed in this state, and counts the others.
+pub async fn run_confirmed<'a>(
+    visit: &Visit<'_>,
+    all: Vec<(&'a Listed, Work<'a>)>,
+) -> Outcome<Progress> {
+    let confirmed = ConfirmedObjects::of(visit)?;
+    let mut jobs = Vec::new();
+    let mut changed = 0;
+    for (object, work) in all {
+        if confirmed.includes(object) {
+            jobs.push((object.key.as_str(), work));
+        } else {
+            changed += 1;
+        }
+    }
+
+    let mut progress = run(visit, jobs).await?;
+    progress.changed += changed;
+    Ok(progress)
+}
+
 pub async fn run(visit: &Visit<'_>, jobs: Vec<Job<'_>>) -> Outcome<Progress> {
     let before = |name| visit.number::<u32>(name).map(|count| u64::from(count.unwrap_or(0)));
-    let mut progress =
-        Progress { done: before("done")?, skipped: before("skipped")?, failures: Vec::new() };
+    let mut progress = Progress {
+        done: before("done")?,
+        skipped: before("skipped")?,
+        changed: before("changed")?,
+        failures: Vec::new(),
+    };
     let (keys, work): (Vec<_>, Vec<_>) = jobs.into_iter().unzip();
     let outcomes: Vec<_> = stream::iter(work).buffered(AT_ONCE).boxed().collect().await;
     for (key, outcome) in keys.into_iter().zip(outcomes) {
@@ -48,6 +78,13 @@ impl Progress {
     pub fn answer(&self, visit: &Visit<'_>, verb: &str, next: Option<&str>) -> Outcome {
         let mut said = format!("{verb} {}.", counted(self.done, "object"));
         said.extend((self.skipped > 0).then(|| format!(" Failed: {}.", grouped(self.skipped))));
+        if self.changed > 0 {
+            said += &format!(
+                " Skipped {} that changed after you were asked.",
+                counted(self.changed, "object")
+            );
+        }
+
         let back = folder_link(visit.bucket(), visit.field("prefix"));
         if next.is_none() && self.failures.is_empty() {
             return visit.done(&back, &said);
@@ -58,7 +95,7 @@ impl Progress {
                 @for (key, problem) in self.failures.iter().take(FAILURES_SHOWN_MAX) { tr { th { bdi { (key) } } td { (prose(&problem.message)) } } }
             }))
             @if let Some(after) = next {
-                @let target = visit.target_with(&[("after", after), ("done", &self.done.to_string()), ("skipped", &self.skipped.to_string())]);
+                @let target = visit.target_with(&[("after", after), ("done", &self.done.to_string()), ("skipped", &self.skipped.to_string()), ("changed", &self.changed.to_string())]);
                 form method="post" action=(target) data-go-on[self.failures.is_empty()] { (visit.same_form()) button.main { "Continue" } }
             }
             p { a href=(back) { "Back to the folder" } }

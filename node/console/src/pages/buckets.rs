@@ -151,7 +151,7 @@ async fn create_empty(visit: &Visit<'_>) -> Outcome<()> {
 pub async fn delete(visit: &Visit<'_>) -> Outcome {
     let name = visit.bucket();
     let page = visit.s3.versions(ListScope::tree(name, "", ""), "").await?;
-    let versions = page.entries;
+    let mut versions = page.entries.clone();
     let bucket = visit
         .ask_about_own(admin::GetBucketRequest { name: visit.bucket_resource() })
         .await?
@@ -192,6 +192,12 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
                 .and_then(|_| visit.done("/buckets", &format!("The bucket {name} is deleted.")));
         }
     }
+
+    // Deleting the newest versions first would make older content current if a later deletion fails.
+    if versions[0].key == page.next {
+        versions = visit.s3.last_page_of_key(name, page).await?;
+    }
+
     let mut jobs: Vec<batch::Job<'_>> = Vec::new();
     let mut keys = Vec::from_iter(versions.chunk_by(|one, next| one.key == next.key));
 

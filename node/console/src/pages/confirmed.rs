@@ -61,6 +61,11 @@ pub fn fields(visit: &Visit<'_>, counted: &[Listed], uncounted_from: &str) -> Ma
     }
 }
 
+/// The fields of a submitted form that is shown again.
+pub fn same_fields(visit: &Visit<'_>) -> Markup {
+    html! { @for name in [LISTED_AT, DIGESTS, UNCOUNTED_FROM] { (hidden(name, visit.field(name))) } }
+}
+
 fn digest_of(object: &Listed) -> String {
     let Listed { key, version, etag, modified_ms, .. } = object;
     let text = format!("{modified_ms} {etag} {version} {key}");

@@ -6,13 +6,13 @@ use crate::html::parts::{
     button, checkbox, enabled_if, form, hidden, link, next_page, object_link, question, table,
 };
 use crate::html::words::{folder_of, parse_time, quoted, size, time};
-use crate::pages::batch::{self, COUNTED_MAX, Job};
-use crate::pages::confirmed::{self, ConfirmedObjects};
+use crate::pages::batch::{self, COUNTED_MAX, Work};
+use crate::pages::confirmed;
 use crate::pages::{buckets, settings};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
 use crate::s3::history::{Fate, KeyHistory};
-use crate::s3::lists::{ListScope, Listing, PAGE_MAX};
+use crate::s3::lists::{ListScope, Listed, Listing, PAGE_MAX};
 use crate::visit::Visit;
 
 pub async fn show(visit: &Visit<'_>) -> Outcome {
@@ -62,24 +62,22 @@ pub async fn bring_back(visit: &Visit<'_>) -> Outcome {
     if !visit.is_confirmed() {
         return ask(visit).await;
     }
-    let (page, mut jobs) = (page(visit, visit.field("after")).await?, Vec::<Job<'_>>::new());
-    let confirmed = ConfirmedObjects::of(visit)?;
+
+    let page = page(visit, visit.field("after")).await?;
+    let mut jobs = Vec::<(&Listed, Work<'_>)>::new();
     for history in &page.entries {
-        if let Some((object, fate)) = history.object()
-            && (fate == Fate::Deleted || fate == Fate::Replaced && visit.has("replaced"))
-            && history.since.first().is_some_and(|current| confirmed.includes(current))
+        if let Some(current) = history.replacement()
+            && (current.is_marker || visit.has("replaced"))
         {
             jobs.push((
-                &object.key,
+                current,
                 Box::pin(visit.s3.bring_back(visit.bucket(), history, visit.now_ms())),
             ));
         }
     }
-    batch::run(visit, jobs).await?.answer(
-        visit,
-        "Restored",
-        Some(page.next.as_str()).filter(|next| !next.is_empty()),
-    )
+
+    let next = Some(page.next.as_str()).filter(|next| !next.is_empty());
+    batch::run_confirmed(visit, jobs).await?.answer(visit, "Restored", next)
 }
 
 async fn ask(visit: &Visit<'_>) -> Outcome {
@@ -94,9 +92,7 @@ async fn ask(visit: &Visit<'_>) -> Outcome {
                 Fate::Unchanged => {}
             }
         }
-        current.extend(
-            page.entries.into_iter().filter_map(|history| history.since.into_iter().next()),
-        );
+        current.extend(page.entries.iter().filter_map(KeyHistory::replacement).cloned());
         after = page.next;
         if after.is_empty() {
             break;

@@ -5,8 +5,8 @@ use percent_encoding::percent_decode_str;
 
 use crate::download;
 use crate::html::words::folder_of;
-use crate::pages::batch::{self, COUNTED_MAX, Job};
-use crate::pages::confirmed::{self, ConfirmedObjects};
+use crate::pages::batch::{self, COUNTED_MAX, Work};
+use crate::pages::confirmed;
 use crate::problem::{Outcome, Problem};
 use crate::s3::S3;
 use crate::s3::lists::{ListScope, Listed, PAGE_MAX, SHOWN_MAX};
@@ -43,7 +43,14 @@ impl<'a> Selection<'a> {
     pub async fn objects(&self, s3: &S3, after: &str, limit: usize) -> Outcome<Vec<Listed>> {
         let mut found = Vec::new();
         for key in &self.keys {
-            let (is_folder, mut next) = (folder_of(key) == key, Some(after.to_owned()));
+            // MinIO refuses a marker outside the prefix.
+            let is_folder = folder_of(key) == key;
+            let mut next = if after < key.as_str() {
+                Some(String::new())
+            } else {
+                (is_folder && after.starts_with(key)).then(|| after.to_owned())
+            };
+
             while let Some(after) = next.filter(|_| found.len() < limit) {
                 let limit = if is_folder { PAGE_MAX.min(limit - found.len()) } else { 1 };
                 let page = s3
@@ -58,13 +65,15 @@ impl<'a> Selection<'a> {
         Ok(found)
     }
 
-    pub async fn amount(&self, s3: &S3) -> Outcome<String> {
-        Ok(batch::amount(&self.counted(s3).await?))
-    }
+    /// The amount to show on a confirmation page, and the hidden fields that record those objects.
+    pub async fn count(&self, visit: &Visit<'_>) -> Outcome<(String, Markup)> {
+        let objects = self.objects(&visit.s3, "", COUNTED_MAX).await?;
+        if objects.is_empty() {
+            return Err(Problem::absent(MISSING));
+        }
 
-    async fn counted(&self, s3: &S3) -> Outcome<Vec<Listed>> {
-        let objects = self.objects(s3, "", COUNTED_MAX).await?;
-        if objects.is_empty() { Err(Problem::absent(MISSING)) } else { Ok(objects) }
+        let uncounted_from = objects.get(COUNTED_MAX - 1).map_or("", |last| &last.key);
+        Ok((batch::amount(&objects), confirmed::fields(visit, &objects, uncounted_from)))
     }
 }
 
@@ -94,27 +103,22 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
             Ok(_) => "Versioning is not enabled, so the deletion cannot be undone.",
             Err(_) => "Unless versioning is enabled, the deletion cannot be undone.",
         };
-        let counted = selection.counted(&visit.s3).await?;
-        let uncounted_from = counted.get(COUNTED_MAX - 1).map_or("", |last| &last.key);
+        let (amount, counted) = selection.count(visit).await?;
         return visit.confirm(
-            &format!("Delete {}?", batch::amount(&counted)),
+            &format!("Delete {amount}?"),
             "Delete",
-            html! { (names(&selection)) p { (afterwards) } (confirmed::fields(visit, &counted, uncounted_from)) },
+            html! { (names(&selection)) p { (afterwards) } (counted) },
         );
     }
-    let (objects, mut jobs) = (
-        selection.objects(&visit.s3, visit.field("after"), PAGE_MAX).await?,
-        Vec::<Job<'_>>::new(),
-    );
-    let confirmed = ConfirmedObjects::of(visit)?;
-    for object in objects.iter().filter(|object| confirmed.includes(object)) {
-        jobs.push((&object.key, Box::pin(visit.s3.delete_unchanged(visit.bucket(), object))));
+
+    let objects = selection.objects(&visit.s3, visit.field("after"), PAGE_MAX).await?;
+    let mut jobs = Vec::<(&Listed, Work<'_>)>::new();
+    for object in &objects {
+        jobs.push((object, Box::pin(visit.s3.delete_unchanged(visit.bucket(), object))));
     }
-    batch::run(visit, jobs).await?.answer(
-        visit,
-        "Deleted",
-        objects.get(PAGE_MAX - 1).map(|last| last.key.as_str()),
-    )
+
+    let next = objects.get(PAGE_MAX - 1).map(|last| last.key.as_str());
+    batch::run_confirmed(visit, jobs).await?.answer(visit, "Deleted", next)
 }
 
 pub fn names(selection: &Selection<'_>) -> Markup {

@@ -5,7 +5,8 @@ use axum::http::StatusCode;
 use maud::{Markup, html};
 
 use crate::html::parts::{checkbox, form, hidden, input};
-use crate::pages::batch::{self, Job};
+use crate::pages::batch::{self, Work};
+use crate::pages::confirmed;
 use crate::pages::pickers::BucketPicker;
 use crate::pages::selection::{self, Selection, folder};
 use crate::permissions::Permissions;
@@ -31,8 +32,9 @@ struct Transfer<'a> {
 pub async fn copy(visit: &Visit<'_>) -> Outcome {
     let selection = Selection::of(visit)?;
     if !visit.is_confirmed() {
-        let title = format!("Copy or move {}", selection.amount(&visit.s3).await?);
-        let form = copy_form(visit, &selection).await;
+        let (amount, counted) = selection.count(visit).await?;
+        let title = format!("Copy or move {amount}");
+        let form = copy_form(visit, &selection, counted).await;
         return visit.page(&title, "", html! { h1 { (title) } (form) });
     }
 
@@ -50,12 +52,16 @@ pub async fn copy(visit: &Visit<'_>) -> Outcome {
     };
 
     if let Err(problem) = transfer.check(visit, &selection) {
-        return visit.retry("Copy or move", &problem, copy_form(visit, &selection).await);
+        return visit.retry(
+            "Copy or move",
+            &problem,
+            copy_form(visit, &selection, confirmed::same_fields(visit)).await,
+        );
     }
     transfer.run(visit, &selection, if transfer.deletes_source { "Moved" } else { "Copied" }).await
 }
 
-async fn copy_form(visit: &Visit<'_>, selection: &Selection<'_>) -> Markup {
+async fn copy_form(visit: &Visit<'_>, selection: &Selection<'_>, counted: Markup) -> Markup {
     let buckets = BucketPicker::load(visit).await;
     let submitted_or =
         |name, default| if visit.is_confirmed() { visit.field(name) } else { default };
@@ -65,6 +71,7 @@ async fn copy_form(visit: &Visit<'_>, selection: &Selection<'_>) -> Markup {
         selection,
         "Start",
         html! {
+            (counted)
             (buckets.field("Destination bucket", "to_bucket", submitted_or("to_bucket", visit.bucket())))
             (input("Destination folder", "to_folder", submitted_or("to_folder", folder(visit))))
             @if selection.keys.len() == 1 { (input("New name (optional)", "to_name", visit.field("to_name"))) }
@@ -84,12 +91,19 @@ pub async fn rename(visit: &Visit<'_>) -> Outcome {
         return Err(Problem::forbidden("Renaming needs `s3:DeleteObject` on the old name."));
     }
 
-    let rename_form =
-        |name: &str| second_step(visit, &selection, "Rename", input("New name", "to_name", name));
+    let rename_form = |name: &str, counted: Markup| {
+        second_step(
+            visit,
+            &selection,
+            "Rename",
+            html! { (counted) (input("New name", "to_name", name)) },
+        )
+    };
     if !visit.is_confirmed() {
-        let title = format!("Rename {}", selection.amount(&visit.s3).await?);
+        let (amount, counted) = selection.count(visit).await?;
+        let title = format!("Rename {amount}");
         let old_name = key[folder(visit).len()..].trim_end_matches('/');
-        return visit.page(&title, "", html! { h1 { (title) } (rename_form(old_name)) });
+        return visit.page(&title, "", html! { h1 { (title) } (rename_form(old_name, counted)) });
     }
 
     let new_name = visit.field("to_name");
@@ -119,7 +133,11 @@ pub async fn rename(visit: &Visit<'_>) -> Outcome {
         Ok(())
     };
     if let Err(problem) = checked.await {
-        return visit.retry("Rename", &problem, rename_form(new_name));
+        return visit.retry(
+            "Rename",
+            &problem,
+            rename_form(new_name, confirmed::same_fields(visit)),
+        );
     }
     transfer.run(visit, &selection, "Renamed").await
 }
@@ -171,13 +189,13 @@ impl Transfer<'_> {
             return Err(Problem::absent(selection::MISSING));
         }
 
-        let mut jobs = Vec::<Job<'_>>::new();
+        let mut jobs = Vec::<(&Listed, Work<'_>)>::new();
         for object in &objects {
-            jobs.push((&object.key, Box::pin(self.run_one(visit, object))));
+            jobs.push((object, Box::pin(self.run_one(visit, object))));
         }
 
         let next = objects.get(COPIED_MAX - 1).map(|last| last.key.as_str());
-        batch::run(visit, jobs).await?.answer(visit, verb, next)
+        batch::run_confirmed(visit, jobs).await?.answer(visit, verb, next)
     }
 
     async fn run_one(&self, visit: &Visit<'_>, object: &Listed) -> Outcome<()> {

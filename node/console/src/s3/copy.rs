@@ -32,8 +32,7 @@ impl S3 {
         (to_bucket, to_key): (&str, &str),
         purpose: CopyPurpose,
     ) -> Outcome<S3Request<'_>> {
-        let head = self.object(Method::HEAD, bucket, key, "").version(version).send().await?;
-        let head = head.into_parts().0;
+        let head = self.head_of_source(bucket, key, version).await?;
         if matches!(purpose, CopyPurpose::Replace { .. })
             && !self.shows_all_locks(&head, (bucket, key, version)).await?
         {

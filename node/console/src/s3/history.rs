@@ -1,11 +1,13 @@
 //! What keys had at a time, and bringing that back. No version is ever removed for it.
 
+use axum::http::StatusCode;
 use futures::future::join_all;
 
 use crate::problem::{Outcome, Problem};
 use crate::s3::S3;
 use crate::s3::copy::CopyPurpose;
 use crate::s3::lists::{ListScope, Listed, Listing, PAGE_MAX};
+use crate::s3::object_state::NEEDS_CUSTOMER_KEY;
 
 /// How many more pages are read for one key with very many versions.
 const PAGES_OF_KEY_MAX: usize = 100;
@@ -42,6 +44,12 @@ impl KeyHistory {
             Some(_) | None => Fate::Unchanged,
         };
         Some((then, fate))
+    }
+
+    /// The current version or delete marker, if it differs from the object of that time.
+    pub fn replacement(&self) -> Option<&Listed> {
+        let (_, fate) = self.object()?;
+        self.since.first().filter(|_| fate != Fate::Unchanged)
     }
 
     /// Takes the next older version. Without a time, the last object is meant that the key has had.
@@ -101,7 +109,29 @@ impl S3 {
 
         let former = self.object_state(bucket, &then.key, &then.version).await;
         let current = self.object_state(bucket, &now.key, &now.version).await;
-        history.has_other_metadata = !matches!((former, current), (Ok(former), Ok(current)) if former.has_metadata_of(&current));
+        history.has_other_metadata = !matches!((former, current), (Ok(former), Ok(current)) if current.has_metadata_of(&former));
+    }
+
+    /// The oldest versions of the key that fills this page, the newest of them first.
+    pub async fn last_page_of_key(
+        &self,
+        bucket: &str,
+        mut page: Listing<Listed>,
+    ) -> Outcome<Vec<Listed>> {
+        let key = page.next.clone();
+        for _ in 0..PAGES_OF_KEY_MAX {
+            let mut older =
+                self.versions(ListScope::tree(bucket, &key, &key), &page.next_version).await?;
+            older.entries.retain(|version| version.key == key);
+            if older.next != key {
+                page.entries.append(&mut older.entries);
+                return Ok(page.entries);
+            }
+            page = older;
+        }
+        Err(Problem::input(format!(
+            "{key} has too many versions. Expire them with a lifecycle rule first."
+        )))
     }
 
     /// While versioning is suspended, a copy would take the place of the null version.
@@ -121,6 +151,21 @@ impl S3 {
             return Ok(());
         };
 
+        // The conditions of the copy cannot tell two delete markers, or two uploads of the same bytes, apart.
+        let newest = self
+            .versions(ListScope { limit: 1, ..ListScope::tree(bucket, &then.key, "") }, "")
+            .await?;
+        if newest
+            .entries
+            .first()
+            .is_some_and(|newest| newest.key == now.key && newest.version != now.version)
+        {
+            return Err(Problem::new(
+                StatusCode::CONFLICT,
+                "The object has changed in the meantime, and was not restored.",
+            ));
+        }
+
         let copied = async {
             let source = (bucket, then.key.as_str(), then.version.as_str());
             let copy =
@@ -134,9 +179,10 @@ impl S3 {
         };
         let Err(problem) = copied.await else { return Ok(()) };
 
-        let is_impossible =
-            matches!(problem.code.as_str(), "InvalidObjectState" | "KMS.NotFoundException")
-                || then.size_bytes > COPY_BYTES_MAX;
+        let is_impossible = matches!(
+            problem.code.as_str(),
+            "InvalidObjectState" | "KMS.NotFoundException" | NEEDS_CUSTOMER_KEY
+        ) || then.size_bytes > COPY_BYTES_MAX;
         if !is_impossible || !history.since.iter().all(|later| later.is_marker) {
             return Err(problem);
         }
