@@ -266,7 +266,7 @@ impl<'a> NewVersion<'a> {
     pub fn complete_envelope(&self, ctx: &Context, envelope: Envelope) -> Envelope {
         Envelope { write: self.write, ..envelope }
             .with_settings(&self.attributes)
-            .in_bucket(&*ctx.catalog, self.bucket.id)
+            .in_bucket(&*ctx.catalog, self.bucket)
     }
 }
 

@@ -8,14 +8,16 @@
 //! | 2 to 7 | when the object was written, in milliseconds |
 //! | 8 to 15 | the CRC-64/NVME of the stored bytes |
 //! | 16 to 23 | the settings, unless they are the defaults |
-//! | the last 4 | the [`BucketDigest`] |
+//! | the last 8 | the [`BucketDigest`] |
 
 pub mod settings;
 
 use bytes::{Buf, BufMut};
+use crc_fast::crc32_iscsi as crc32c;
 use vaultaire_proto::command::level::DEFAULT_BACKUPS_LEVEL;
 use vaultaire_proto::object::{Attributes, Blob};
-use vaultaire_proto::{BucketId, Catalog, TimeMs};
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::{Catalog, TimeMs};
 
 use settings::Settings;
 
@@ -51,7 +53,6 @@ pub struct Envelope {
     pub crc64nvme: Option<u64>,
     pub settings: Settings,
     pub write: WriteKind,
-    /// Distinguishes buckets that have had the same name.
     pub bucket: Option<BucketDigest>,
 }
 
@@ -66,13 +67,30 @@ pub enum WriteKind {
     Salvage,
 }
 
-/// The CRC-32C of a bucket's ID.
+/// Shows whether restored metadata has the bucket as it was when the blob was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BucketDigest([u8; 4]);
+pub struct BucketDigest {
+    /// The CRC-32C of the owner's ID.
+    pub owner: u32,
+    /// The CRC-32C of the bucket's ID and of the number of its changes.
+    pub configuration: u32,
+}
 
 impl BucketDigest {
-    pub fn of(bucket: BucketId) -> Self {
-        Self(crc_fast::crc32_iscsi(&bucket.0.to_le_bytes()).to_le_bytes())
+    pub fn of(bucket: &Bucket) -> Self {
+        // A recovery raises only the upper half of the generation.
+        let changes = &bucket.generation.to_le_bytes()[..4];
+
+        Self {
+            owner: crc32c(&bucket.owner.0.to_le_bytes()),
+            configuration: crc32c(&[&bucket.id.0.to_le_bytes(), changes].concat()),
+        }
+    }
+
+    fn split(mut bytes: &[u8]) -> Option<(Self, &[u8])> {
+        let owner = bytes.try_get_u32_le().ok()?;
+        let configuration = bytes.try_get_u32_le().ok()?;
+        Some((Self { owner, configuration }, bytes))
     }
 }
 
@@ -128,7 +146,7 @@ impl Envelope {
     }
 
     /// Records the bucket, once every node can read that.
-    pub fn in_bucket(self, catalog: &dyn Catalog, bucket: BucketId) -> Self {
+    pub fn in_bucket(self, catalog: &dyn Catalog, bucket: &Bucket) -> Self {
         Self {
             bucket: catalog.supports(DEFAULT_BACKUPS_LEVEL).then(|| BucketDigest::of(bucket)),
             ..self
@@ -163,7 +181,10 @@ impl Envelope {
         if has_settings {
             self.settings.encode(&mut fields);
         }
-        fields.extend(self.bucket.iter().flat_map(|digest| digest.0));
+        if let Some(bucket) = self.bucket {
+            fields.put_u32_le(bucket.owner);
+            fields.put_u32_le(bucket.configuration);
+        }
         fields
     }
 
@@ -183,9 +204,9 @@ impl Envelope {
             _ => return None,
         };
         let (bucket, rest) = match format {
-            WITH_BUCKET | WITH_SETTINGS_AND_BUCKET => rest
-                .split_first_chunk()
-                .map(|(digest, rest)| (Some(BucketDigest(*digest)), rest))?,
+            WITH_BUCKET | WITH_SETTINGS_AND_BUCKET => {
+                BucketDigest::split(rest).map(|(digest, rest)| (Some(digest), rest))?
+            }
             _ => (None, rest),
         };
 
@@ -247,12 +268,12 @@ mod tests {
 
     #[test]
     fn the_bucket_comes_last() {
-        let stored = [3, 64, 5, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x8a, 0xb2, 0x28, 0x8c];
-        let bucket = Some(BucketDigest::of(BucketId(0)));
+        let stored = [3, 64, 5, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 9, 0, 0, 0];
+        let bucket = Some(BucketDigest { owner: 7, configuration: 9 });
         let envelope = Envelope { write: WriteKind::IfMatch, bucket, ..Envelope::new(TimeMs(5)) };
         assert_eq!(envelope.encode(), stored);
         assert_eq!(Envelope::decode(&stored), Some(envelope));
-        assert_eq!(Envelope::decode(&stored[..19]), None);
+        assert_eq!(Envelope::decode(&stored[..23]), None);
 
         let both = envelope
             .with_settings(&Attributes { storage_class: "GLACIER".into(), ..Default::default() });

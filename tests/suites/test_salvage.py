@@ -5,8 +5,8 @@ import json
 import pytest
 from botocore.exceptions import ClientError
 
-from cluster import BUCKET
-from metadata_nodes import ENCRYPTED
+from cluster import BUCKET, wait_until
+from metadata_nodes import ENCRYPTED, client
 
 SALVAGE = ("catalog", "salvage", f"s3://{BUCKET}/")
 
@@ -52,20 +52,63 @@ def test_lost_tags_lift_no_deny(site, node, owner):
     node.assert_serves(objects)
 
 
-def test_a_former_bucket_gets_no_objects_of_its_successor(site, node):
-    def create_again():
-        node.s3.delete_bucket(Bucket=BUCKET)
-        node.s3.create_bucket(Bucket=BUCKET)
+def test_another_owner_gets_no_objects(site, node):
+    node.cli("access-key", "create", "--name", "successor")
+    node.back_up()
+    objects = node.fill("early", 1)
+    node.cli("bucket", "transfer", BUCKET, "--to", "successor")
+    key = node.cli("access-key", "create", "--name", "successor")
+    client(node.url, key["access_key"], key["secret_key"]).put_object(Bucket=BUCKET, Key="private", Body=b"x")
 
-    create_again()
-    objects = node.fill("private", 1)
+    assert "another owner" in restore(site, node, code=1)
+    assert node.keys() == objects.keys()
 
-    assert "another bucket with this name" in restore(site, node, code=1)
-    assert not node.keys()
+    node.cli("bucket", "transfer", BUCKET, "--to", "successor")
+    assert node.cli(*SALVAGE)["objects"] == 1
 
-    create_again()
+
+def test_a_removed_policy_publishes_no_later_object(site, node):
+    public = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": f"arn:aws:s3:::{BUCKET}/*"}
+    node.s3.delete_public_access_block(Bucket=BUCKET)
+    node.s3.put_bucket_policy(Bucket=BUCKET, Policy=json.dumps({"Statement": [public]}))
+    node.back_up()
+    objects = node.fill("public", 1)
+    node.s3.delete_bucket_policy(Bucket=BUCKET)
+    private = node.fill("private", 1)
+
+    assert "another policy" in restore(site, node, code=1)
+    assert node.keys() == objects.keys()
+
+    node.s3.delete_bucket_policy(Bucket=BUCKET)
     node.cli(*SALVAGE)
-    node.assert_serves(objects)
+    node.assert_serves(private)
+
+
+def test_a_noncurrent_version_is_marked_until_it_is_salvaged(site, node):
+    node.s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
+    node.back_up()
+    for content in ("older", "newer"):
+        node.fill("page", 1, content)
+
+    restore(site, node, code=1)
+    node.cli(*SALVAGE)
+    assert node.cli("catalog", "reconcile")["unrecovered"] == 1
+
+
+def test_nothing_is_salvaged_over_the_writes_of_another_site(site, node):
+    other = site.configure("us", disks=1)
+    other.start()
+    other.s3.delete_bucket(Bucket=BUCKET)
+    (site.folder / "token").write_text(node.cli("site", "token", "--name", "eu", "--url", node.url)["token"])
+    other.cli("site", "join", site.folder / "token", "--name", "us", "--url", other.url)
+    node.back_up()
+
+    node.s3.create_bucket(Bucket="recent")
+    node.s3.put_object(Bucket="recent", Key="page", Body=b"old")
+    wait_until(lambda: "recent" in [one["Name"] for one in other.s3.list_buckets()["Buckets"]], "the bucket")
+    node.lose_metadata()
+
+    assert node.restore("--secret-file", site.secret, code=1)["objects"]["salvaged"] == 0
 
 
 def test_a_refused_write_is_not_salvaged(site, node):

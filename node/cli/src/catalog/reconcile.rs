@@ -112,7 +112,7 @@ pub struct Found {
     pub unknown: u64,
     /// Those of the unknown blobs that may be the only copies of objects.
     pub unexamined: u64,
-    /// Those that hold the newest content of their key, or a locked version.
+    /// Those that hold the newest content of their key, or a lost version.
     pub unrecovered: u64,
     /// When the last unknown blob was written.
     pub newest_unknown_ms: u64,

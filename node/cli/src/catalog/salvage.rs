@@ -30,7 +30,7 @@ pub struct Args {
     #[arg(long)]
     assemble_parts: bool,
     /// Also salvage objects that other users may be able to read: a policy depends on their lost tags, or
-    /// they were written to another bucket with this name.
+    /// their bucket had another owner or policy.
     #[arg(long)]
     accept_access: bool,
     /// Salvage only this content of one key, such as a noncurrent version. The list shows the IDs.

@@ -61,8 +61,9 @@ fn metadata_text(restored: &Restored) -> String {
         )
     });
     format!(
-        "Restored node {node} of the cluster as it was at {until}. Access keys, policies and locks are also \
-         as of that time, including any that were revoked later: review `vaultaire access-key list`.{}",
+        "Restored node {node} of the cluster as it was at {until}. Access keys, policies, locks and lifecycle \
+         rules are also as of that time, including any that were removed later: review them. Multipart uploads \
+         that were completed later are open again: list them with `aws s3api list-multipart-uploads`.{}",
         newer.unwrap_or_default()
     )
 }
@@ -100,7 +101,7 @@ fn objects_text(objects: &ObjectReport) -> String {
     lines.extend(objects.notes.iter().map(|note| format!("  {note}")));
 
     if objects.is_complete() {
-        lines.push("The data of every object is on its backends.".to_owned());
+        lines.push("The data of every restored object is on its backends.".to_owned());
     }
     lines.join("\n")
 }
@@ -130,12 +131,7 @@ fn next_steps(
 
     if let Some(objects) = objects {
         add_if(
-            objects.unlisted_backends + objects.unreadable > 0,
-            "For each disk in `vaultaire backend list` that will not return, run `vaultaire backend remove NAME \
-             --lost`. Then restart the node, so that it uses its empty disks.",
-        );
-        add_if(
-            objects.missing > 0 && objects.unread_bytes > 0,
+            objects.unread_bytes > 0,
             &format!(
                 "Missing blobs may be among {} in clouds. `vaultaire catalog reconcile --read-clouds` reads them, \
                  at the provider's price.",
@@ -143,9 +139,14 @@ fn next_steps(
             ),
         );
         add_if(
+            objects.unlisted_backends + objects.unreadable > 0,
+            "For each disk in `vaultaire backend list` that will not return, run `vaultaire backend remove NAME \
+             --lost`. Then restart the node, so that it uses its empty disks.",
+        );
+        add_if(
             objects.not_salvaged + objects.unrecovered > 0,
             "List the remaining objects with `vaultaire catalog salvage s3://BUCKET/ --dry-run`, and salvage them. A bucket that is newer \
-             than the backup must be created first.",
+             than the backup must first be created by its owner.",
         );
     }
 

@@ -11,7 +11,7 @@ mod unindexed;
 mod missing;
 pub mod missing_copies;
 mod duplicates;
-mod locked_blobs;
+mod lost_versions;
 mod reunion;
 pub mod tally;
 pub mod rows;
@@ -108,7 +108,7 @@ pub struct Finding {
     /// Why a blob without a row could not be examined.
     pub unexamined_reason: String,
     pub is_archived: bool,
-    /// Whether that blob is newer than every version of the key that it names, or is locked.
+    /// Whether that blob is newer than every version of the key that it names, or is a lost version.
     pub is_unrecovered: bool,
     /// Whether that blob is under Object Lock, and no version has its content.
     pub is_locked: bool,
@@ -137,7 +137,7 @@ pub struct Verifier {
     /// Whether deletions wait, since the rows were put back to an earlier moment.
     keeps_unknown: bool,
     reunion: Option<Reunion>,
-    locked: locked_blobs::LockedBlobs,
+    lost_versions: lost_versions::LostVersions,
     /// Decrypts the names of unknown bytes. `None`: they stay secret.
     keys: Option<Arc<KeyRing>>,
     /// Finds out whether every node can apply what puts a copy back.
@@ -168,7 +168,7 @@ impl Verifier {
             log_bucket: None,
             keeps_unknown: false,
             reunion: options.reunites.then(Reunion::default),
-            locked: locked_blobs::LockedBlobs::default(),
+            lost_versions: lost_versions::LostVersions::default(),
             keys: None,
             support: None,
             missing: MissingCopies::default(),

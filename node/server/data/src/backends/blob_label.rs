@@ -38,12 +38,13 @@ pub async fn complete(
         return Ok(BlobAttributes::default());
     };
 
+    let bucket = queries::bucket_by_id(catalog, Consistency::Stale, owner.bucket()).await?;
+    let envelope = bucket.map_or(envelope, |bucket| envelope.in_bucket(catalog, &bucket));
+
     Ok(BlobAttributes {
         version,
         size_bytes: Some(blob.content_bytes()),
-        envelope: catalog
-            .supports(ENVELOPE_LEVEL)
-            .then(|| envelope.in_bucket(catalog, owner.bucket())),
+        envelope: catalog.supports(ENVELOPE_LEVEL).then_some(envelope),
         ..names
     })
 }

@@ -279,7 +279,8 @@ impl Metadata {
 
         former.ensure_silent(authority.as_ref(), node, &members, settings).await.map_err(|error| {
             Error::Unmet(format!(
-                "{error}. To test a backup while its cluster runs, restore it on a machine that cannot reach these nodes"
+                "{error}. If a node is intact, run `vaultaire cluster recover` there instead, which loses less than a \
+                 restore. To test a backup while its cluster runs, restore it on a machine that cannot reach these nodes"
             ))
         })
     }

@@ -110,7 +110,8 @@ impl Repair<'_> {
                 what: "this node's metadata is corrupt",
                 why: format!(
                     "{problem}, and neither a backup nor another node could repair it. Nothing was \
-                     changed, so start it again once all disks and nodes are available. If that fails, {}",
+                     changed, so start it again once all disks and nodes are available. During an upgrade, see \
+                     \"Upgrades\" in the manual. If that fails, {}",
                     recovery_hints::RESTORE_OR_REJOIN
                 ),
             });

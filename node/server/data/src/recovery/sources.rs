@@ -142,7 +142,8 @@ pub async fn ensure_unclaimed(data_dir: &DataDir, settings: &Settings) -> Result
     let Some((cluster, place)) = owners(settings).await.0.pop_first() else { return Ok(()) };
     let join = if settings.peer.is_some() {
         " If other nodes of that cluster still serve, run `vaultaire cluster remove NODE --keep-disks --wait` on \
-         one of them instead, and then `vaultaire cluster join` here."
+         one of them instead, and then `vaultaire cluster join` here. If one is intact but has no quorum, run \
+         `vaultaire cluster recover` there, which loses less than a restore."
     } else {
         ""
     };

@@ -23,7 +23,7 @@ use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pack::index::PackIndex;
 
 use crate::verify::reunion::Reunion;
-use crate::verify::{Finding, Options, Verifier, imported};
+use crate::verify::{Finding, Options, Verifier, imported, lost_versions};
 
 /// Keys per query for their rows.
 const KEYS_PER_QUERY: usize = 1000;
@@ -255,9 +255,11 @@ impl Verifier {
         }
 
         let may_be_salvaged = self.keeps_unknown && self.reunion.is_some() && obstacle.is_none();
+        let is_lost_version = may_be_salvaged
+            && self.lost_versions.is_unsalvaged(&self.proposer, &attributes).await?;
         let is_locked =
-            may_be_salvaged && self.locked.is_unsalvaged(&self.proposer, &attributes).await?;
-        let is_unrecovered = is_locked
+            is_lost_version && lost_versions::is_locked(&attributes, self.proposer.clock().now());
+        let is_unrecovered = is_lost_version
             || (may_be_salvaged
                 && self.is_newest(&attributes, written.unwrap_or_default()).await?);
 

@@ -57,7 +57,8 @@ impl Tally {
         }
         if unexamined + locked > accepted.unexamined_max {
             return refuse(format!(
-                "{locked} blob(s) are under Object Lock and not salvaged; salvage each version with \
+                "{locked} blob(s) are under Object Lock and not salvaged; salvage all versions of their keys \
+                 from oldest to newest, since each becomes the current one, with \
                  `vaultaire catalog salvage s3://BUCKET/KEY --content ID --replace-older`, or discard \
                  them with --accept-loss {}",
                 unexamined + locked

@@ -4,7 +4,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::policy::Policy;
 use vaultaire_proto::row::{AccessKey, Bucket};
-use vaultaire_proto::{Catalog, Consistency, TimeMs};
+use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_storage::envelope::BucketDigest;
 
 use super::candidates::Candidate;
@@ -14,27 +14,20 @@ const FRESH: Consistency = Consistency::Linearizable;
 pub(super) struct AccessCheck {
     /// The owner of a policy that depends on the tags of objects, which labels do not have.
     tag_policy: Option<String>,
-    recovered_at: Option<TimeMs>,
 }
 
 impl AccessCheck {
     pub async fn of(catalog: &dyn Catalog, bucket: &Bucket) -> Result<Self, Error> {
-        Ok(Self {
-            tag_policy: find_tag_policy(catalog, bucket).await?,
-            recovered_at: queries::cluster_status(catalog, FRESH).await?.unknown_since,
-        })
+        Ok(Self { tag_policy: find_tag_policy(catalog, bucket).await? })
     }
 
     /// Why other users may get access to the content of this blob.
     pub fn risk(&self, bucket: &Bucket, blob: &Candidate) -> Option<String> {
-        // A bucket from after the recovery was created to receive these objects.
-        let is_replacement = bucket.created > self.recovered_at.unwrap_or(TimeMs(blob.written_ms));
-        let is_other = blob.bucket().is_some_and(|own| own != BucketDigest::of(bucket.id));
-        if is_other && !is_replacement {
-            return Some(
-                "it was written to another bucket with this name, which may have had another owner"
-                    .to_owned(),
-            );
+        if blob.bucket().is_some_and(|then| then.owner != BucketDigest::of(bucket).owner) {
+            return Some("its bucket had another owner".to_owned());
+        }
+        if bucket.has_policy && blob.has_other_configuration(bucket) {
+            return Some("its bucket may have had another policy".to_owned());
         }
 
         let owner = self.tag_policy.as_ref()?;

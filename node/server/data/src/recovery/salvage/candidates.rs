@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use vaultaire_proto::TimeMs;
 use vaultaire_proto::object::{Body, Location, Version, VersionEntry};
-use vaultaire_proto::row::UploadPart;
+use vaultaire_proto::row::{Bucket, UploadPart};
 use vaultaire_storage::envelope::{BucketDigest, Envelope, WriteKind};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -80,6 +80,12 @@ impl Candidate {
 
     pub fn bucket(&self) -> Option<BucketDigest> {
         self.envelope?.bucket
+    }
+
+    /// Whether the bucket was configured differently when this blob was written, or was another one.
+    pub fn has_other_configuration(&self, bucket: &Bucket) -> bool {
+        self.bucket()
+            .is_some_and(|then| then.configuration != BucketDigest::of(bucket).configuration)
     }
 
     pub fn write_kind(&self) -> WriteKind {

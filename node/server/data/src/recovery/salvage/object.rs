@@ -378,7 +378,12 @@ impl Salvage<'_> {
 
         let catalog = self.ctx.proposer.catalog();
         let row = queries::shard_bucket(catalog, Consistency::Stale, shard, self.bucket.id).await?;
-        Ok(row.and_then(|row| row.shared).map(|_| "another region"))
+        let is_replicated = row.is_some_and(|row| row.shared.is_some());
+
+        // Its replication may have begun after the backup.
+        let may_be_replicated = found.has_other_configuration(self.bucket)
+            && !queries::remotes(catalog, FRESH).await?.is_empty();
+        Ok((is_replicated || may_be_replicated).then_some("another region"))
     }
 }
 

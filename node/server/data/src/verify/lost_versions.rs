@@ -1,5 +1,4 @@
-//! Finds unknown blobs under Object Lock that no version has replaced. Unlike other noncurrent versions,
-//! these are not discarded unless an operator accepts their loss.
+//! Finds unknown blobs of versioned buckets whose content no version has.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +6,7 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ListItem, ListVersions, queries};
 use vaultaire_proto::object::{Body, Version};
+use vaultaire_proto::row::Versioning;
 use vaultaire_proto::{BucketId, BucketName, Consistency, TimeMs, VersionId};
 use vaultaire_storage::backend::BlobAttributes;
 use vaultaire_storage::envelope::Envelope;
@@ -25,26 +25,27 @@ enum ContentId {
 /// Salvage encrypts a content again, so only its size can be compared. Each version therefore accounts
 /// for one content at most.
 #[derive(Debug, Default)]
-pub struct LockedBlobs {
+pub struct LostVersions {
     matches: BTreeMap<(BucketId, VersionId), ContentId>,
 }
 
-impl LockedBlobs {
+impl LostVersions {
     pub async fn is_unsalvaged(
         &mut self,
         proposer: &Proposer,
         label: &BlobAttributes,
     ) -> Result<bool, Error> {
-        let now = proposer.clock().now();
-        let Some(envelope) = label.envelope.filter(|envelope| is_locked(envelope, now)) else {
-            return Ok(false);
-        };
+        let Some(envelope) = label.envelope else { return Ok(false) };
 
         let catalog = proposer.catalog();
-        let Ok(name) = BucketName::parse(&label.bucket) else { return Ok(true) };
+        let Ok(name) = BucketName::parse(&label.bucket) else { return Ok(false) };
         let Some(bucket) = queries::bucket(catalog, Consistency::Stale, name).await? else {
             return Ok(true);
         };
+
+        if bucket.versioning != Versioning::Enabled && !is_locked(label, proposer.clock().now()) {
+            return Ok(false);
+        }
 
         // Salvaged versions are the newest ones, and a key sorts before all others that begin with it.
         let list = ListVersions {
@@ -83,7 +84,8 @@ impl ContentId {
     }
 }
 
-fn is_locked(envelope: &Envelope, now: TimeMs) -> bool {
+pub fn is_locked(label: &BlobAttributes, now: TimeMs) -> bool {
+    let Some(envelope) = label.envelope else { return false };
     let guards = envelope.settings.to_attributes().guards;
     guards.legal_hold || guards.retention.is_some_and(|retention| retention.until > now)
 }
