@@ -8,7 +8,7 @@
 //! | 2 to 7 | when the object was written, in milliseconds |
 //! | 8 to 15 | the CRC-64/NVME of the stored bytes |
 //! | 16 to 23 | the settings, unless they are the defaults |
-//! | the last 8 | the [`BucketDigest`] |
+//! | the last 9 | the [`BucketDigest`], which ends with flags: 1 has a policy, 2 versioning is enabled |
 
 pub mod settings;
 
@@ -16,7 +16,7 @@ use bytes::{Buf, BufMut};
 use crc_fast::crc32_iscsi as crc32c;
 use vaultaire_proto::command::level::DEFAULT_BACKUPS_LEVEL;
 use vaultaire_proto::object::{Attributes, Blob};
-use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::{Catalog, TimeMs};
 
 use settings::Settings;
@@ -34,6 +34,8 @@ const MIGRATED: u8 = 16;
 const IF_ABSENT: u8 = 32;
 const IF_MATCH: u8 = 64;
 const SALVAGED: u8 = 128;
+const BUCKET_HAS_POLICY: u8 = 1;
+const BUCKET_IS_VERSIONED: u8 = 2;
 const TIME_BYTES: usize = 6;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +76,8 @@ pub struct BucketDigest {
     pub owner: u32,
     /// The CRC-32C of the bucket's ID and of the number of its changes.
     pub configuration: u32,
+    pub has_policy: bool,
+    pub is_versioned: bool,
 }
 
 impl BucketDigest {
@@ -84,13 +88,28 @@ impl BucketDigest {
         Self {
             owner: crc32c(&bucket.owner.0.to_le_bytes()),
             configuration: crc32c(&[&bucket.id.0.to_le_bytes(), changes].concat()),
+            has_policy: bucket.has_policy,
+            is_versioned: bucket.versioning == Versioning::Enabled,
         }
     }
 
     fn split(mut bytes: &[u8]) -> Option<(Self, &[u8])> {
         let owner = bytes.try_get_u32_le().ok()?;
         let configuration = bytes.try_get_u32_le().ok()?;
-        Some((Self { owner, configuration }, bytes))
+        let flags = bytes.try_get_u8().ok()?;
+
+        let has_policy = flags & BUCKET_HAS_POLICY != 0;
+        let is_versioned = flags & BUCKET_IS_VERSIONED != 0;
+        Some((Self { owner, configuration, has_policy, is_versioned }, bytes))
+    }
+
+    fn encode(self, fields: &mut Vec<u8>) {
+        fields.put_u32_le(self.owner);
+        fields.put_u32_le(self.configuration);
+        fields.put_u8(
+            u8::from(self.has_policy) * BUCKET_HAS_POLICY
+                + u8::from(self.is_versioned) * BUCKET_IS_VERSIONED,
+        );
     }
 }
 
@@ -168,7 +187,8 @@ impl Envelope {
 
         let has_settings = self.settings != Settings::default();
 
-        let mut fields = Vec::with_capacity(FIXED_BYTES + settings::BYTES);
+        let mut fields =
+            Vec::with_capacity(FIXED_BYTES + settings::BYTES + size_of::<BucketDigest>());
         fields.put_u8(match (has_settings, self.bucket) {
             (false, None) => WITHOUT_SETTINGS,
             (true, None) => WITH_SETTINGS,
@@ -182,8 +202,7 @@ impl Envelope {
             self.settings.encode(&mut fields);
         }
         if let Some(bucket) = self.bucket {
-            fields.put_u32_le(bucket.owner);
-            fields.put_u32_le(bucket.configuration);
+            bucket.encode(&mut fields);
         }
         fields
     }
@@ -268,8 +287,13 @@ mod tests {
 
     #[test]
     fn the_bucket_comes_last() {
-        let stored = [3, 64, 5, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 9, 0, 0, 0];
-        let bucket = Some(BucketDigest { owner: 7, configuration: 9 });
+        let stored = [3, 64, 5, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 9, 0, 0, 0, 2];
+        let bucket = Some(BucketDigest {
+            owner: 7,
+            configuration: 9,
+            has_policy: false,
+            is_versioned: true,
+        });
         let envelope = Envelope { write: WriteKind::IfMatch, bucket, ..Envelope::new(TimeMs(5)) };
         assert_eq!(envelope.encode(), stored);
         assert_eq!(Envelope::decode(&stored), Some(envelope));

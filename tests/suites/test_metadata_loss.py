@@ -293,6 +293,9 @@ def test_a_locked_noncurrent_version_is_not_discarded(site, options):
     salvage = ("catalog", "salvage", "s3://locked/deed")
     discard = ("catalog", "reconcile", "--discard", "2")
     older = node.cli(*salvage)["listed"][0]["contents"][1]["id"]
+
+    # A client's upload of the same size does not stand for the older version.
+    node.s3.put_object(Bucket="locked", Key="deed", Body=b"later", **options)
     assert node.cli("catalog", "reconcile")["unrecovered"] == 1
     assert "Object Lock" in node.attempt(*discard).stderr
 

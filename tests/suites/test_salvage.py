@@ -84,6 +84,20 @@ def test_a_removed_policy_publishes_no_later_object(site, node):
     node.assert_serves(private)
 
 
+def test_a_lost_policy_and_lost_versioning_are_noticed(site, node):
+    objects = node.fill("page", 1)
+    node.back_up()
+    node.s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
+    node.fill("page", 1, "newer")
+    node.s3.put_bucket_policy(Bucket=BUCKET, Policy=json.dumps({"Statement": [DENY_BY_TAG | {"Principal": "*"}]}))
+    node.fill("salary", 1, Tagging="class=secret")
+
+    assert "another policy" in restore(site, node, code=1)
+    assert "enable versioning" in node.attempt(*SALVAGE, "--replace-older").stdout
+    node.assert_serves(objects)
+    assert node.keys() == objects.keys()
+
+
 def test_a_noncurrent_version_is_marked_until_it_is_salvaged(site, node):
     node.s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
     node.back_up()

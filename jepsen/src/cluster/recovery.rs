@@ -75,7 +75,13 @@ impl Site {
         let found = self.reconcile().await?;
         if found["deletions_wait"] == true || found["unknown"] != 0 {
             let unknown = found["unknown"].to_string();
-            self.run_cli_on_any(&["catalog", "reconcile", "--let-go", &unknown]).await?;
+            let mut discard = vec!["catalog", "reconcile", "--let-go", &unknown];
+
+            // Failed uploads to a locked bucket leave locked blobs. Unexamined ones must still be refused.
+            if found["unexamined"] == 0 {
+                discard.extend(["--accept-loss", &unknown]);
+            }
+            self.run_cli_on_any(&discard).await?;
         }
         Ok(())
     }

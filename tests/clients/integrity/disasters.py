@@ -136,7 +136,12 @@ def recover(site, early, late):
     equal(found["unexamined"], count_unexamined(site, "only its client"), "the unexamined blobs")
     discard = ("catalog", "reconcile", "--discard", found["unknown"])
     site.here.refuses(*discard, saying=["could not be examined"])
-    site.here.cli(*discard, "--accept-loss", found["unexamined"])
+
+    # The two noncurrent versions were not salvaged, and have the bucket's default retention.
+    site.here.refuses(*discard, "--accept-loss", found["unexamined"], saying=["under Object Lock"])
+    lost = {one["object_key"] for one in found["findings"] if "NOT SALVAGED" in one["detail"]}
+    equal(lost, {"late/disk/plain", "late/archive-pack/plain"}, "the keys with lost versions")
+    site.here.cli(*discard, "--accept-loss", found["unexamined"] + found["unrecovered"])
 
     eventually(lambda: site.here.cli("catalog", "reconcile")["unknown"] < found["unknown"], "the sweeps")
     site.check_identical(recovered)

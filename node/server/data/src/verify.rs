@@ -137,7 +137,7 @@ pub struct Verifier {
     /// Whether deletions wait, since the rows were put back to an earlier moment.
     keeps_unknown: bool,
     reunion: Option<Reunion>,
-    lost_versions: lost_versions::LostVersions,
+    salvaged: lost_versions::SalvagedVersions,
     /// Decrypts the names of unknown bytes. `None`: they stay secret.
     keys: Option<Arc<KeyRing>>,
     /// Finds out whether every node can apply what puts a copy back.
@@ -168,7 +168,7 @@ impl Verifier {
             log_bucket: None,
             keeps_unknown: false,
             reunion: options.reunites.then(Reunion::default),
-            lost_versions: lost_versions::LostVersions::default(),
+            salvaged: lost_versions::SalvagedVersions::default(),
             keys: None,
             support: None,
             missing: MissingCopies::default(),

@@ -2,14 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ListItem, ListVersions, queries};
 use vaultaire_proto::object::{Body, Version};
-use vaultaire_proto::row::Versioning;
-use vaultaire_proto::{BucketId, BucketName, Consistency, TimeMs, VersionId};
+use vaultaire_proto::row::{BlobOwner, Versioning};
+use vaultaire_proto::{BucketId, BucketName, Consistency, ObjectKey, TimeMs, VersionId};
 use vaultaire_storage::backend::BlobAttributes;
-use vaultaire_storage::envelope::Envelope;
+use vaultaire_storage::envelope::{Envelope, WriteKind};
+
+use crate::backends::blob_label;
+use crate::verify::Verifier;
+use crate::verify::orphans::UnknownBlob;
+
+const FRESH: Consistency = Consistency::Linearizable;
 
 /// Further blobs count as not salvaged.
 const MATCHES_MAX: usize = 4_000_000;
@@ -22,28 +27,26 @@ enum ContentId {
     Created(TimeMs),
 }
 
-/// Salvage encrypts a content again, so only its size can be compared. Each version therefore accounts
-/// for one content at most.
+/// Salvage encrypts a content again, so only its size can be compared. Each salvaged version therefore
+/// accounts for one content at most.
 #[derive(Debug, Default)]
-pub struct LostVersions {
-    matches: BTreeMap<(BucketId, VersionId), ContentId>,
-}
+pub struct SalvagedVersions(BTreeMap<(BucketId, ObjectKey, VersionId), ContentId>);
 
-impl LostVersions {
-    pub async fn is_unsalvaged(
-        &mut self,
-        proposer: &Proposer,
-        label: &BlobAttributes,
-    ) -> Result<bool, Error> {
-        let Some(envelope) = label.envelope else { return Ok(false) };
-
-        let catalog = proposer.catalog();
-        let Ok(name) = BucketName::parse(&label.bucket) else { return Ok(false) };
-        let Some(bucket) = queries::bucket(catalog, Consistency::Stale, name).await? else {
+impl Verifier {
+    pub(super) async fn is_lost_version(&mut self, label: &BlobAttributes) -> Result<bool, Error> {
+        let (Some(envelope), Ok(name)) = (label.envelope, BucketName::parse(&label.bucket)) else {
+            return Ok(false);
+        };
+        let Some(bucket) =
+            queries::bucket(self.proposer.catalog(), Consistency::Stale, name).await?
+        else {
             return Ok(true);
         };
 
-        if bucket.versioning != Versioning::Enabled && !is_locked(label, proposer.clock().now()) {
+        let is_versioned = envelope
+            .bucket
+            .map_or(bucket.versioning == Versioning::Enabled, |then| then.is_versioned);
+        if !is_versioned && !is_locked(label, self.proposer.clock().now()) {
             return Ok(false);
         }
 
@@ -54,23 +57,66 @@ impl LostVersions {
             limit: queries::PAGE,
             ..ListVersions::default()
         };
-        let page = queries::list_versions(catalog, Consistency::Linearizable, list).await?;
-        let versions = page.items.into_iter().filter_map(|item| match item {
-            ListItem::Entry(listed) if listed.key.as_str() == label.key => listed.entry.object(),
+        let page = queries::list_versions(self.proposer.catalog(), FRESH, list).await?;
+        let versions = Vec::from_iter(page.items.into_iter().filter_map(|item| match item {
+            ListItem::Entry(listed) if listed.key.as_str() == label.key => {
+                Some((listed.key, listed.entry.object()?))
+            }
             ListItem::Entry(_) | ListItem::Prefix(_) => None,
-        });
+        }));
+        if versions.iter().any(|(_, version)| is_copy_of(version, label, &envelope)) {
+            return Ok(false);
+        }
 
         let content = ContentId::of(label, &envelope);
-        let mut candidates = versions.filter(|version| may_contain(version, label, &envelope));
-        Ok(!candidates.any(|version| self.assign((bucket.id, version.id), &content)))
+        for (key, version) in versions {
+            if may_contain(&version, label, &envelope)
+                && self.assign((bucket.id, key, version.id), &content).await?
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Returns whether the version accounts for this content.
-    fn assign(&mut self, version: (BucketId, VersionId), content: &ContentId) -> bool {
-        if self.matches.len() < MATCHES_MAX {
-            self.matches.entry(version).or_insert_with(|| content.clone());
+    async fn assign(
+        &mut self,
+        id: (BucketId, ObjectKey, VersionId),
+        content: &ContentId,
+    ) -> Result<bool, Error> {
+        if let Some(assigned) = self.salvaged.0.get(&id) {
+            return Ok(assigned == content);
         }
-        self.matches.get(&version) == Some(content)
+
+        let (bucket, key, version) = id.clone();
+        let owner = BlobOwner::Version { bucket, key, version };
+        if self.salvaged.0.len() >= MATCHES_MAX || !self.is_from_salvage(&owner).await? {
+            return Ok(false);
+        }
+        self.salvaged.0.insert(id, content.clone());
+        Ok(true)
+    }
+
+    /// Only a label tells a salvaged version from a client's later upload, and only until its blob moves.
+    async fn is_from_salvage(&self, owner: &BlobOwner) -> Result<bool, Error> {
+        let version = blob_label::version_of(self.proposer.catalog(), FRESH, owner).await?;
+        let first = version.and_then(|version| match version.body {
+            Body::Whole(blob) => Some(blob),
+            Body::Parts(parts) => parts.first().map(|part| part.blob.clone()),
+            Body::Manifest { .. } | Body::Original { .. } => None,
+        });
+        let Some(blob) = first else { return Ok(false) };
+
+        for location in blob.copies {
+            let copy = UnknownBlob { location, size_bytes: blob.size_bytes, awaits_sweep: false };
+            if let Ok(examined) = self.examine(&copy).await
+                && examined.attributes.envelope.is_some_and(|own| own.write == WriteKind::Salvage)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
 
@@ -88,6 +134,17 @@ pub fn is_locked(label: &BlobAttributes, now: TimeMs) -> bool {
     let Some(envelope) = label.envelope else { return false };
     let guards = envelope.settings.to_attributes().guards;
     guards.legal_hold || guards.retention.is_some_and(|retention| retention.until > now)
+}
+
+/// Whether the blob has the stored bytes of the version, or a move has labelled it with that version.
+fn is_copy_of(version: &Version, label: &BlobAttributes, envelope: &Envelope) -> bool {
+    let named = upload_of(label)
+        .and_then(|upload| upload.strip_prefix("version "))
+        .unwrap_or(&label.version);
+    let has_checksum =
+        matches!(&version.body, Body::Whole(blob) if envelope.crc64nvme == Some(blob.crc64nvme));
+
+    version.modified >= envelope.created && (has_checksum || named == version.id.to_string())
 }
 
 fn may_contain(version: &Version, label: &BlobAttributes, envelope: &Envelope) -> bool {

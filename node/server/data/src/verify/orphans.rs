@@ -255,8 +255,8 @@ impl Verifier {
         }
 
         let may_be_salvaged = self.keeps_unknown && self.reunion.is_some() && obstacle.is_none();
-        let is_lost_version = may_be_salvaged
-            && self.lost_versions.is_unsalvaged(&self.proposer, &attributes).await?;
+        let is_lost_version =
+            may_be_salvaged && Box::pin(self.is_lost_version(&attributes)).await?;
         let is_locked =
             is_lost_version && lost_versions::is_locked(&attributes, self.proposer.clock().now());
         let is_unrecovered = is_lost_version

@@ -59,7 +59,8 @@ impl Tally {
             return refuse(format!(
                 "{locked} blob(s) are under Object Lock and not salvaged; salvage all versions of their keys \
                  from oldest to newest, since each becomes the current one, with \
-                 `vaultaire catalog salvage s3://BUCKET/KEY --content ID --replace-older`, or discard \
+                 `vaultaire catalog salvage s3://BUCKET/KEY --content ID --replace-older`. If a client has \
+                 written to a key since, then restore its version with a copy. Or discard \
                  them with --accept-loss {}",
                 unexamined + locked
             ));

@@ -26,7 +26,9 @@ impl AccessCheck {
         if blob.bucket().is_some_and(|then| then.owner != BucketDigest::of(bucket).owner) {
             return Some("its bucket had another owner".to_owned());
         }
-        if bucket.has_policy && blob.has_other_configuration(bucket) {
+
+        let had_policy = blob.bucket().is_some_and(|then| then.has_policy);
+        if (bucket.has_policy || had_policy) && blob.has_other_configuration(bucket) {
             return Some("its bucket may have had another policy".to_owned());
         }
 

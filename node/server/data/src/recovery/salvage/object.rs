@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::VersionEntry;
-use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::{Consistency, ObjectKey};
 use vaultaire_router::salvage::{Destination, FoundBlob};
 use vaultaire_runtime::admin;
@@ -202,6 +202,12 @@ impl Salvage<'_> {
         }
 
         let replaced = current.and_then(VersionEntry::object).map(|current| current.etag);
+        let was_versioned = content.newest().bucket().is_some_and(|then| then.is_versioned);
+        if replaced.is_some() && was_versioned && bucket.versioning != Versioning::Enabled {
+            let why = "its bucket had versioning; enable versioning first, so that the existing object is kept";
+            return Ok(Outcome::Unrecovered(why.to_owned()));
+        }
+
         self.create(Destination { bucket, key, replaced }, content, pieces).await
     }
 
