@@ -39,6 +39,9 @@ pub const IF_REVISION: &str = "x-vaultaire-if-revision";
 /// The header with the digest that an object must still have to be deleted.
 pub const IF_SOURCE: &str = "x-vaultaire-if-source";
 
+/// The header with the ETag that the source of a copy shows.
+pub const SOURCE_ETAG: &str = "x-vaultaire-source-etag";
+
 /// How a deletion can be limited to an object in its present state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeletionGuard {

@@ -10,7 +10,7 @@ use vaultaire_proto::command::level::SEALED_REPLICAS_LEVEL;
 use vaultaire_proto::object::guards::{Encryption, Guards};
 use vaultaire_proto::object::{Attributes, Blob};
 use vaultaire_proto::row::{Bucket, Upload};
-use vaultaire_proto::{Consistency, ObjectKey, TimeMs};
+use vaultaire_proto::{Consistency, ETag, ObjectKey, TimeMs};
 use vaultaire_storage::backend::BlobAttributes;
 use vaultaire_storage::envelope::{Envelope, WriteKind};
 use vaultaire_storage::pipeline::seal::{self, MasterKey};
@@ -20,6 +20,7 @@ use crate::call::{Call, Context};
 use crate::encryption::{self, ALGORITHM, KMS_KEY, NewEncryption};
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::local::SOURCE_ETAG;
 use crate::ops::put_object::describe_copy;
 use crate::{attributes, object_lock};
 
@@ -50,6 +51,8 @@ pub struct NewVersion<'a> {
     /// None: the version is written now.
     earlier: Option<Envelope>,
     write: WriteKind,
+    /// Of the object that the console copies. An MD5 that the source shows already needs no concealing.
+    source_etag: Option<ETag>,
 }
 
 impl<'a> NewVersion<'a> {
@@ -73,9 +76,7 @@ impl<'a> NewVersion<'a> {
 
         source.lock(ctx, bucket, &mut attributes.guards)?;
 
-        // The console names the key of a copy only to keep it. Clients of such a bucket expect an MD5.
-        let is_local = matches!(source, Source::Request(call) if call.identity.is_local);
-        let keeps_etag = source.keeps_etag() || (is_local && bucket.rules.encrypts);
+        let keeps_etag = source.keeps_etag();
         Ok(Self {
             bucket,
             key,
@@ -85,6 +86,7 @@ impl<'a> NewVersion<'a> {
             tier: None,
             earlier: None,
             write: source.write_kind(),
+            source_etag: source.copied_etag(),
         })
     }
 
@@ -111,6 +113,7 @@ impl<'a> NewVersion<'a> {
             tier: None,
             earlier: None,
             write: WriteKind::Unconditional,
+            source_etag: None,
         })
     }
 
@@ -131,6 +134,7 @@ impl<'a> NewVersion<'a> {
             tier: None,
             earlier: None,
             write: WriteKind::Unconditional,
+            source_etag: None,
         };
         if keyless.has_customer_key() {
             return Ok(keyless);
@@ -190,6 +194,10 @@ impl<'a> NewVersion<'a> {
     }
 
     fn conceal_md5(&self, ctx: &Context, written: &mut UncommittedBlob, part_label: &str) {
+        if self.source_etag == Some(ETag::whole(written.md5)) {
+            return;
+        }
+
         let has_opaque_etag = match self.attributes.guards.encryption {
             Some(Encryption::Customer(_) | Encryption::Named { .. }) => !self.keeps_etag,
             Some(Encryption::Cluster) | None => false,
@@ -271,6 +279,11 @@ impl<'a> NewVersion<'a> {
 }
 
 impl Source<'_> {
+    fn copied_etag(self) -> Option<ETag> {
+        let Self::Request(call) = self else { return None };
+        ETag::parse(call.header(SOURCE_ETAG).filter(|_| call.identity.is_local)?).ok()
+    }
+
     fn write_kind(self) -> WriteKind {
         match self {
             Self::Request(call) => match (call.header("if-match"), call.header("if-none-match")) {

@@ -224,6 +224,10 @@ def moves_and_encryption(case):
     confirmation.press("Rename", to_name="a/b").press("Rename", to_name="out").says("Renamed 1", "Skipped 1")
     equal(s3.head_object(Bucket=BUCKET, Key="out/early")["ETag"], etag, "the ETag")
 
+    s3.put_object(Bucket=BUCKET, Key="opaque", Body=b"x", ServerSideEncryption="aws:kms")
+    console.post(f"/folder/rename?bucket={BUCKET}", chosen="opaque").press("Rename", to_name="kept").says("Renamed 1")
+    equal(s3.head_object(Bucket=BUCKET, Key="kept")["ETag"] == etag, False, "whether the rename reveals the MD5")
+
     secret = {"Bucket": BUCKET, "Key": "secret", "SSECustomerAlgorithm": "AES256", "SSECustomerKey": b"k" * 32}
     s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
     s3.put_object(**secret, Body=b"content")

@@ -6,6 +6,7 @@ use axum::http::{Method, StatusCode};
 use vaultaire_router::attributes::url_encode;
 use vaultaire_router::encryption::{ALGORITHM, KMS_KEY, context};
 use vaultaire_router::http_date;
+use vaultaire_router::local::SOURCE_ETAG;
 use vaultaire_router::object_lock::{HOLD, LocksHidden, LocksUnconfirmed, MODE, UNTIL};
 
 use crate::html::parts::link;
@@ -67,6 +68,7 @@ impl S3 {
         let copy = self
             .object(Method::PUT, to_bucket, to_key, "")
             .header("x-amz-copy-source", &source)
+            .header(SOURCE_ETAG, &value("etag"))
             .header(KMS_KEY, &kms_key);
         Ok(inherited.into_iter().fold(copy, |copy, name| copy.header(name, &value(name))))
     }
