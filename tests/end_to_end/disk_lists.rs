@@ -5,6 +5,8 @@ use crate::disk::{UNPACKED_BYTES, wait_until};
 use crate::disk_node::{BUCKET, DiskNode, body, key};
 use crate::objects::{read, write};
 
+const OBJECT_BYTES: usize = 4 * UNPACKED_BYTES;
+
 /// Without an access log, all blobs are those of the test.
 fn list(paths: &[&str]) -> String {
     format!("paths = {paths:?}\n[access_log]\nenabled = false")
@@ -12,14 +14,14 @@ fn list(paths: &[&str]) -> String {
 
 async fn write_all(node: &DiskNode, numbers: std::ops::Range<usize>) {
     for number in numbers {
-        write(node.client(), BUCKET, &key(number), body(number, UNPACKED_BYTES)).await;
+        write(node.client(), BUCKET, &key(number), body(number, OBJECT_BYTES)).await;
     }
 }
 
 async fn assert_readable(node: &DiskNode, count: usize) {
     for number in 0..count {
         let bytes = read(node.client(), BUCKET, &key(number)).await;
-        assert!(bytes == body(number, UNPACKED_BYTES), "object {number}");
+        assert!(bytes == body(number, OBJECT_BYTES), "object {number}");
     }
 }
 
@@ -80,7 +82,7 @@ async fn a_disk_becomes_a_list_that_outlasts_the_loss_of_that_disk() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn info_counts_the_disks_that_really_have_a_copy() {
-    let Some(mut node) = DiskNode::with_mounts(&[("a", "8m"), ("b", "8m"), ("c", "8m")]) else {
+    let Some(mut node) = DiskNode::with_mounts(&[("a", "32m"), ("b", "32m"), ("c", "32m")]) else {
         return;
     };
     let wait_for_counts = |node: &DiskNode, on_one: u64, on_two: u64| {
@@ -111,7 +113,9 @@ async fn info_counts_the_disks_that_really_have_a_copy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn unequal_disks_fill_evenly_and_an_added_one_gets_its_share() {
     const OBJECTS: usize = 350;
-    let mounts = [("a", "8m"), ("b", "16m"), ("c", "32m"), ("d", "16m")];
+
+    // No copy moves to a fuller disk, so the log mirror must take much less than five points of the first.
+    let mounts = [("a", "128m"), ("b", "64m"), ("c", "32m"), ("d", "64m")];
     let Some(mut node) = DiskNode::with_mounts(&mounts) else { return };
 
     node.start(&list(&["a", "b", "c"]));
