@@ -1,10 +1,12 @@
 //! The server side: gives other nodes access to this node's backends.
 
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
+use parking_lot::RwLock;
 use tonic::{Request, Response, Status, Streaming};
 use vaultaire_proto::object::archived::RestoreSpeed;
 use vaultaire_proto::wire::v1 as wire;
@@ -28,12 +30,14 @@ use crate::status;
 pub struct OwnBackends {
     registry: Arc<Registry>,
     pool: Arc<PeerPool>,
+    /// Saves a read of the tables in each transfer. A backend changes owners only after its node was removed.
+    owned: RwLock<BTreeSet<BackendId>>,
 }
 
 impl OwnBackends {
     /// The registry also has backends of other nodes. The pool knows which node owns which backend.
     pub fn new(registry: Arc<Registry>, pool: Arc<PeerPool>) -> Self {
-        Self { registry, pool }
+        Self { registry, pool, owned: RwLock::default() }
     }
 
     pub async fn put_small(&self, request: wire::PutSmallBlob) -> Result<wire::BlobStored, Status> {
@@ -70,9 +74,21 @@ impl OwnBackends {
         Ok(Some(wire::SmallBlob { head: Some(head), body }))
     }
 
+    fn owns(&self, backend: BackendId) -> bool {
+        if self.owned.read().contains(&backend) {
+            return true;
+        }
+
+        let is_own = self.pool.owns(backend);
+        if is_own {
+            self.owned.write().insert(backend);
+        }
+        is_own
+    }
+
     fn backend(&self, id: u32) -> Result<Arc<dyn Backend>, Status> {
         let found = self.registry.get(BackendId(id));
-        if self.pool.owns(BackendId(id)) {
+        if self.owns(BackendId(id)) {
             return found.map_err(|error| status::of_blobs(&error));
         }
         // A shared store has no owner. It is served only if this node reaches it itself, as

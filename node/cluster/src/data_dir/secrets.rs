@@ -272,16 +272,27 @@ impl Sealer {
 
     /// Encrypts any bytes for a subject. Under another subject they do not decrypt.
     pub fn encrypt(&self, subject: &str, plain: &[u8]) -> Vec<u8> {
+        self.encrypt_after(&[], subject, plain)
+    }
+
+    /// Returns `header` followed by the result of [`Self::encrypt`], without a second copy of a large text.
+    pub fn encrypt_after(&self, header: &[u8], subject: &str, plain: &[u8]) -> Vec<u8> {
         let nonce = self.nonce(subject, plain);
-        let mut sealed = plain.to_vec();
-        self.key
-            .seal_in_place_append_tag(
+        let mut sealed = [header, &[SCHEME_AES_256_GCM], &nonce].concat();
+        let start = sealed.len();
+        sealed.reserve_exact(plain.len() + self.key.algorithm().tag_len());
+        sealed.extend_from_slice(plain);
+
+        let tag = self
+            .key
+            .seal_in_place_separate_tag(
                 Nonce::assume_unique_for_key(nonce),
                 Aad::from(subject.as_bytes()),
-                &mut sealed,
+                &mut sealed[start..],
             )
             .expect("a secret is shorter than AES-GCM's limit of 64 GiB");
-        [[SCHEME_AES_256_GCM].as_slice(), &nonce, &sealed].concat()
+        sealed.extend_from_slice(tag.as_ref());
+        sealed
     }
 
     /// Decrypts what `seal` made for the same access key with the same key file.

@@ -10,6 +10,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use quick_cache::Weighter;
 use quick_cache::unsync::Cache;
+use vaultaire_proto::state::key::Prefix;
 use vaultaire_proto::tables::Reader;
 
 use super::overlay::Write;
@@ -23,6 +24,9 @@ const BYTES_PER_ROW: u64 = 96;
 
 /// How many rows are expected to fit.
 const ROWS: usize = 1024;
+
+/// Each command looks up new keys with these prefixes, which would only evict useful rows.
+const READ_ONCE: [u8; 2] = [Prefix::Answered as u8, Prefix::Blob as u8];
 
 #[derive(Clone)]
 struct RowSizes;
@@ -72,6 +76,10 @@ impl<'a> CachedReader<'a> {
 
 impl Reader for CachedReader<'_> {
     fn get(&self, key: &[u8]) -> Option<Bytes> {
+        if key.first().is_some_and(|prefix| READ_ONCE.contains(prefix)) {
+            return self.base.get(key);
+        }
+
         let mut recent = self.recent.borrow_mut();
         if let Some(known) = recent.0.get(key) {
             return known.clone();

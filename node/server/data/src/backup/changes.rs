@@ -101,8 +101,8 @@ pub fn encode(changes: &wire::StoredChanges, sealer: Option<&Sealer>) -> Bytes {
     };
 
     let id = Ulid::new();
-    let encrypted = sealer.derive(&id.to_string()).encrypt(SUBJECT, &message);
-    [ENCRYPTED, &id.to_bytes(), &encrypted].concat().into()
+    let header = [ENCRYPTED, &id.to_bytes()].concat();
+    sealer.derive(&id.to_string()).encrypt_after(&header, SUBJECT, &message).into()
 }
 
 pub fn decode(bytes: &[u8], sealer: Option<&Sealer>) -> Option<wire::StoredChanges> {
