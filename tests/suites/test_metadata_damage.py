@@ -236,8 +236,12 @@ def test_an_outdated_log_mirror_replaces_no_newer_tables(site):
     assert node.keys() == {f"early-{number}" for number in range(1, 8)}
 
 
-@pytest.mark.parametrize("pattern", ["b/*/@*", "l/*/*/@*"], ids=["full", "incremental"])
-def test_a_corrupt_backup_is_replaced(site, pattern):
+@pytest.mark.parametrize(
+    ("pattern", "is_deleted"),
+    [("b/*/@*", False), ("l/*/*/@*", False), ("l/*/*/@*", True)],
+    ids=["full", "incremental", "deleted incremental"],
+)
+def test_a_corrupt_backup_is_replaced(site, pattern, is_deleted):
     node = site.one_node(disks=1)
     node.cli("backup", "secret", site.secret)
     node.back_up()
@@ -251,6 +255,8 @@ def test_a_corrupt_backup_is_replaced(site, pattern):
     content = bytearray(path.read_bytes())
     content[-20] ^= 1
     path.write_bytes(content)
+    if is_deleted:
+        path.unlink()
 
     node.start()
     wait_until(lambda: node.cli("backup", "list")["backups"] != before, "a new full backup")

@@ -252,6 +252,29 @@ def test_a_repeated_restore_uses_a_disk_that_has_returned(site):
     assert node.s3.head_object(Bucket=BUCKET, Key="late-7")["Metadata"] == {"color": "blue"}
 
 
+def test_a_restore_salvages_the_writes_after_a_failed_mirror(site):
+    node = site.one_node(disks=2)
+    secret = save_secret(site, node)
+    node.back_up()
+
+    mirror = max(mirror_disk(node).glob("log-mirror/*.open"))
+    content = mirror.read_bytes()
+    objects = node.fill("late")
+    node.lose_metadata()
+
+    # The mirror's disk had become read-only, which only the other disk could record.
+    mirror.write_bytes(content)
+    other = next(disk for disk in node.disks if disk not in mirror.parents) / "log-mirror"
+    other.mkdir(exist_ok=True)
+    (other / "failures").write_text(mirror.stem)
+
+    report = node.restore(*secret)
+    assert not report["from_log_mirror"]
+    assert report["objects"]["salvaged"] == len(objects)
+    node.start()
+    node.assert_serves(objects)
+
+
 def test_a_restore_does_not_choose_among_the_contents_of_a_key(site):
     node = site.one_node(disks=1)
     secret = save_secret(site, node)

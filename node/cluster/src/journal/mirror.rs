@@ -4,8 +4,6 @@
 //! A mirror that fails or hangs is detached, because one failed disk must not stop the node.
 
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 
@@ -23,12 +21,12 @@ pub type MirrorSink = Box<dyn FnMut(MirrorBatch) -> io::Result<()> + Send>;
 pub struct Mirror {
     batches: SyncSender<MirrorBatch>,
     results: Receiver<io::Result<()>>,
-    has_failed: Arc<AtomicBool>,
+    on_failure: Box<dyn Fn() + Send>,
 }
 
 impl Mirror {
-    /// `has_failed` is set before any entry is acknowledged that the sink may lack.
-    pub fn start(mut sink: MirrorSink, has_failed: Arc<AtomicBool>) -> io::Result<Self> {
+    /// `on_failure` runs before any entry is acknowledged that the sink may lack.
+    pub fn start(mut sink: MirrorSink, on_failure: Box<dyn Fn() + Send>) -> io::Result<Self> {
         let (batches, received) = sync_channel(1);
         let (done, results) = sync_channel(1);
 
@@ -36,7 +34,7 @@ impl Mirror {
             // The loop ends when the mirror is dropped.
             _ = received.iter().try_for_each(|batch| done.send(sink(batch)));
         })?;
-        Ok(Self { batches, results, has_failed })
+        Ok(Self { batches, results, on_failure })
     }
 
     /// Each call must be followed by [`Self::wait`], which also reports a thread that has ended.
@@ -47,6 +45,6 @@ impl Mirror {
     pub(super) fn wait(&self) -> io::Result<()> {
         let result = self.results.recv_timeout(SYNC_WAIT_MAX);
         let result = result.unwrap_or_else(|_| Err(io::Error::other("the disk does not respond")));
-        result.inspect_err(|_| self.has_failed.store(true, Ordering::SeqCst))
+        result.inspect_err(|_| (self.on_failure)())
     }
 }

@@ -83,7 +83,7 @@ async fn list_warnings(
     })
 }
 
-/// Includes those of the other nodes. `info` reports a node that does not respond.
+/// Includes those of the other nodes.
 async fn backup_warnings(ctx: &StatusContext) -> Result<Vec<String>, Error> {
     let mut warnings = ctx.members.backups.warnings().await?;
 
@@ -94,13 +94,13 @@ async fn backup_warnings(ctx: &StatusContext) -> Result<Vec<String>, Error> {
     let replies = join_all(others.iter().map(ask)).await;
 
     for (row, reply) in others.iter().zip(replies) {
-        let Ok(Ok(report)) = reply else { continue };
-        warnings.extend(
-            report
-                .backup_warnings
-                .iter()
-                .map(|text| format!("node {} ({}): {text}", row.id, row.name)),
-        );
+        let texts = match reply {
+            Ok(Ok(report)) => report.backup_warnings,
+            Ok(Err(_)) | Err(_) => vec![
+                "the state of its backups is unknown, because it did not respond in time; run `vaultaire backup list` there".to_owned(),
+            ],
+        };
+        warnings.extend(texts.iter().map(|text| format!("node {} ({}): {text}", row.id, row.name)));
     }
     Ok(warnings)
 }

@@ -2,6 +2,7 @@
 //! send them to each other. The control group comes last, so that it knows everything that the shards
 //! refer to. In format 2, everything after the first line is encrypted.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
@@ -132,14 +133,18 @@ impl BackupFile {
         ChunkReader::new(&mut self.file)
     }
 
-    /// Reads the rest of the file, and checks that it is complete and intact. Blocks.
-    pub fn verify(&mut self) -> Result<(), Error> {
+    /// Reads the rest of the file, and checks that it is complete and intact. Returns the last log index of
+    /// each group. Blocks.
+    pub fn verify(&mut self) -> Result<BTreeMap<u32, u64>, Error> {
+        let mut indexes = BTreeMap::new();
         for group in self.header.groups() {
-            if let Err(error) = stream::verify(self.next_group()) {
-                return Err(self.damaged(format!("group {group}: {error}")));
-            }
+            let meta = stream::verify(self.next_group())
+                .map_err(|error| self.damaged(format!("group {group}: {error}")))?;
+            indexes.insert(group.0.into(), meta.applied.map_or(0, |applied| applied.index));
         }
-        self.ensure_ended()
+
+        self.ensure_ended()?;
+        Ok(indexes)
     }
 
     /// Fails if anything follows the last group.

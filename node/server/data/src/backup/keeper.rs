@@ -123,6 +123,9 @@ impl BackupKeeper {
                 break;
             }
         }
+
+        // A new passphrase opens no backup until the next full one is stored.
+        self.wait_for(|plan| plan.is_scheduled, STEP_WAIT_MAX / 2).await;
     }
 
     pub async fn step(&self) {
@@ -192,8 +195,14 @@ impl BackupKeeper {
         let chosen = mirror_disk::choose(&self.ctx, &mut devices, &plans, &self.reports()).await;
         let had_mirror = self.needs_mirror.swap(chosen.is_some(), Ordering::Relaxed);
 
+        let others = plans
+            .iter()
+            .filter(|(name, plan)| Some(*name) != chosen.as_ref() && plan.backend.is_some());
+        let other_disks = others.filter_map(|(_, plan)| plan.disk.clone()).collect();
+
         if let Some(plan) = chosen.and_then(|name| plans.get_mut(&name)) {
             plan.has_mirror = true;
+            plan.other_disks = other_disks;
         } else if (had_mirror || self.has_mirror())
             && let Some(journal) = self.ctx.source.groups.open_journal()
         {

@@ -2,7 +2,9 @@
 //!
 //! A file is a sequence of frames in the format of `changes`, each at the start of a block. The first one
 //! names its predecessor. A file that ends in `.open` has every entry that its node has acknowledged since.
-//! It is renamed to `.ended` before that stops being true.
+//! It is renamed to `.ended` before that stops being true, or another disk records its `failure`.
+
+pub mod failure;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -93,6 +95,11 @@ impl MirrorFile {
         })
     }
 
+    /// Its name in every state.
+    pub fn id(&self) -> String {
+        format!("{}-{}", self.generation, self.began_at.0)
+    }
+
     /// Whether its first frame was ever synced.
     pub fn was_attached(&self) -> bool {
         !self.has_state(NEW)
@@ -123,6 +130,7 @@ impl MirrorFile {
         journal: &Journal,
         start: StoredChanges,
         sealer: Option<Arc<Sealer>>,
+        other_disks: Vec<PathBuf>,
     ) -> Result<MirrorHandle, Error> {
         let path = self.path.clone();
         let fail = |source| Error::file("write", &path, source);
@@ -132,6 +140,7 @@ impl MirrorFile {
             Vec::from_iter((0..).zip(start.groups.iter().map(|group| group.next_index - 1)));
         let has_failed = Arc::new(AtomicBool::new(false));
         let handle = MirrorHandle(Arc::downgrade(&has_failed));
+        let id = self.id();
         let mut writer = FrameWriter {
             file: files::create_private(&path)?,
             name: self,
@@ -142,7 +151,12 @@ impl MirrorFile {
             has_failed: Arc::clone(&has_failed),
         };
 
-        let mirror = Mirror::start(Box::new(move |batch| writer.append(batch)), has_failed);
+        let on_failure = move || {
+            has_failed.store(true, Ordering::SeqCst);
+            failure::record(&id, &other_disks);
+        };
+        let mirror =
+            Mirror::start(Box::new(move |batch| writer.append(batch)), Box::new(on_failure));
         let attached = mirror.and_then(|mirror| journal.attach_mirror(mirror, &after));
         attached.inspect_err(|_| drop(fs::remove_file(&path))).map_err(fail)?;
         Ok(handle)
@@ -198,7 +212,7 @@ impl FrameWriter {
         let Some(mut first) = self.start.take() else {
             let written =
                 self.write(&StoredChanges { groups: groups.collect(), ..Default::default() });
-            // A full disk still renames a file. If this fails too, a restore will miss the whole disk.
+            // A full disk still renames a file.
             return written.inspect_err(|_| drop(self.name.end()));
         };
 
@@ -293,7 +307,9 @@ mod tests {
 
         let groups = vec![GroupChanges { next_index: 2, ..Default::default() }];
         let start = StoredChanges { groups, ..Default::default() };
-        MirrorFile::new(folder.path(), 1, TimeMs(5)).attach(&journal, start, None).unwrap();
+        MirrorFile::new(folder.path(), 1, TimeMs(5))
+            .attach(&journal, start, None, Vec::new())
+            .unwrap();
 
         let file = MirrorFile::list(folder.path()).unwrap().remove(0);
         let read = || {
@@ -322,16 +338,15 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let journal = journal(folder.path());
 
-        let has_failed = Arc::new(AtomicBool::new(false));
+        let disks = [folder.path().join("missing"), folder.path().to_owned()];
+        let on_failure = Box::new(move || failure::record("1-5", &disks));
         let sink = |batch: MirrorBatch| {
             if batch.is_empty() { Ok(()) } else { Err(io::Error::other("full")) }
         };
-        journal
-            .attach_mirror(Mirror::start(Box::new(sink), Arc::clone(&has_failed)).unwrap(), &[])
-            .unwrap();
+        journal.attach_mirror(Mirror::start(Box::new(sink), on_failure).unwrap(), &[]).unwrap();
 
         append(&journal, 1);
-        assert!(has_failed.load(Ordering::SeqCst));
+        assert_eq!(failure::recorded(folder.path()).unwrap(), ["1-5"]);
         append(&journal, 2);
     }
 }

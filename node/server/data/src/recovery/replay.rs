@@ -41,8 +41,8 @@ pub struct Outcome {
     pub entries: u64,
     /// The tables have every change that was acknowledged before this time.
     pub complete_until: TimeMs,
-    /// Whether the tables end with an open log mirror. Later changes exist only if the mirror's disk had
-    /// stopped accepting writes, which that disk cannot record.
+    /// Whether the tables end with an open log mirror. Later changes exist only if all examined
+    /// disks had stopped accepting writes.
     pub from_log_mirror: bool,
     /// Whether any incremental backup belongs to the restored history.
     pub has_chain: bool,
@@ -63,6 +63,7 @@ pub struct Replay<'run> {
     reached: TimeMs,
     /// Where a complete mirror ends.
     mirror_end: Option<Vec<u64>>,
+    failed_mirrors: BTreeSet<String>,
     outcome: Outcome,
 }
 
@@ -100,6 +101,7 @@ impl<'run> Replay<'run> {
             histories: base.iter().map(|header| header.chain.history.clone()).collect(),
             reached,
             mirror_end: None,
+            failed_mirrors: BTreeSet::new(),
             outcome: Outcome { complete_until: reached, ..Outcome::default() },
         })
     }
@@ -108,6 +110,8 @@ impl<'run> Replay<'run> {
         if self.scope == Scope::Nothing {
             return Ok(self.outcome);
         }
+        self.failed_mirrors
+            .extend(sources.examined.iter().flat_map(|source| source.failed_mirrors.clone()));
         let mut waiting = self.increments(sources);
 
         // Each further round follows one that has applied entries.
@@ -180,7 +184,8 @@ impl<'run> Replay<'run> {
 
         let end = changes.groups.iter().map(|group| group.next_index.saturating_sub(1)).collect();
         let problem = self.apply_changes(changes, time).await?;
-        if problem.is_none() && is_complete {
+        let has_failed = matches!(increment, Increment::Mirror(file) if self.failed_mirrors.contains(&file.id()));
+        if problem.is_none() && is_complete && !has_failed {
             self.mirror_end = self.mirror_end.take().max(Some(end));
         }
         Ok(problem.or(is_corrupt.then_some("is partly corrupt")).map(str::to_owned))

@@ -18,7 +18,7 @@ use vaultaire_storage::registry;
 use crate::backends::existing::{self, read_disk};
 use crate::backup::changes::{self, StoredObject};
 use crate::backup::file::Header;
-use crate::backup::mirror::MirrorFile;
+use crate::backup::mirror::{MirrorFile, failure};
 use crate::backup::stored;
 
 /// How many of the newest full backups on each backend are considered.
@@ -38,6 +38,8 @@ pub struct Source {
     /// Of all generations, the oldest first.
     pub increments: Vec<StoredObject>,
     pub mirrors: Vec<MirrorFile>,
+    /// The IDs of mirrors that have failed on other disks.
+    pub failed_mirrors: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -85,7 +87,7 @@ impl Source {
         }
 
         let increments = changes::list(&backend, &changes::prefix(cluster)).await?;
-        Ok(Self { backend, backups, increments, mirrors: Vec::new() })
+        Ok(Self { backend, backups, increments, mirrors: Vec::new(), failed_mirrors: Vec::new() })
     }
 }
 
@@ -106,6 +108,7 @@ async fn open(named: &NamedBackend, cluster: ClusterId) -> Result<Source, Error>
     if let BackendConfig::Disk(disk) = &named.config {
         source.mirrors = read_disk(&disk.path, MirrorFile::list).await?;
         source.mirrors.retain(MirrorFile::was_attached);
+        source.failed_mirrors = read_disk(&disk.path, failure::recorded).await?;
     }
     Ok(source)
 }

@@ -208,6 +208,11 @@ impl Chain {
         }
     }
 
+    /// The last stored entry of each group.
+    pub fn end(&self) -> &[HistoryPoint] {
+        &self.end
+    }
+
     pub fn sealer(&self, plan: &Plan) -> Option<Arc<Sealer>> {
         plan.is_encrypted.then(|| Arc::clone(&self.source.sealer))
     }

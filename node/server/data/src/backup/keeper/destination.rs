@@ -139,14 +139,16 @@ impl Destination {
         plan: &Plan,
         urgency: Urgency,
     ) -> Result<bool, Error> {
+        // A start and a flush wait for their run.
+        let is_awaited = urgency == Urgency::Now || self.last_changes.is_none();
+
         // Changes come first, since a full backup takes long.
         let is_due = self.are_changes_due(plan, urgency);
         if chain.full.is_some() && is_due && !self.store_changes(chain, plan).await? {
             return Ok(false);
         }
 
-        // A start and a flush wait for the runs that store changes.
-        if !is_due
+        if !is_awaited
             && plan.disk.is_some()
             && self.checked_at.is_none_or(|at| at.elapsed() >= SCRUB_EVERY)
         {
@@ -192,7 +194,7 @@ impl Destination {
         let Some(full) = &chain.full else { return };
         self.checked_at = Some(Instant::now());
 
-        if let Err(error) = scrub::check(&self.source, &chain.backend, full).await {
+        if let Err(error) = scrub::check(&self.source, chain, full).await {
             tracing::warn!(%error, "a metadata backup cannot be restored, and will be replaced; check this disk");
             self.report.lock().restorable_until = TimeMs(0);
             chain.full = None;
@@ -251,9 +253,10 @@ impl Destination {
             let start = chain.empty_increment(plan);
             let journal = chain.journal()?;
             let sealer = chain.sealer(plan);
+            let other_disks = plan.other_disks.clone();
 
-            let handle =
-                blocking(&Executor::Threads, move || file.attach(&journal, start, sealer)).await?;
+            let attach = move || file.attach(&journal, start, sealer, other_disks);
+            let handle = blocking(&Executor::Threads, attach).await?;
             self.report.lock().mirror = handle;
             self.mirror_began = began_at;
         }

@@ -40,6 +40,8 @@ pub struct Plan {
     /// Older backups are not deleted: after a recovery, they may have metadata that the cluster lacks.
     pub recovered_at: Option<TimeMs>,
     pub has_mirror: bool,
+    /// The disks that record a failure of the mirror.
+    pub other_disks: Vec<PathBuf>,
 }
 
 /// The plans by the names of their backends.
@@ -102,6 +104,7 @@ fn base_plan(ctx: &KeeperContext, status: &ClusterStatus, tier: &str) -> Plan {
         kept_ms: status.kept_for_backups_ms.max(settings.map_or(0, |settings| settings.kept_ms)),
         recovered_at: status.unknown_since,
         has_mirror: false,
+        other_disks: Vec::new(),
     }
 }
 

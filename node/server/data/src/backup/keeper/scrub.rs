@@ -1,5 +1,6 @@
 //! Reads the backups that a restore would use, so that a corrupt one is replaced before it is needed.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
@@ -11,24 +12,32 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::executor::{Executor, blocking};
 use vaultaire_storage::backend::Backend;
 
+use super::chain::Chain;
 use crate::backup::changes::{self, StoredObject};
 use crate::backup::create::BackupSource;
 use crate::backup::file::BackupFile;
 use crate::backup::keys::ClusterKeys;
 
-/// Fails unless a full backup and the incremental backups after it are intact.
-pub async fn check(
-    source: &BackupSource,
-    backend: &Arc<dyn Backend>,
-    full: &StoredObject,
-) -> Result<(), Error> {
-    check_full(source, backend, full).await?;
+/// Fails unless a full backup and the incremental backups after it are intact, and reach the end of the chain.
+pub async fn check(source: &BackupSource, chain: &Chain, full: &StoredObject) -> Result<(), Error> {
+    let backend = &chain.backend;
+    let mut reached = check_full(source, backend, full).await?;
 
     let increments = changes::list(backend, &changes::prefix(source.cluster.cluster)).await?;
     for object in increments.iter().filter(|object| object.taken_at > full.taken_at) {
-        if changes::load(backend, &object.key, Some(&source.sealer)).await?.is_none() {
-            return Err(Error::Found(format!("{} is corrupt", object.key)));
+        let loaded = changes::load(backend, &object.key, Some(&source.sealer)).await?;
+        let increment = loaded.ok_or_else(|| Error::Found(format!("{} is corrupt", object.key)))?;
+
+        for changes in increment.groups {
+            let index = reached.entry(changes.group).or_default();
+            if changes.predecessor.is_some_and(|point| point.index <= *index) {
+                *index = changes.next_index.saturating_sub(1).max(*index);
+            }
         }
+    }
+
+    if reached.values().zip(chain.end()).any(|(index, end)| *index < end.index) {
+        return Err(Error::Found("an incremental backup is missing".to_owned()));
     }
     Ok(())
 }
@@ -38,7 +47,7 @@ async fn check_full(
     source: &BackupSource,
     backend: &Arc<dyn Backend>,
     full: &StoredObject,
-) -> Result<(), Error> {
+) -> Result<BTreeMap<u32, u64>, Error> {
     let fail = |error: std::io::Error| Error::engine("reading a backup", error);
     let (mut sender, receiver) = pipe::pipe().map_err(fail)?;
     let received = File::from(receiver.into_blocking_fd().map_err(fail)?);
@@ -64,5 +73,5 @@ async fn check_full(
         file.verify()
     });
 
-    tokio::try_join!(sending, verifying).map(drop)
+    tokio::try_join!(sending, verifying).map(|((), indexes)| indexes)
 }

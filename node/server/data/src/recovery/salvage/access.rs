@@ -39,7 +39,7 @@ impl AccessCheck {
 
 async fn find_tag_policy(catalog: &dyn Catalog, bucket: &Bucket) -> Result<Option<String>, Error> {
     let own = queries::bucket_extras(catalog, FRESH, bucket.id).await?.policy;
-    if Policy::parse(&own, bucket.name.as_str()).is_ok_and(|policy| policy.asks_for_tags()) {
+    if may_use_tags(&own, Policy::parse(&own, bucket.name.as_str()).ok()) {
         return Ok(Some("the bucket".to_owned()));
     }
 
@@ -90,5 +90,21 @@ fn is_limited_by_tags(key: &AccessKey) -> bool {
 }
 
 fn uses_tags(policy: &str) -> bool {
-    Policy::parse_of_user(policy).is_ok_and(|policy| policy.asks_for_tags())
+    may_use_tags(policy, Policy::parse_of_user(policy).ok())
+}
+
+/// Another release may understand a policy that does not parse here.
+fn may_use_tags(text: &str, parsed: Option<Policy>) -> bool {
+    !text.is_empty() && parsed.is_none_or(|policy| policy.asks_for_tags())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_policy_that_does_not_parse_may_use_tags() {
+        let plain = r#"{"Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}]}"#;
+        assert_eq!(["", plain, "{"].map(uses_tags), [false, false, true]);
+    }
 }
