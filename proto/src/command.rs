@@ -492,6 +492,8 @@ pub enum Operation {
         target: Target,
         version: Option<VersionSelector>,
         tags: Vec<(String, String)>,
+        /// The `object::access::source_digest` that the version must still have.
+        if_source: Option<u64>,
     },
     /// Adds a copy of a blob, or moves one.
     PutCopy(PutCopy),
@@ -623,6 +625,8 @@ pub enum Operation {
     /// Changes nothing. Each replica hashes its rows as they are after this entry, and keeps the
     /// hash under the request's id.
     CompareRows,
+    /// Changes nothing. It carries the attempt of a retried S3 request that has no other command.
+    NoteRetry,
 }
 
 /// Initialises a group: the first command of the control group and of every shard.

@@ -107,7 +107,14 @@ pub fn apply_entry(
 
     // A retry also leaves a row of its own.
     let retries = entry.commands.iter().filter_map(attempt::of).filter(|one| one.is_retry());
-    dedupe::delete_expired(tables, entry.commands.len().saturating_add(retries.count()));
+    let count = entry.commands.len().saturating_add(retries.count());
+
+    // Replicas of earlier releases do not batch, and never get a command with a retry scope.
+    if entry.commands.iter().any(|command| command.operation.retry_scope().is_some()) {
+        dedupe::delete_expired_batch(tables, count);
+    } else {
+        dedupe::delete_expired(tables, count);
+    }
     responses
 }
 
@@ -188,7 +195,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         }
         Operation::InitCluster(init) => guard::init(context, init),
         Operation::PutSettings(settings) => Ok(guard::put_settings(context, settings)),
-        Operation::CompareRows => Ok(Response::Done),
+        Operation::CompareRows | Operation::NoteRetry => Ok(Response::Done),
 
         Operation::CreateBucket(new) => bucket::create(context, new),
         Operation::ChangeBucket { bucket, change } => bucket::change(context, *bucket, change),
@@ -355,8 +362,8 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::DeleteVersion { delete, mode } => object::delete(context, delete, *mode),
         Operation::SetGuard(set) => lock::set_guard(context, set),
         Operation::Expire(expire) => expiry::expire(context, expire),
-        Operation::SetTags { target, version, tags } => {
-            object::set_tags(context, target, *version, tags)
+        Operation::SetTags { target, version, tags, if_source } => {
+            object::set_tags(context, target, *version, tags, *if_source)
         }
         Operation::PutCopy(copy) => copy::put(context, copy),
         Operation::MoveCopy(moved) => copy::relocate(context, moved),

@@ -160,18 +160,23 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     }
     let origin = ctx.origins.of(ctx, &bucket).await?;
 
-    if let Err(error) = conditions::check_write(&origin, &call).await {
-        let wanted = access::Wanted::of(&call);
-        return Err(Box::pin(access::hide_absence(ctx, &bucket, wanted, error)).await);
-    }
-
     let mut permit = Permit::default();
     if needs_permit_now(&call)? {
         let written = [call.object_key()?.clone()];
-        let Some(granted) = Permit::acquire(ctx, &bucket, &written).await? else {
+        let is_conditional_deletion = call.operation == Operation::DeleteObject
+            && conditions::Expected::of(&call).has_condition();
+        let mode = conditions::permit_mode(&origin, is_conditional_deletion);
+
+        let Some(granted) = Permit::acquire(ctx, &call, &bucket, &written, mode).await? else {
             return after_cutover(ctx, call).await;
         };
         permit = granted;
+    }
+
+    if let Err(error) = conditions::check_write(&origin, &call).await {
+        permit.release();
+        let wanted = access::Wanted::of(&call);
+        return Err(Box::pin(access::hide_absence(ctx, &bucket, wanted, error)).await);
     }
 
     let answer = match call.operation {

@@ -70,6 +70,7 @@ pub mod salvage;
 pub mod reply;
 pub mod reports;
 pub mod request_id;
+mod retries;
 pub mod s3;
 pub mod server;
 pub mod service;

@@ -28,7 +28,7 @@ use crate::error::code::Code;
 use crate::host::{ClientAddress, ClientConnection};
 use crate::key_usage::KeyUsage;
 use crate::operation::Operation;
-use crate::query::Query;
+use crate::query::{self, Query};
 use crate::reply::Reply;
 use crate::service::S3Service;
 use crate::{gate, limits};
@@ -36,8 +36,12 @@ use crate::{gate, limits};
 /// The header with the revision that a bucket must still have for a change to be applied.
 pub const IF_REVISION: &str = "x-vaultaire-if-revision";
 
-/// The header with the digest that an object must still have to be deleted.
+/// The header with the digest that an object must still have to be deleted, tagged or replaced by a copy.
 pub const IF_SOURCE: &str = "x-vaultaire-if-source";
+
+pub(crate) fn if_source(call: &Call) -> Option<u64> {
+    call.header(IF_SOURCE).filter(|_| call.identity.is_local)?.parse().ok()
+}
 
 /// The header with the ETag that the source of a copy shows.
 pub const SOURCE_ETAG: &str = "x-vaultaire-source-etag";
@@ -182,12 +186,31 @@ impl LocalClient {
                 });
             }
 
-            let current =
-                access::rules::existing(ctx, bucket.id, &gate::object_key(key)?, None).await?;
-            let current = current.filter(|_| ctx.catalog.supports(REPLACE_METADATA_LEVEL));
-            Ok(current.map_or(DeletionGuard::ETag, |version| {
-                DeletionGuard::Digest(source_digest(&version))
-            }))
+            let digest = self.object_digest(bucket.name.as_str(), key, None).await?;
+            Ok(digest.map_or(DeletionGuard::ETag, DeletionGuard::Digest))
+        })
+    }
+
+    /// The value for [`IF_SOURCE`]. `None`: there is no object, or the cluster cannot decide that condition.
+    #[inline(never)]
+    pub fn object_digest<'a>(
+        &'a self,
+        bucket: &'a str,
+        key: &'a str,
+        version: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Option<u64>, Error>> {
+        Box::pin(async move {
+            let ctx = self.service.context();
+            let bucket = access::read(ctx, &gate::bucket_name(bucket)?).await?;
+            let bucket = bucket.ok_or_else(|| Error::new(Code::NoSuchBucket))?;
+            if bucket.rules.is_forwarded() || !ctx.catalog.supports(REPLACE_METADATA_LEVEL) {
+                return Ok(None);
+            }
+
+            let selector = query::version(version)?;
+            let found =
+                access::rules::existing(ctx, bucket.id, &gate::object_key(key)?, selector).await?;
+            Ok(found.as_ref().map(source_digest))
         })
     }
 

@@ -43,3 +43,9 @@ operations! {
     CreateMultipartUpload, UploadPart, UploadPartCopy, ListParts,
     CompleteMultipartUpload, AbortMultipartUpload, Sts,
 }
+
+impl Operation {
+    pub fn is_read(self) -> bool {
+        ["Get", "Head", "List"].iter().any(|verb| self.name().starts_with(verb))
+    }
+}

@@ -56,11 +56,14 @@ pub fn fresh() -> RequestId {
 }
 
 /// None: the client does not number its attempts.
-fn attempt_of(call: &Call) -> Option<Attempt> {
+pub fn attempt_number(call: &Call) -> Option<u32> {
     let fields = call.header(RETRY_STATE)?.split(';');
     let number = fields.map(str::trim).find_map(|field| field.strip_prefix("attempt="))?;
-    let number = number.parse().ok().filter(|number| *number > 0)?;
+    number.parse().ok().filter(|number| *number > 0)
+}
 
+fn attempt_of(call: &Call) -> Option<Attempt> {
+    let number = attempt_number(call)?;
     Some(Attempt { call: call_digest(call)?, number, signed_at: facts::signed_at(call)? })
 }
 

@@ -25,7 +25,7 @@ use crate::error::code::Code;
 use crate::gate::{self, ParsedRequest};
 use crate::operation::Operation;
 use crate::reply::Reply;
-use crate::{adopted, body_facts, condition, ops, short_way};
+use crate::{adopted, body_facts, condition, ops, retries, short_way};
 
 /// The route that s3s calls for every request.
 #[derive(Debug)]
@@ -101,11 +101,18 @@ pub(crate) fn respond(
     call: Call,
     labels: Option<RequestLabels>,
 ) -> BoxFuture<'_, Result<Reply, Error>> {
-    let Some(labels) = labels else { return dispatch(ctx, call) };
+    let Some(labels) = labels else { return dispatch_attempt(ctx, call) };
 
     let owned = Arc::clone(ctx);
-    let work = async move { dispatch(&owned, call).await };
+    let work = async move { dispatch_attempt(&owned, call).await };
     early_answer::answer(Arc::clone(ctx), labels, work).boxed()
+}
+
+fn dispatch_attempt(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
+    if retries::is_retried_write(ctx, &call) {
+        return retries::dispatch(ctx, call).boxed();
+    }
+    dispatch(ctx, call)
 }
 
 /// Makes a call, so far without a body, of a request whose sender is known.

@@ -69,6 +69,8 @@ pub enum PermitChange {
     Grant {
         generation: u64,
         keys: Vec<ObjectKey>,
+        /// Whether no other permit of this shard may cover one of the keys at the same time.
+        is_exclusive: bool,
     },
     Renew,
     /// The rows show the write, or it had no effect.

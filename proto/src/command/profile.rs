@@ -214,6 +214,7 @@ impl Operation {
             Self::BeginGeneration { .. }   => row(10, Everywhere, Harmless),
             Self::PutSettings(_)           => row(1, Everywhere, Harmless),
             Self::CompareRows              => row(2, Everywhere, Harmless),
+            Self::NoteRetry                => row(23, Everywhere, Harmless),
 
             Self::ConfigureBucket(bucket)  => row(if bucket.adoption.is_some() { 16 } else { 1 }, Shards, Harmless),
             Self::ConfigureBackend { .. }  => row(1, Shards, Harmless),
@@ -252,7 +253,7 @@ impl Operation {
             // A repeat finds nothing, and is rejected.
             Self::Expire(expire)           => row(level_with(&expire.tags, 7), ShardOf(&expire.target), Harmless)
                 .with_bytes(pairs_bytes(&expire.tags)),
-            Self::SetTags { target, tags, .. } => row(1, ShardOf(target), Remembered)
+            Self::SetTags { target, tags, if_source, .. } => row(if if_source.is_some() { 23 } else { 1 }, ShardOf(target), Remembered)
                 .with_bytes(pairs_bytes(tags)),
             // A repeat is recognised by its bytes (step 5a).
             Self::PutCopy(copy)            => row(1, Shards, Harmless).with_blob(&copy.blob),
@@ -318,7 +319,7 @@ impl Operation {
             Self::ChangeOriginal { key, change, .. } => profile_of_original(key, change),
             Self::PurgeOrigin { .. }       => row(16, Shards, Harmless),
             // A permit that a late repeat brings back expires.
-            Self::ChangePermit { change: PermitChange::Grant { keys, .. }, .. } => row(22, Shards, Harmless)
+            Self::ChangePermit { change: PermitChange::Grant { keys, is_exclusive, .. }, .. } => row(if *is_exclusive { 23 } else { 22 }, Shards, Harmless)
                 .with_bytes(keys.iter().map(|key| key.as_str().len()).sum()),
             Self::ChangePermit { .. }      => row(22, Shards, Harmless),
         }

@@ -31,7 +31,7 @@ record!(Command, "command", { group, request, operation }, renamed { not_after: 
 
 choice!(
     Operation => Kind in wire, "operation",
-    units [CompareRows, CreateLogBucket, LetUnknownGo, KeepUnknown, TrackMoveSources],
+    units [CompareRows, CreateLogBucket, LetUnknownGo, KeepUnknown, TrackMoveSources, NoteRetry],
     messages [
         InitCluster, PutSettings, ConfigureBucket, CompleteUpload, ChangeMembers, PutCopy, PutTier,
         PutWebhook, SetTiering, ConfigureTiering, SetGuard, ChangeUserRules, Expire, ShareQuota,
@@ -98,7 +98,7 @@ choice!(
         DropCopy { copy },
         NoteCopyCondition { copy, is_corrupt },
         SetBlockChecksums { copy, block_checksums },
-        SetTags { target, version, tags },
+        SetTags { target, version, tags, if_source },
         IfUnchanged { version, access_digest, operation },
         AbortUpload { target, upload },
         RaiseKinds { kinds },

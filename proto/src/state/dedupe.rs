@@ -20,6 +20,9 @@ use crate::time::TimeMs;
 /// (`CompleteUpload` adds two), so the backlog does not grow.
 const EXPIRED_PER_COMMAND: usize = 2;
 
+const BATCH_DELAY_MS: u64 = 1000;
+const BATCH_COMMANDS: usize = 64;
+
 /// How long the proposer of a new blob may still be waiting. A later duplicate finds the blob's row.
 const PROPOSER_WAIT_MS: u64 = 60 * 1000;
 
@@ -129,6 +132,14 @@ fn remember(context: &mut Context<'_>, command: &Command, digest: [u8; 16], resp
     context.tables.put(key::expiry(expires_at, &row_key), Vec::new());
     let row = RememberedAnswer { digest, response: response.clone(), expires_at };
     rows::put(context.tables, row_key, &row);
+}
+
+/// Like [`delete_expired`], but lets rows accumulate, because a scan costs much more than a deletion.
+pub(super) fn delete_expired_batch(tables: &mut dyn Tables, commands: usize) {
+    let (now, expired_until) = clock(tables);
+    if now >= expired_until.plus_ms(BATCH_DELAY_MS) {
+        delete_expired(tables, commands.max(BATCH_COMMANDS));
+    }
 }
 
 /// Deletes remembered answers that have expired, up to a limit that grows with `commands`.

@@ -174,6 +174,8 @@ pub enum Prefix {
     GuardedKey = 0x70,
     /// (bucket, id) -> a write that a node forwards to the bucket's origin.
     WritePermit = 0x7b,
+    /// (bucket, id) -> a second row for each exclusive permit, so that other writes need to scan only these.
+    ExclusivePermit = 0x7c,
     /// (bucket, key, id of an alias) -> the id of the version that has this alias.
     VersionAlias = 0x90,
     /// (bucket, key, id of an alias) -> a version that the source still has, and that was removed here.
@@ -467,6 +469,10 @@ pub fn removed_import(bucket: BucketId, key: &ObjectKey, alias: VersionId) -> Ve
 
 pub fn write_permit(bucket: BucketId, id: RequestId) -> Vec<u8> {
     joined(Prefix::WritePermit, &[&bucket.0.to_be_bytes(), &id.0])
+}
+
+pub fn exclusive_permit(bucket: BucketId, id: RequestId) -> Vec<u8> {
+    joined(Prefix::ExclusivePermit, &[&bucket.0.to_be_bytes(), &id.0])
 }
 
 pub fn remnant(bucket: BucketId, due: TimeMs, key: &str) -> Vec<u8> {

@@ -222,9 +222,14 @@ pub(crate) fn set_tags(
     target: &Target,
     selector: Option<VersionSelector>,
     tags: &[(String, String)],
+    if_source: Option<u64>,
 ) -> Outcome {
     let bucket = guard::bucket(context, target, Intent::Add)?;
     let mut tagged = selected(context, target, selector)?;
+    if if_source.is_some_and(|digest| digest != access::source_digest(&tagged)) {
+        return Err(Rejection::PreconditionFailed);
+    }
+
     let former_tags = std::mem::replace(&mut tagged.attributes.tags, tags.to_vec());
     if bucket.shared.is_some() {
         let changed = &mut tagged.replication.tags_changed;

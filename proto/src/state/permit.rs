@@ -3,6 +3,8 @@
 //! The rows of a bucket may become the truth only when they show every write that a client could
 //! have seen. A permit outlives its node, so a cutover also learns of writes that nobody finished.
 
+use std::collections::BTreeSet;
+
 use crate::command::Target;
 use crate::command::custody::{PERMIT_MS, PermitChange};
 use crate::id::{BucketId, RequestId};
@@ -13,6 +15,7 @@ use crate::row::custody::WritePermit;
 use crate::row::origin::AdoptionMode;
 use crate::state::context::{Context, Outcome};
 use crate::state::guard::{self, Intent};
+use crate::state::key::Prefix;
 use crate::state::{key, rows};
 
 /// Only a migration removes abandoned permits. In other buckets they expire after this time.
@@ -29,9 +32,13 @@ pub(crate) fn change(
     let due = began.plus_ms(PERMIT_MS);
 
     let next = match change {
-        PermitChange::Grant { generation, keys } => {
+        PermitChange::Grant { generation, keys, is_exclusive } => {
             check_open(context, bucket, *generation, keys)?;
-            Some(WritePermit { id, keys: keys.clone(), began, due })
+
+            let permit = WritePermit { id, keys: keys.clone(), began, due };
+            let others = if *is_exclusive { Prefix::WritePermit } else { Prefix::ExclusivePermit };
+            check_disjoint(context, &permit, &key::rows_of_bucket(others, bucket))?;
+            Some(permit)
         }
         PermitChange::Renew => {
             Some(WritePermit { due, ..former.clone().ok_or(Rejection::Superseded)? })
@@ -45,17 +52,39 @@ pub(crate) fn change(
         }
     };
 
-    let row_key = key::write_permit(bucket, id);
-    if let Some(former) = former {
-        context.tables.delete(&key::expiry(former.due.plus_ms(KEPT_MS), &row_key));
-        context.tables.delete(&row_key);
-    }
-    if let Some(next) = next {
-        context.tables.put(key::expiry(next.due.plus_ms(KEPT_MS), &row_key), Vec::new());
-        rows::put(context.tables, row_key, &next);
+    let exclusive_key = key::exclusive_permit(bucket, id);
+    let is_exclusive = matches!(change, PermitChange::Grant { is_exclusive: true, .. })
+        || context.tables.get(&exclusive_key).is_some();
+    let row_keys = [Some(key::write_permit(bucket, id)), is_exclusive.then_some(exclusive_key)];
+
+    for row_key in row_keys.into_iter().flatten() {
+        if let Some(former) = &former {
+            context.tables.delete(&key::expiry(former.due.plus_ms(KEPT_MS), &row_key));
+            context.tables.delete(&row_key);
+        }
+        if let Some(next) = &next {
+            context.tables.put(key::expiry(next.due.plus_ms(KEPT_MS), &row_key), Vec::new());
+            rows::put(context.tables, row_key, next);
+        }
     }
 
     Ok(Response::Done)
+}
+
+/// Fails if another current permit under `prefix` covers one of the keys.
+fn check_disjoint(
+    context: &Context<'_>,
+    permit: &WritePermit,
+    prefix: &[u8],
+) -> Result<(), Rejection> {
+    let wanted = BTreeSet::from_iter(&permit.keys);
+    let others: Vec<WritePermit> = rows::all(context.tables, prefix);
+    let current = others.iter().filter(|other| other.id != permit.id && context.now < other.due);
+
+    if current.flat_map(|other| &other.keys).any(|key| wanted.contains(key)) {
+        return Err(Rejection::OperationAborted);
+    }
+    Ok(())
 }
 
 fn check_open(

@@ -1,5 +1,6 @@
 //! Some stores, such as MinIO, ignore the conditions of some requests, so the node checks them first.
-//! The check is not atomic with the request. It only protects an object that was replaced before the request.
+//! During a deletion, an exclusive permit holds back the cluster's other writes of the key. Only the store
+//! itself could hold back those of its direct clients.
 
 use http::header::{CONTENT_LENGTH, ETAG, IF_MATCH, IF_NONE_MATCH, LAST_MODIFIED};
 use http::{HeaderMap, HeaderName, Method, StatusCode};
@@ -9,6 +10,7 @@ use vaultaire_storage::provider::{Provider, Support};
 
 use super::answer;
 use super::clients::Origin;
+use super::permit::PermitMode;
 use crate::call::Call;
 use crate::error::Error;
 use crate::error::code::Code;
@@ -33,6 +35,10 @@ impl<'a> Expected<'a> {
             size: call.header("x-amz-if-match-size"),
             modified: call.header("x-amz-if-match-last-modified-time"),
         }
+    }
+
+    pub fn has_condition(self) -> bool {
+        self != Self::default()
     }
 
     pub fn check(self, object: &HeaderMap) -> Result<(), Error> {
@@ -80,11 +86,23 @@ pub async fn check_deletion(
     version: Option<&str>,
     expected: Expected<'_>,
 ) -> Result<(), Error> {
-    if honors_for_deletion(origin) || expected == Expected::default() {
+    if honors_for_deletion(origin) || !expected.has_condition() {
         return Ok(());
     }
 
-    head(origin, key, version).await?.map_or(Ok(()), |object| expected.check(&object))
+    match head(origin, key, version).await? {
+        Some(object) => expected.check(&object),
+        None if expected.etag.is_some() && version.is_none() => Err(Error::new(Code::NoSuchKey)),
+        None => Ok(()),
+    }
+}
+
+pub fn permit_mode(origin: &Origin, is_conditional_deletion: bool) -> PermitMode {
+    if is_conditional_deletion && !honors_for_deletion(origin) {
+        PermitMode::Exclusive
+    } else {
+        PermitMode::Shared
+    }
 }
 
 pub fn honors_for_deletion(origin: &Origin) -> bool {
@@ -149,7 +167,7 @@ async fn listed(origin: &Origin, key: &str, version: Option<&str>) -> Result<Hea
     let (etag, size_bytes, modified) = found.ok_or_else(|| {
         Error::with(
             Code::InvalidRequest,
-            "The source bucket does not describe this object, so the condition cannot be checked.",
+            "The source bucket does not describe this object, so the condition cannot be checked. Try again, or send the request without the condition.",
         )
     })?;
     let etag = etag.to_string().try_into().map_err(|_| answer::unavailable())?;

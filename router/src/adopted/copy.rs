@@ -11,7 +11,7 @@ use vaultaire_proto::object::access::source_digest;
 use vaultaire_proto::row::Bucket;
 use vaultaire_storage::origin::VIA;
 
-use super::permit::Permit;
+use super::permit::{Permit, PermitMode};
 use super::request;
 use super::{answer, conditions, forwarded, keys, rights};
 use crate::access::{self, Wanted, actions, facts, rules};
@@ -107,7 +107,9 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
 
             let is_part = call.operation == Operation::UploadPartCopy;
             let written = Vec::from_iter(call.key.clone().filter(|_| !is_part));
-            let Some(permit) = Permit::acquire(ctx, &bucket, &written).await? else {
+            let Some(permit) =
+                Permit::acquire(ctx, &call, &bucket, &written, PermitMode::Shared).await?
+            else {
                 return super::after_cutover(ctx, call).await;
             };
 

@@ -32,21 +32,37 @@ pub async fn handle(
     origin: &Origin,
 ) -> Result<Reply, Error> {
     let dto::Delete { objects, quiet } = delete_objects::read_request(ctx, &mut call).await?;
-    let (mut allowed, mut keys, mut refused) = (Vec::new(), Vec::new(), Vec::new());
+    let mut permitted = Vec::new();
+    let mut refused = Vec::new();
     for object in objects {
-        match check(ctx, &call, bucket, origin, &object).await {
-            Ok(key) => {
+        match authorize(ctx, &call, bucket, &object).await {
+            Ok(key) => permitted.push((key, object)),
+            Err(error) => refused.push((object, error)),
+        }
+    }
+
+    let written = Vec::from_iter(permitted.iter().map(|(key, _)| key.clone()));
+    let mode =
+        conditions::permit_mode(origin, permitted.iter().any(|(_, object)| has_condition(object)));
+    let permit =
+        Permit::acquire(ctx, &call, bucket, &written, mode).await?.ok_or_else(owned::changing)?;
+
+    let mut allowed = Vec::new();
+    let mut keys = Vec::new();
+    for (key, object) in permitted {
+        match check_conditions(origin, &key, &object).await {
+            Ok(()) => {
                 keys.push(key);
                 allowed.push(object);
             }
             Err(error) => refused.push((object, error)),
         }
     }
+
     let mut xml = Markup::new();
     xml.open_root(ROOT);
     if !allowed.is_empty() {
         let document = reply::serialized(&dto::Delete { objects: allowed, quiet })?;
-        let permit = Permit::acquire(ctx, bucket, &keys).await?.ok_or_else(owned::changing)?;
         let answer =
             origin.send(documents::with_document(&call, Method::POST, document.into())).await?;
         let outcome = origin::whole(answer.into_body()).await.map_err(answer::error)?;
@@ -63,8 +79,9 @@ pub async fn handle(
         keys.sort();
         keys.dedup();
         forwarded::note(ctx, bucket.id, &keys, None, None).await?;
-        permit.release();
     }
+    permit.release();
+
     for (object, error) in refused {
         xml.open("Error").element("Key", &object.key);
         if let Some(version) = &object.version_id {
@@ -76,11 +93,10 @@ pub async fn handle(
     Ok(reply::raw_xml(xml.finish()))
 }
 
-async fn check(
+async fn authorize(
     ctx: &Context,
     call: &Call,
     bucket: &Bucket,
-    origin: &Origin,
     object: &dto::ObjectIdentifier,
 ) -> Result<ObjectKey, Error> {
     let (key, version) = (gate::object_key(&object.key)?, object.version_id.as_deref());
@@ -91,7 +107,18 @@ async fn check(
     access::check(ctx, bucket, wanted).await?;
     rights::check_other_readings(ctx, bucket, wanted).await?;
     rights::check_bypass(ctx, bucket, wanted).await?;
+    Ok(key)
+}
 
+fn has_condition(object: &dto::ObjectIdentifier) -> bool {
+    object.e_tag.is_some() || object.size.is_some() || object.last_modified_time.is_some()
+}
+
+async fn check_conditions(
+    origin: &Origin,
+    key: &ObjectKey,
+    object: &dto::ObjectIdentifier,
+) -> Result<(), Error> {
     let etag = object.e_tag.as_ref().map(|etag| etag.value());
     let size = object.size.map(|size| size.to_string());
     let modified = object.last_modified_time.as_ref().map(|time| {
@@ -99,8 +126,7 @@ async fn check(
         http_date::of_timestamp(time).map(http_date::imf).unwrap_or_default()
     });
     let expected = Expected { etag, size: size.as_deref(), modified: modified.as_deref() };
-    conditions::check_deletion(origin, key.as_str(), version, expected).await?;
-    Ok(key)
+    conditions::check_deletion(origin, key.as_str(), object.version_id.as_deref(), expected).await
 }
 
 /// What stands inside the store's answer. None: that is another document, such as an error after a 200.

@@ -3,7 +3,11 @@
 //! A reader can see such a write before the rows show it, and a condition that the rows decide would
 //! then miss it. So the write is recorded in a shard before it can take effect, and a cutover waits
 //! for all permits. This is the node's side; the steward's is `custody::cutover` in the migration crate.
+//!
+//! An exclusive permit also keeps the cluster's other writes from a key, while a node checks a condition
+//! that the origin would ignore.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,15 +15,19 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::{PERMIT_MS, PermitChange};
+use vaultaire_proto::command::level::RETRY_SCOPE_LEVEL;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::{
     BucketId, Consistency, GroupId, ObjectKey, Operation, Rejection, RequestId, Response,
 };
+use vaultaire_storage::backoff::Backoff;
 
 use super::owned;
-use crate::call::Context;
+use crate::call::{Call, Context};
 use crate::error::Error;
+use crate::error::code::Code;
+use crate::request_id::ScopedRequestId;
 use crate::{commit, custody, limits, request_id};
 
 const RENEWED_EVERY: Duration = Duration::from_millis(PERMIT_MS / 4);
@@ -28,7 +36,14 @@ const RENEWED_EVERY: Duration = Duration::from_millis(PERMIT_MS / 4);
 /// looks at its keys. The default stands for a write that needs no permit.
 #[derive(Debug, Default)]
 pub struct Permit {
-    released: Option<oneshot::Sender<()>>,
+    /// One for each shard with a record.
+    released: Vec<oneshot::Sender<()>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PermitMode {
+    Shared,
+    Exclusive,
 }
 
 /// Where a permit is recorded.
@@ -43,8 +58,10 @@ impl Permit {
     /// Waits while a cutover holds writes. None: the bucket forwards writes no more.
     pub async fn acquire(
         ctx: &Arc<Context>,
+        call: &Call,
         bucket: &Bucket,
         keys: &[ObjectKey],
+        mode: PermitMode,
     ) -> Result<Option<Self>, Error> {
         // An owned bucket forwards only the end of an earlier upload, which no reader gets before its row.
         let Some(first) = keys.first().filter(|_| bucket.rules.is_forwarded()) else {
@@ -54,46 +71,91 @@ impl Permit {
             return Ok(Some(Self::default()));
         }
 
-        let record = PermitRecord {
-            ctx: Arc::clone(ctx),
-            shard: ctx.shard(bucket, first),
-            bucket: bucket.id,
-            id: request_id::fresh(),
-        };
-        let mut bucket = bucket.clone();
-
-        for _ in 0..limits::STALE_CONFIG_ATTEMPTS_MAX {
-            bucket = wait_for_cutover(ctx, bucket).await?;
-            let is_read_only = bucket.rules.adoption == Some(AdoptionMode::ReadOnly);
-            if is_read_only || !bucket.rules.is_forwarded() {
-                return Ok(None);
-            }
-
-            let grant = PermitChange::Grant { generation: bucket.generation, keys: keys.to_vec() };
-            match record.change(grant).await? {
-                Response::Rejected(Rejection::StaleConfig) => {
-                    bucket = custody::bucket(ctx, bucket.id).await?;
-                }
-                Response::Rejected(rejection) => return Err(rejection.into()),
-                _ => {
-                    let (tx, rx) = oneshot::channel();
-                    tokio::spawn(record.keep(rx));
-                    return Ok(Some(Self { released: Some(tx) }));
-                }
-            }
+        // Uploads of a key ask its own shard. The order of the shards prevents deadlocks.
+        let is_exclusive = mode == PermitMode::Exclusive && ctx.catalog.supports(RETRY_SCOPE_LEVEL);
+        let mut by_shard = BTreeMap::<GroupId, Vec<ObjectKey>>::new();
+        for key in keys {
+            let shard = ctx.shard(bucket, if is_exclusive { key } else { first });
+            by_shard.entry(shard).or_default().push(key.clone());
         }
-        Err(owned::changing())
+
+        let mut permit = Self::default();
+        for (shard, keys) in by_shard {
+            let record = PermitRecord {
+                ctx: Arc::clone(ctx),
+                shard,
+                bucket: bucket.id,
+                id: request_id::fresh(),
+            };
+            let granted = record.grant(call, bucket.clone(), &keys, is_exclusive).await;
+            if !matches!(granted, Ok(true)) {
+                permit.release();
+                return granted.map(|_| None);
+            }
+
+            let (tx, rx) = oneshot::channel();
+            tokio::spawn(record.keep(rx));
+            permit.released.push(tx);
+        }
+        Ok(Some(permit))
     }
 
     /// Call it once the rows show the write, or the origin has refused it. The client does not wait.
     pub fn release(self) {
-        if let Some(released) = self.released {
+        for released in self.released {
             _ = released.send(());
         }
     }
 }
 
 impl PermitRecord {
+    /// Returns whether the bucket still forwards writes.
+    async fn grant(
+        &self,
+        call: &Call,
+        mut bucket: Bucket,
+        keys: &[ObjectKey],
+        is_exclusive: bool,
+    ) -> Result<bool, Error> {
+        for _ in 0..limits::STALE_CONFIG_ATTEMPTS_MAX {
+            bucket = wait_for_cutover(&self.ctx, bucket).await?;
+            let is_read_only = bucket.rules.adoption == Some(AdoptionMode::ReadOnly);
+            if is_read_only || !bucket.rules.is_forwarded() {
+                return Ok(false);
+            }
+
+            let grant = PermitChange::Grant {
+                generation: bucket.generation,
+                keys: keys.to_vec(),
+                is_exclusive,
+            };
+            match self.commit_when_free(call, grant).await? {
+                Response::Rejected(Rejection::StaleConfig) => {
+                    bucket = custody::bucket(&self.ctx, bucket.id).await?;
+                }
+                Response::Rejected(rejection) => return Err(rejection.into()),
+                _ => return Ok(true),
+            }
+        }
+        Err(owned::changing())
+    }
+
+    /// Waits while another permit excludes this one.
+    async fn commit_when_free(&self, call: &Call, grant: PermitChange) -> Result<Response, Error> {
+        let deadline = commit::deadline();
+        let backoff = Backoff::new(limits::BACKOFF_FIRST, limits::BACKOFF_MAX);
+        let mut pause = backoff.first();
+
+        while Instant::now() < deadline {
+            match self.commit(call.request_id(), grant.clone()).await? {
+                Response::Rejected(Rejection::OperationAborted) => sleep(pause).await,
+                response => return Ok(response),
+            }
+            pause = backoff.after(pause);
+        }
+        Err(Error::with(Code::SlowDown, "Another write to this key is in progress. Try again."))
+    }
+
     /// Ends with the `Permit`. A command that fails is not repeated, since expiry has the same effect.
     async fn keep(self, mut released: oneshot::Receiver<()>) {
         loop {
@@ -107,8 +169,16 @@ impl PermitRecord {
     }
 
     async fn change(&self, change: PermitChange) -> Result<Response, Error> {
+        self.commit(request_id::fresh().into(), change).await
+    }
+
+    async fn commit(
+        &self,
+        request: ScopedRequestId,
+        change: PermitChange,
+    ) -> Result<Response, Error> {
         let operation = Operation::ChangePermit { bucket: self.bucket, id: self.id, change };
-        commit::commit(&self.ctx, self.shard, request_id::fresh(), operation).await
+        commit::commit(&self.ctx, self.shard, request, operation).await
     }
 }
 

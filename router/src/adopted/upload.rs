@@ -16,7 +16,7 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_storage::origin::{AnswerBody, OriginRequest, Payload};
 
 use super::clients::Origin;
-use super::permit::Permit;
+use super::permit::{Permit, PermitMode};
 use super::{owned, request, rights};
 use crate::accesses::AccessKind;
 use crate::body::{store, verify};
@@ -108,7 +108,9 @@ async fn pump(
 
     if is_long(call)? {
         let keys = [call.object_key()?.clone()];
-        *permit = Permit::acquire(ctx, bucket, &keys).await?.ok_or_else(owned::changing)?;
+        *permit = Permit::acquire(ctx, call, bucket, &keys, PermitMode::Shared)
+            .await?
+            .ok_or_else(owned::changing)?;
     }
 
     let _ = tx.send_all(&mut stream::iter(last).map(Ok)).await;

@@ -155,6 +155,7 @@ async fn run_slowly_on_object(
         target,
         version: None,
         tags: Vec::new(),
+        if_source: None,
     });
     let outcome = outcome.await;
     let seen = catalog.seen.lock().len();

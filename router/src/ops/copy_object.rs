@@ -28,7 +28,7 @@ use crate::new_version::{NewVersion, Source};
 use crate::ops::put_object::{self, StoredObject, WrittenVersion, describe_version};
 use crate::reply::{self, Reply};
 use crate::{
-    access, acl, attributes, checksum, condition, encryption, headers, http_date, lifecycle,
+    access, acl, attributes, checksum, condition, encryption, headers, http_date, lifecycle, local,
 };
 
 /// How often a copy onto itself may lose against concurrent writes.
@@ -52,7 +52,10 @@ async fn try_copy(
     bucket: &Bucket,
 ) -> Result<Option<Reply>, Error> {
     let key = call.object_key()?.clone();
-    let condition = condition::parse_write(&call.headers)?;
+    let condition = Preconditions {
+        if_source: local::if_source(call),
+        ..condition::parse_write(&call.headers)?
+    };
     let source = copy::find(ctx, call, bucket).await?;
     copy::check_size(source.version.size_bytes)?;
     let mut attributes = new_attributes(call, &source.version)?;

@@ -11,16 +11,14 @@ use crate::call::{Call, Context};
 use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
 use crate::error::map::unexpected;
-use crate::local::IF_SOURCE;
 use crate::object_lock::bypasses_governance;
 use crate::reply::{self, Reply};
-use crate::{access, alias, condition, custody, headers, query};
+use crate::{access, alias, condition, custody, headers, local, query};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let version = query::version(call.query.get("versionId"))?;
-    let source = call.header(IF_SOURCE).filter(|_| call.identity.is_local);
-    let if_source = source.and_then(|digest| digest.parse().ok());
+    let if_source = local::if_source(&call);
     let condition = Preconditions { if_source, ..condition::parse_write(&call.headers)? };
     let key = call.object_key()?;
     let command = ObjectCommand::of(&call, &bucket, key);

@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::lookup::{self, Manifest};
 use crate::reply::{self, Reply};
 use crate::tags::{self, Tagged, Tagging};
-use crate::{access, headers, query};
+use crate::{access, headers, local, query};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -69,6 +69,7 @@ async fn commit_tags(
         target,
         version,
         tags: tags.clone(),
+        if_source: local::if_source(call),
     });
 
     match committed.await {

@@ -87,6 +87,26 @@ async fn an_attempt_that_arrives_after_its_retry_undoes_no_later_write() {
 }
 
 #[tokio::test]
+async fn a_retry_without_an_effect_also_stops_its_first_attempt() {
+    let world = World::with_bucket("photos").await;
+    let copy = world.put("/photos/copy").header("x-amz-copy-source", "photos/k");
+    attempt(copy.clone(), 2).await.refused(404, "NoSuchKey");
+    attempt(world.delete("/photos?lifecycle"), 2).await.expect(204);
+
+    let rules = "<LifecycleConfiguration><Rule><Filter/><Status>Enabled</Status>\
+                 <Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>";
+    world.put("/photos?lifecycle").body(rules).await.expect(200);
+    world.put("/photos/k").body("source").await.expect(200);
+    world.put("/photos/copy").body("new").await.expect(200);
+
+    for late in [copy, world.delete("/photos?lifecycle")] {
+        attempt(signed_earlier(late), 1).await.refused(503, "SlowDown");
+    }
+    assert_eq!(world.get("/photos/copy").await.text(), "new");
+    world.get("/photos?lifecycle").await.expect(200);
+}
+
+#[tokio::test]
 async fn a_late_deletion_aborts_no_upload_of_a_new_bucket() {
     let world = World::with_bucket("photos").await;
     attempt(world.delete("/photos"), 2).await.expect(204);

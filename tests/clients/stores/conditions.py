@@ -2,6 +2,7 @@
 
 import base64
 import os
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import estate
 import servers
@@ -59,6 +60,37 @@ def minio_refused_check(case):
         outcome = s3.delete_objects(Bucket=HERE, Delete={"Objects": [{"Key": "page", "ETag": etag}]})
         equal([error["Key"] for error in outcome["Errors"]], ["page"], f"the errors after {status}")
         equal(keys(store.s3, THERE), ["page"], f"the keys after {status}")
+
+
+def minio_upload_during_deletion(case):
+    """An upload waits while the node checks and forwards a conditional deletion."""
+    store = servers.minio_server(case)
+    store.s3.create_bucket(Bucket=THERE)
+    witness = stores.Witness(case, store)
+    s3 = stores.front(case, witness.endpoint).s3
+
+    def delete_one(etag):
+        s3.delete_object(Bucket=HERE, Key="page", IfMatch=etag)
+
+    def delete_many(etag):
+        others = [{"Key": f"other-{number}"} for number in range(8)]
+        s3.delete_objects(Bucket=HERE, Delete={"Objects": [*others, {"Key": "page", "ETag": etag}]})
+
+    def upload_first(method, _key, _query):
+        if method in ("DELETE", "POST"):
+            uploads.append(pool.submit(s3.put_object, Bucket=HERE, Key="page", Body=b"new"))
+            wait(uploads, timeout=1)
+
+    with refused("NoSuchKey"):
+        delete_one(f'"{"0" * 32}"')
+
+    uploads = []
+    witness.before = upload_first
+    with ThreadPoolExecutor(1) as pool:
+        for delete in (delete_one, delete_many):
+            delete(store.s3.put_object(Bucket=THERE, Key="page", Body=b"old")["ETag"])
+            uploads.pop().result()
+            equal(keys(store.s3, THERE), ["page"], f"the keys after {delete.__name__}")
 
 
 def minio_renames(case):

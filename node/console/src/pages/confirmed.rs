@@ -55,6 +55,9 @@ pub fn fields(visit: &Visit<'_>, counted: &[Listed], uncounted_from: &str) -> Ma
     let digests = Vec::from_iter(counted.iter().map(digest_of));
 
     html! {
+        @if !uncounted_from.is_empty() {
+            p { "The count stops at " bdi { (uncounted_from) } ". The operation also covers all later keys that have been written by now, including those that another region has yet to deliver." }
+        }
         (hidden(LISTED_AT, &time_ms.to_string()))
         (hidden(DIGESTS, &digests.join(".")))
         (hidden(UNCOUNTED_FROM, &url_encode(uncounted_from)))

@@ -103,7 +103,6 @@ async fn ask(visit: &Visit<'_>) -> Outcome {
     visit.confirm(&format!("Restore {}/{}?", visit.bucket(), visit.field("prefix")), "Restore", html! {
         p { "Deleted " (since) ": " (batch::amount(&deleted)) "." }
         @if visit.has("at") { (checkbox(&format!("Also restore overwritten objects: {}", batch::amount(&replaced)), "replaced", "yes", false)) }
-        @if !after.is_empty() { p { "The count stops at " bdi { (after) } ". Later keys are restored too." } }
         p { "Each object is restored as a copy of its earlier version. No object or version is deleted." }
         (confirmed::fields(visit, &current, &after))
     })

@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use futures::future::join_all;
+use vaultaire_router::local::IF_SOURCE;
 
 use crate::problem::{Outcome, Problem};
 use crate::s3::S3;
@@ -151,7 +152,8 @@ impl S3 {
             return Ok(());
         };
 
-        // The conditions of the copy cannot tell two delete markers, or two uploads of the same bytes, apart.
+        // An ETag cannot tell two delete markers, or two uploads of the same bytes, apart.
+        let digest = self.object_digest(bucket, &then.key, "").await?;
         let newest = self
             .versions(ListScope { limit: 1, ..ListScope::tree(bucket, &then.key, "") }, "")
             .await?;
@@ -173,7 +175,7 @@ impl S3 {
             let copy = if now.is_marker {
                 copy.header("if-none-match", "*")
             } else {
-                copy.header("if-match", &now.etag)
+                copy.header("if-match", &now.etag).header(IF_SOURCE, &digest)
             };
             copy.xml().await
         };

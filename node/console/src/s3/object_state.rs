@@ -37,6 +37,13 @@ impl ObjectState {
 }
 
 impl S3 {
+    /// The value for `IF_SOURCE`, or empty. Read before a comparison, it makes that atomic with a later write.
+    pub async fn object_digest(&self, bucket: &str, key: &str, version: &str) -> Outcome<String> {
+        let version = Some(version).filter(|version| !version.is_empty());
+        let digest = self.0.object_digest(bucket, key, version).await?;
+        Ok(digest.map(|digest| digest.to_string()).unwrap_or_default())
+    }
+
     pub(super) async fn head_of_source(
         &self,
         bucket: &str,

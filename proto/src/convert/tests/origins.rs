@@ -211,7 +211,10 @@ fn commands_of_level_22() -> Vec<(&'static str, Operation)> {
             },
         ),
         ("custody.accept_unverified", custody(CustodyChange::AcceptUnverified(true))),
-        ("permit.grant", permit(PermitChange::Grant { generation: 2, keys: vec![key()] })),
+        (
+            "permit.grant",
+            permit(PermitChange::Grant { generation: 2, keys: vec![key()], is_exclusive: false }),
+        ),
         ("permit.expire", permit(PermitChange::Expire(TimeMs(9)))),
     ]
 }

@@ -2,6 +2,7 @@
 
 use super::golden::Golden;
 use super::samples::{BUCKET, entry, location, sealed_blob, version_id};
+use crate::command::custody::PermitChange;
 use crate::command::members::MemberChange;
 use crate::command::retries::{Attempt, LatestRetry, RetryScope};
 use crate::command::{CreateUpload, Operation, Preconditions, PutCopy, ReplaceMetadata, Target};
@@ -32,7 +33,7 @@ pub fn check(golden: &mut Golden) {
     }
 }
 
-fn operations() -> [(&'static str, Operation); 8] {
+fn operations() -> [(&'static str, Operation); 10] {
     let target =
         Target { bucket: BUCKET, bucket_generation: 2, key: ObjectKey::parse("k").unwrap() };
     let owner = UserId(1);
@@ -67,7 +68,13 @@ fn operations() -> [(&'static str, Operation); 8] {
     let complete =
         Operation::CompleteCall { call: RequestId([7; 16]), sealed_response: vec![1, 2] };
 
+    let keys = vec![ObjectKey::parse("a/b").unwrap()];
+    let change = PermitChange::Grant { generation: 2, keys, is_exclusive: true };
+    let permit = Operation::ChangePermit { bucket: BUCKET, id: RequestId([3; 16]), change };
+
     [
+        ("note_retry", Operation::NoteRetry),
+        ("permit.grant_exclusive", permit),
         ("raise_kinds_to_23", Operation::RaiseKinds { kinds: 23 }),
         ("deduplicated.attempt", scoped(RetryScope::Proposal { attempt })),
         ("deduplicated.key", scoped(RetryScope::IdempotencyKey)),

@@ -668,7 +668,7 @@ fn object() -> Vec<(&'static str, Operation)> {
             Operation::DeleteVersion { delete: delete.clone(), mode: DeleteMode::Plain },
         ),
         ("delete_existing", Operation::DeleteVersion { delete, mode: DeleteMode::Existing }),
-        ("set_tags", Operation::SetTags { target: target(), version, tags }),
+        ("set_tags", Operation::SetTags { target: target(), version, tags, if_source: None }),
         ("drop_copy", Operation::DropCopy { copy: location() }),
         ("put_copy", Operation::PutCopy(put_copy.clone())),
         ("create_upload", Operation::CreateUpload(create)),

@@ -56,7 +56,8 @@ fn every_change_is_reported_by_its_name_and_in_order() {
     shard.apply(reported("", delete));
     let Response::Put(second) = put(&mut shard, "k") else { panic!("it was put") };
     let tags = vec![("a".to_owned(), "b".to_owned())];
-    let tag = Operation::SetTags { target: shard.target("k"), version: None, tags };
+    let tag =
+        Operation::SetTags { target: shard.target("k"), version: None, tags, if_source: None };
     shard.apply(reported("Put", tag));
     let (target, what) = (shard.target("k"), Expiring::Current(second.version));
     shard.apply(Operation::Expire(Expire {

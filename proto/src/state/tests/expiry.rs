@@ -86,7 +86,7 @@ fn an_object_that_was_retagged_to_be_kept_stays() {
         };
         let set = |shard: &mut Shard, value| {
             let (target, version) = (shard.target("k"), None);
-            shard.apply(Operation::SetTags { target, version, tags: tag(value) });
+            shard.apply(Operation::SetTags { target, version, tags: tag(value), if_source: None });
         };
         set(&mut shard, "keep");
         assert_eq!(expire(&mut shard), Response::Rejected(Rejection::Superseded));

@@ -301,6 +301,7 @@ fn unread_locks_protect_and_a_move_keeps_later_changes() {
         target: shard.target(KEY),
         version: selected,
         tags: tags.clone(),
+        if_source: None,
     });
 
     let retention = Some(Retention { mode: RetentionMode::Compliance, until: MODIFIED });

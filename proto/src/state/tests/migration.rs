@@ -45,7 +45,7 @@ fn permit(number: u8, change: PermitChange) -> Operation {
 }
 
 fn grant(number: u8, generation: u64) -> Operation {
-    permit(number, PermitChange::Grant { generation, keys: vec![key()] })
+    permit(number, PermitChange::Grant { generation, keys: vec![key()], is_exclusive: false })
 }
 
 fn permits(shard: &Shard) -> Vec<WritePermit> {
@@ -233,4 +233,27 @@ fn an_owned_bucket_takes_settings_once_every_node_does() {
     settled(&mut control, events);
     assert!(settled(&mut control, change(BucketChange::Compression(true))).rules.compresses);
     assert_eq!(control.run(change(BucketChange::Lifecycle(Vec::new()))), refused);
+}
+
+#[test]
+fn an_exclusive_permit_shares_no_key_with_another() {
+    let mut shard = shard_in(AdoptionMode::Shared);
+    let generation = shard.generation;
+    let exclusive = |number, key| {
+        permit(number, PermitChange::Grant { generation, keys: vec![key], is_exclusive: true })
+    };
+    let refused = Response::Rejected(Rejection::OperationAborted);
+
+    shard.done(grant(1, generation));
+    assert_eq!(shard.apply(exclusive(2, key())), refused);
+    shard.done(exclusive(3, ObjectKey::parse("other").unwrap()));
+
+    shard.done(permit(1, PermitChange::Release));
+    shard.done(exclusive(2, key()));
+    shard.done(exclusive(2, key()));
+    shard.done(permit(2, PermitChange::Renew));
+    assert_eq!(shard.apply(grant(1, generation)), refused);
+
+    shard.done(permit(2, PermitChange::Release));
+    shard.done(grant(1, generation));
 }

@@ -3,12 +3,13 @@
 use crate::command::retries::{Attempt, RetryScope};
 use crate::command::{Command, ETagCondition, Operation};
 use crate::id::RequestId;
+use crate::object::access::source_digest;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::Versioning;
-use crate::state::invariants;
 use crate::state::key::{self, Prefix};
 use crate::state::tests::shard::{SHARD, Shard};
+use crate::state::{invariants, version};
 use crate::tables::{Reader, scan};
 use crate::time::TimeMs;
 
@@ -83,7 +84,8 @@ fn the_row_of_a_blob_stops_a_duplicate_after_its_response_is_gone() {
 fn an_idempotency_key_repeats_a_success_and_no_earlier_rejection() {
     let mut shard = Shard::new(Versioning::Off);
     let tags = vec![("a".to_owned(), "1".to_owned())];
-    let set_tags = Operation::SetTags { target: shard.target("k"), version: None, tags };
+    let set_tags =
+        Operation::SetTags { target: shard.target("k"), version: None, tags, if_source: None };
     let call = |shard: &Shard| command(shard, 1, RetryScope::IdempotencyKey, set_tags.clone());
     let missing = Response::Rejected(Rejection::NoSuchKey);
 
@@ -164,4 +166,21 @@ fn only_retries_leave_a_row_and_it_expires() {
 
     wait(&mut shard, 6);
     assert_eq!(rows(&shard), 0);
+}
+
+#[test]
+fn conditional_tags_undo_no_other_change() {
+    let mut shard = Shard::new(Versioning::Off);
+    shard.put("k");
+    let target = shard.target("k");
+    let shown = version::head(&shard.tables, target.bucket, &target.key).unwrap();
+
+    let save = |value: &str| Operation::SetTags {
+        target: target.clone(),
+        version: None,
+        tags: vec![("access".into(), value.into())],
+        if_source: Some(source_digest(&shown)),
+    };
+    shard.done(save("private"));
+    assert_eq!(shard.apply(save("public")), Response::Rejected(Rejection::PreconditionFailed));
 }

@@ -1,10 +1,11 @@
 //! The tags and locks of a version.
 
-use axum::http::{HeaderMap, Method};
+use axum::http::{HeaderMap, Method, StatusCode};
 use maud::{Markup, html};
 use ring::digest;
 use vaultaire_proto::TimeMs;
 use vaultaire_router::http_date;
+use vaultaire_router::local::IF_SOURCE;
 
 use crate::html::parts::{button, enabled_if, form, input, link, prose, select};
 use crate::html::words::{DAY_MS, time};
@@ -67,6 +68,8 @@ pub async fn section(
 }
 
 pub async fn set_tags(visit: &Visit<'_>) -> Outcome {
+    let digest =
+        visit.s3.object_digest(visit.bucket(), visit.field("key"), visit.field("version")).await?;
     if visit.has(SHOWN_CONTENT)
         && content_of(on_object(visit, Method::HEAD, "").send().await?.headers())
             != visit.field(SHOWN_CONTENT)
@@ -81,7 +84,13 @@ pub async fn set_tags(visit: &Visit<'_>) -> Outcome {
         return Err(Problem::stale());
     }
 
-    put(visit, "tagging", tagging_document(&submitted_tags(visit))).await
+    let document = tagging_document(&submitted_tags(visit));
+    let request = on_object(visit, Method::PUT, "tagging").header(IF_SOURCE, &digest);
+    match request.body(document.0).send().await {
+        Ok(_) => visit.done(&visit.sibling("/object"), "Saved."),
+        Err(problem) if problem.status == StatusCode::PRECONDITION_FAILED => Err(Problem::stale()),
+        Err(problem) => Err(problem),
+    }
 }
 
 fn digest_of(tagging: &Element) -> String {

@@ -130,7 +130,7 @@ impl Site {
 
     pub fn tag(&mut self, key: &str, version: Option<VersionSelector>, value: &str) {
         let (target, tags) = (self.shard.target(key), vec![("t".to_owned(), value.to_owned())]);
-        self.shard.done(Operation::SetTags { target, version, tags });
+        self.shard.done(Operation::SetTags { target, version, tags, if_source: None });
     }
 
     /// Returns the marker that was made, or the version that was removed.

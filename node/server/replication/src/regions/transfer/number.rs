@@ -129,8 +129,12 @@ mod tests {
                 );
             }
 
-            let tag =
-                Operation::SetTags { target: world.target("k"), version: None, tags: Vec::new() };
+            let tag = Operation::SetTags {
+                target: world.target("k"),
+                version: None,
+                tags: Vec::new(),
+                if_source: None,
+            };
             proposer.commit_accepted("", SHARD, tag).await.unwrap();
         }
     }
