@@ -125,7 +125,7 @@ impl BackupKeeper {
         }
 
         // A new passphrase opens no backup until the next full one is stored.
-        self.wait_for(|plan| plan.is_scheduled, STEP_WAIT_MAX / 2).await;
+        self.wait_for(|plan| plan.passphrase.is_some(), STEP_WAIT_MAX / 2).await;
     }
 
     pub async fn step(&self) {
