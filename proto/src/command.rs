@@ -256,6 +256,10 @@ pub enum Operation {
         number: u32,
         sealed_key: Vec<u8>,
     },
+    /// Postpones the rebuild of unreachable disks for this long from now. Zero ends that.
+    SetMaintenance {
+        duration_ms: u64,
+    },
     /// Decides whether cloud tiers get backups of the metadata.
     SetCloudBackups {
         enabled: bool,

@@ -534,9 +534,16 @@ pub struct ClusterStatus {
     /// Whether cloud tiers get backups. None: the cluster was upgraded, and no operator has decided.
     pub cloud_backups: Option<bool>,
     pub recovery_secret_saved: bool,
+    /// No unreachable disk is rebuilt before this time.
+    pub maintenance_until: Option<TimeMs>,
 }
 
 impl ClusterStatus {
+    /// The end of the maintenance window, while it lasts.
+    pub fn maintenance_end(&self, now: TimeMs) -> Option<TimeMs> {
+        self.maintenance_until.filter(|until| now < *until)
+    }
+
     /// An export of the keys also contains the recovery secret.
     pub fn has_saved_secret(&self) -> bool {
         self.recovery_secret_saved || self.exported_ring_key > 0
@@ -560,6 +567,7 @@ impl Default for ClusterStatus {
             kept_for_backups_ms: 0,
             cloud_backups: None,
             recovery_secret_saved: false,
+            maintenance_until: None,
             watermarks: Vec::new(),
             time_gaps: Vec::new(),
             sharing: ShareSettings::default(),

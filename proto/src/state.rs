@@ -283,6 +283,9 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::PutDisk(put) => backend::put_disk(context, put),
         Operation::KeepGarbage { backend, kept } => backend::keep_garbage(context, *backend, *kept),
         Operation::MoveBackend { backend, node } => backend::move_to(context, *backend, *node),
+        Operation::SetMaintenance { duration_ms } => {
+            Ok(cluster_status::set_maintenance(context, *duration_ms))
+        }
         Operation::SetCloudBackups { enabled } => {
             Ok(cluster_status::set_cloud_backups(context, *enabled))
         }

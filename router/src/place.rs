@@ -58,7 +58,11 @@ impl Disk {
 
     /// Whether its remaining space is reserved for new objects.
     fn is_reserved(&self) -> bool {
-        self.space.zip(self.overflow_percent).is_some_and(|(space, percent)| {
+        self.overflow_percent.is_some_and(|percent| self.is_filled_to(percent))
+    }
+
+    fn is_filled_to(&self, percent: u32) -> bool {
+        self.space.is_some_and(|space| {
             u128::from(space.used_bytes()) * 100
                 >= u128::from(space.total_bytes) * u128::from(percent)
         })
@@ -134,14 +138,20 @@ pub enum Health {
     Away,
     /// It is not open on this node.
     Absent,
+    /// It has been unreachable for so long that repair replaces its copies.
+    Down,
 }
 
 impl Health {
+    pub fn is_reachable(self) -> bool {
+        !matches!(self, Self::Away | Self::Absent | Self::Down)
+    }
+
     /// Whether it serves what it holds.
     fn serves(self) -> bool {
         match self {
             Self::Well | Self::Low | Self::Full | Self::Unwritable => true,
-            Self::Suspect | Self::Away | Self::Absent => false,
+            Self::Suspect | Self::Away | Self::Absent | Self::Down => false,
         }
     }
 
@@ -149,7 +159,7 @@ impl Health {
     fn takes_copies(self) -> bool {
         match self {
             Self::Well | Self::Suspect | Self::Low => true,
-            Self::Full | Self::Unwritable | Self::Away | Self::Absent => false,
+            Self::Full | Self::Unwritable | Self::Away | Self::Absent | Self::Down => false,
         }
     }
 
@@ -157,7 +167,7 @@ impl Health {
     /// easily, since an object with fewer copies is less safe.
     fn is_out(self) -> bool {
         match self {
-            Self::Unwritable | Self::Away => true,
+            Self::Unwritable | Self::Away | Self::Down => true,
             Self::Well | Self::Suspect | Self::Low | Self::Full | Self::Absent => false,
         }
     }
@@ -274,9 +284,8 @@ pub fn redundancy(
     held: &[BackendId],
     health: impl Fn(BackendId) -> Health,
 ) -> Redundancy {
-    let is_reachable = |one: &&Candidate| {
-        held.contains(&one.backend) && !matches!(health(one.backend), Health::Away | Health::Absent)
-    };
+    let is_reachable =
+        |one: &&Candidate| held.contains(&one.backend) && health(one.backend).is_reachable();
     let reachable: Vec<Candidate> = candidates.iter().filter(is_reachable).copied().collect();
 
     if reachable.iter().any(|one| one.home.is_none()) {
@@ -295,8 +304,7 @@ pub fn read_order(
     let mut copies = blob.copies.clone();
     copies.sort_by_key(|copy| {
         let health = health(copy.backend);
-        let is_gone = matches!(health, Health::Away | Health::Absent);
-        (!health.serves(), is_gone, distance(copy.backend))
+        (!health.serves(), !health.is_reachable(), distance(copy.backend))
     });
     copies
 }

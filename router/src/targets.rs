@@ -76,6 +76,8 @@ pub struct BackendSelector {
     suspects: Mutex<BTreeMap<BackendId, Suspicion>>,
     /// Backends of nodes that the cluster counts as away.
     away: RwLock<BTreeSet<BackendId>>,
+    /// Disks whose copies repair replaces.
+    down: RwLock<BTreeSet<BackendId>>,
     /// When backends that are away were last asked whether they are back, and whether one was.
     welcomed: AsyncMutex<Option<(Instant, bool)>>,
     /// Backends that take no writes, and why.
@@ -250,6 +252,23 @@ impl BackendSelector {
         *away = backends;
     }
 
+    /// Sets the disks that have been unreachable for so long that repair replaces their copies.
+    pub fn set_down(&self, disks: BTreeSet<BackendId>) {
+        let mut down = self.down.write();
+        for backend in disks.difference(&down) {
+            tracing::warn!(%backend, "a disk is still unreachable; its copies are rebuilt on other disks");
+        }
+        *down = disks;
+    }
+
+    pub fn down(&self) -> BTreeSet<BackendId> {
+        self.down.read().clone()
+    }
+
+    pub fn is_reachable(&self, registry: &Registry, backend: BackendId) -> bool {
+        self.health(registry, backend, 0).is_reachable()
+    }
+
     /// Asks the backends that count as away whether they are back, for a request that lacks others. The
     /// next probe may be seconds away, and a client gives up before. Requests that come meanwhile share
     /// the answer. Returns whether one is back.
@@ -270,6 +289,7 @@ impl BackendSelector {
         let back: Vec<BackendId> = join_all(asked).await.into_iter().flatten().collect();
         for backend in &back {
             self.clear(*backend);
+            self.down.write().remove(backend);
             if self.away.write().remove(backend) {
                 tracing::info!(%backend, "a backend is available again");
             }
@@ -414,6 +434,9 @@ impl BackendSelector {
 
     /// The health of a backend for a blob of this size.
     fn health(&self, registry: &Registry, backend: BackendId, size_bytes: u64) -> Health {
+        if self.down.read().contains(&backend) {
+            return Health::Down;
+        }
         if self.away.read().contains(&backend) {
             return Health::Away;
         }

@@ -7,11 +7,13 @@ mod recover;
 mod unpack;
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Subcommand;
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
+use vaultaire_runtime::config::gc::millis;
 use vaultaire_runtime::grpc::names::BACKENDS;
 
 use crate::backend::fields::{state, to_json};
@@ -42,6 +44,12 @@ pub enum Command {
         /// Validate the request without changing anything.
         #[arg(long)]
         dry_run: bool,
+    },
+    /// Postpone the rebuild of unreachable disks during planned work.
+    Maintenance {
+        /// From now, such as 2h. 0s ends the maintenance window.
+        #[arg(value_parser = humantime::parse_duration)]
+        duration: Duration,
     },
     /// Remove an empty or lost backend.
     Remove {
@@ -97,6 +105,9 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                 admin::ChangeBackendRequest { accepted_losses, ..life::request(&name, to) };
             life::change(&args.target, output, request, options).await
         }
+        Command::Maintenance { duration } => {
+            set_maintenance(args.target.connect().await?, output, duration).await
+        }
         Command::Unpack(args) => unpack::run(args, output),
         Command::Losses { name, check_all } => {
             losses::list(args.target.connect().await?, output, &name, check_all).await
@@ -105,6 +116,16 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             recover::run(args.target.connect().await?, output, &name, &from).await
         }
     }
+}
+
+async fn set_maintenance(client: Client, output: Output, duration: Duration) -> Result<(), Error> {
+    let request = admin::SetMaintenanceRequest { duration_ms: millis(duration) };
+    let until_ms = client.call(request).await?.until_ms;
+
+    output.print(&json!({ "until_ms": until_ms }), || match until_ms {
+        Some(until_ms) => format!("unreachable disks are not rebuilt until {}", time(until_ms)),
+        None => "the maintenance window has ended".to_owned(),
+    })
 }
 
 async fn list(client: Client, output: Output) -> Result<(), Error> {

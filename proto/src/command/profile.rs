@@ -109,6 +109,7 @@ impl Operation {
                 .with_bytes(rules_bytes(change)),
             Self::AddRingKey { .. }        => row(7, Control, Harmless),
             Self::NoteKeyExport { .. }     => row(7, Control, Harmless),
+            Self::SetMaintenance { .. }    => row(23, Control, Remembered),
             Self::SetCloudBackups { .. }   => row(23, Control, Remembered),
             Self::NoteRecoverySecret { .. } => row(23, Control, Harmless),
             Self::CompleteCall { sealed_response, .. } => row(23, Control, Harmless)

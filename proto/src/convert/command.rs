@@ -113,6 +113,7 @@ choice!(
         SetMoveFailures { moves },
         IfRevision { entity, revision, operation },
         Deduplicated { scope, operation },
+        SetMaintenance { duration_ms },
         SetCloudBackups { enabled },
         NoteRecoverySecret { saved },
         CompleteCall { call, sealed_response },

@@ -94,6 +94,7 @@ record!(
     renamed {
         deletions_paused_at: deletions_paused_at_ms,
         transitions_paused_at: transitions_paused_at_ms,
+        maintenance_until: maintenance_until_ms,
         unknown_since: unknown_since_ms
     }
 );

@@ -72,6 +72,12 @@ pub(crate) fn set_cloud_backups(context: &mut Context<'_>, enabled: bool) -> Res
     put(context, ClusterStatus { cloud_backups: Some(enabled), ..status })
 }
 
+pub(crate) fn set_maintenance(context: &mut Context<'_>, duration_ms: u64) -> Response {
+    let status = get(context.tables);
+    let maintenance_until = (duration_ms > 0).then(|| context.now.plus_ms(duration_ms));
+    put(context, ClusterStatus { maintenance_until, ..status })
+}
+
 pub(crate) fn note_recovery_secret(context: &mut Context<'_>, saved: bool) -> Response {
     let status = get(context.tables);
     put(context, ClusterStatus { recovery_secret_saved: saved, ..status })

@@ -32,17 +32,12 @@ struct Device {
 }
 
 impl Balance {
-    /// Leaves out disks that are drained, unhealthy or not measured. A pool without a listed disk
-    /// gets no devices, and so no moves.
+    /// Leaves out disks that are drained, unhealthy or not measured.
     pub fn new(
         members: &[Candidate],
         health: impl Fn(BackendId) -> Health,
         live_bytes: impl Fn(BackendId) -> u64,
     ) -> Self {
-        if members.iter().all(|one| one.disk.directory.is_none()) {
-            return Self::default();
-        }
-
         let mut devices: BTreeMap<(NodeId, u32), Device> = BTreeMap::new();
         for one in members.iter().filter(|one| one.takes != Accepts::Nothing) {
             let Some((home, space)) = one.home.zip(one.disk.space) else { continue };

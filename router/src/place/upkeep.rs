@@ -13,6 +13,9 @@ use super::order::shuffled;
 use super::safety::{Level, NODE, Safety, domains, is_apart, offered, safety_of};
 use super::{Accepts, Candidate, Health, written};
 
+/// A rebuild leaves the rest of each disk to new objects.
+const REBUILD_FILL_PERCENT_MAX: u32 = 90;
+
 /// The copies that a blob has.
 #[derive(Clone, Copy, Debug)]
 pub struct HeldCopies<'held> {
@@ -120,6 +123,35 @@ struct Planner<'all, H> {
 
 impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
     fn next(&self) -> UpkeepStep {
+        match self.with_all_disks() {
+            step @ (UpkeepStep::Keep | UpkeepStep::Wait) => self.rebuild().unwrap_or(step),
+            step => step,
+        }
+    }
+
+    /// Adds a copy in place of one that is, or should be, on a disk that is down. That disk keeps its copy.
+    fn rebuild(&self) -> Option<UpkeepStep> {
+        let is_up = |one: &Candidate| (self.health)(one.backend) != Health::Down;
+        if self.own.iter().all(is_up) || !self.all().any(|one| is_up(&one)) {
+            return None;
+        }
+
+        let held = Vec::from_iter(self.inside.iter().copied().filter(is_up));
+        let disks = Vec::from_iter(self.own.iter().copied().filter(is_up));
+        let has = offered(&held, self.copies);
+        let possible = offered(&disks, self.copies);
+        if has.covers_disks(possible) {
+            return None;
+        }
+
+        let with_room =
+            disks.into_iter().filter(|one| !one.disk.is_filled_to(REBUILD_FILL_PERCENT_MAX));
+        let target = self.place(with_room, &held, has.next_level(possible));
+        Some(target.map_or(UpkeepStep::Wait, |target| UpkeepStep::Add(target.backend)))
+    }
+
+    /// The step for a cluster whose unreachable disks will all return.
+    fn with_all_disks(&self) -> UpkeepStep {
         let step = self.fill().or_else(|| self.spread()).or_else(|| self.overflow());
         match step {
             None => self.drop_surplus(true).unwrap_or(UpkeepStep::Keep),
@@ -187,7 +219,15 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
         let (all, kept) = (self.all().collect::<Vec<_>>(), self.kept());
         let is_surplus = is_settled && self.inside.len() > self.wanted;
         let outside = self.outside.iter().rev().filter(|_| is_settled);
-        let mut spare = outside.chain(self.inside.iter().rev().filter(|_| is_surplus));
+
+        // Otherwise a short failure of its disk would cost the copy that a rebuild has added.
+        let surplus = self
+            .inside
+            .iter()
+            .rev()
+            .filter(|one| is_surplus && (self.health)(one.backend).serves());
+        let mut spare = outside.chain(surplus);
+
         let leaves = self.leaving.iter().find(|one| self.is_as_safe(&all, **one, None));
         // Copies that have to go anyway do not make one redundant that may stay.
         let goes = leaves.or_else(|| spare.find(|one| self.is_as_safe(&kept, **one, None)))?;

@@ -1,6 +1,6 @@
 //! Backends: what they hold and can do, and their states.
 //!
-//! `sync` keeps a node's backends in line with the rows, with `trials` of those that fail and
+//! `sync` keeps a node's backends in line with the rows, with `trials` and `outages` of those that fail and
 //! `write_to` for new objects. A start may find some `missing`, or `existing`, and
 //! resolves each `disk_list`. `blob_copy` takes bytes
 //! from one to another, `blob_check` compares a copy with its metadata, and `condition`
@@ -9,6 +9,7 @@
 
 pub mod sync;
 pub mod trials;
+pub mod outages;
 pub mod write_to;
 pub mod missing;
 pub mod existing;

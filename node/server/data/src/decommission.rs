@@ -16,8 +16,9 @@ use vaultaire_cluster::catalog::commands::{Proposer, request_id};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BackendState;
-use vaultaire_proto::{Consistency, NodeId};
+use vaultaire_proto::{Consistency, NodeId, Operation};
 use vaultaire_router::targets::BackendSelector;
+use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::{admin, handlers};
@@ -30,10 +31,14 @@ use crate::region_clients::RegionClients;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
+/// A forgotten window must end by itself.
+const MAINTENANCE_MAX_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+
 /// What the checks before a backend is retired need.
 #[derive(Debug)]
 pub struct DecommissionContext {
     pub proposer: Proposer,
+    pub control: ControlPlane,
     pub registry: Arc<Registry>,
     pub targets: Arc<BackendSelector>,
     pub absent: Arc<MissingBackends>,
@@ -48,6 +53,23 @@ handlers! {
     ChangeBackendRequest => change, |request| {
         Effect::on(&request.name).with_id(&request.request_id).unless(request.validate_only)
     };
+    SetMaintenanceRequest => set_maintenance, |request| Effect::on(if request.duration_ms > 0 { "on" } else { "off" });
+}
+
+async fn set_maintenance(
+    ctx: &DecommissionContext,
+    request: admin::SetMaintenanceRequest,
+) -> Result<admin::SetMaintenanceResponse, Error> {
+    let duration_ms = request.duration_ms;
+    if duration_ms > MAINTENANCE_MAX_MS {
+        let why =
+            "a maintenance window lasts at most 7 days; repeat the command later to extend it";
+        return Err(Error::Usage(why.to_owned()));
+    }
+
+    ctx.control.propose("maintenance", Operation::SetMaintenance { duration_ms }).await?;
+    let status = queries::cluster_status(ctx.proposer.catalog(), FRESH).await?;
+    Ok(admin::SetMaintenanceResponse { until_ms: status.maintenance_until.map(|until| until.0) })
 }
 
 async fn change(

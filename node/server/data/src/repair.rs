@@ -1,4 +1,4 @@
-//! Repairs copies: replaces those on drained or lost backends, and adds, moves or drops copies
+//! Repairs copies: replaces those on drained, lost or long unreachable backends, and adds, moves or drops copies
 //! until each bucket has the number and spread that it wants. The shard's leader does this. It
 //! walks over the live blobs of each backend that must be emptied and, in a repeated `census`, over all
 //! others. Every change is a compare-and-set (`state/copy.rs`), so nothing is lost if the worker
@@ -72,6 +72,7 @@ pub struct Repairer {
     paid_drops: Rests<Location>,
     /// The backends that new objects had to do without when this looked last.
     out: BTreeSet<BackendId>,
+    down: BTreeSet<BackendId>,
     policies: CopyPolicies,
 }
 
@@ -87,6 +88,7 @@ impl Repairer {
             lost_garbage: LostGarbage::default(),
             paid_drops: Rests::new(damaged::PAID_RETRY_AFTER_MAX),
             out: BTreeSet::new(),
+            down: BTreeSet::new(),
             policies: CopyPolicies::default(),
         }
     }
@@ -113,15 +115,21 @@ impl Repairer {
         });
 
         let out = context.targets.out();
+        let down = context.targets.down();
         // One that is back can take the copies that new objects lack, and one that is out lowers the
         // redundancy that the census reports.
-        if self.out != out || has_new_policy {
+        if self.out != out || self.down != down || has_new_policy {
             for (_, census) in self.walks.iter_mut().filter(|((_, walk), _)| *walk == Walk::Census)
             {
+                if !down.is_subset(&self.down) {
+                    census.begin_with_last_copies();
+                }
                 census.hurry();
             }
         }
         self.out = out;
+        self.down = down;
+
         for shard in context.proposer.shards() {
             if !(context.leads)(shard) {
                 self.walks.retain(|(of, _), _| *of != shard);
@@ -136,6 +144,7 @@ impl Repairer {
         context
             .metrics
             .copies_missing(found(|last| last.without_target), found(|last| last.unreadable));
+        context.metrics.under_replicated(found(|last| last.under_replicated));
         context.metrics.blobs_counted(self.walks.values().map(|walk| walk.last.blobs).sum());
         if (context.leads)(GroupId::CONTROL)
             && let Err(error) = remove_lost_backends(context).await

@@ -155,6 +155,7 @@ macro_rules! metrics {
             /// The functions that have series.
             functions: Mutex<HashSet<FunctionLabel>>,
             blob_counts: Mutex<BlobCounts>,
+            blobs_without_target: Number,
             /// Why tiers stay above their watermarks.
             watermark_problems: Mutex<Vec<String>>,
         }
@@ -311,7 +312,7 @@ metrics! {
     backend_free: BackendNumbers = "backend_free_bytes",
         "Free space for objects, on backends with limited capacity";
     short_blobs: Number = "blobs_short_of_copies",
-        "Under-replicated blobs for which no backend is available, in shards that this node leads";
+        "Under-replicated blobs, whose copies are unreachable or have no backend, in shards that this node leads";
     blobs_by_redundancy: Family<DisksLabel, Number> = "blobs_by_redundancy",
         "Blobs by the number of disks with a reachable copy, or `cloud`, at the last scan of the shards that this node leads";
     unreadable_blobs: Number = "unreadable_blobs",
@@ -695,15 +696,19 @@ impl Metrics {
         self.secret_unsaved.set(is_unsaved.into());
     }
 
+    pub fn under_replicated(&self, blobs: u64) {
+        self.short_blobs.set(blobs);
+    }
+
     /// What the repair of copies could not mend.
     pub fn copies_missing(&self, short: u64, unreadable: u64) {
-        self.short_blobs.set(short);
+        self.blobs_without_target.set(short);
         self.unreadable_blobs.set(unreadable);
     }
 
     /// The same as sentences, with what to do.
     pub fn missing_copies(&self) -> Vec<String> {
-        let short = Some(self.short_blobs.get()).filter(|blobs| *blobs > 0).map(|blobs| {
+        let short = Some(self.blobs_without_target.get()).filter(|blobs| *blobs > 0).map(|blobs| {
             format!("{blobs} blob(s) have fewer copies than their replication factor, and no backend can store more: add a node or a disk to their tier, or start the node that is down")
         });
         let unreadable = Some(self.unreadable_blobs.get()).filter(|blobs| *blobs > 0).map(|blobs| {

@@ -110,6 +110,16 @@ async fn disk_warnings(ctx: &StatusContext) -> Result<Vec<String>, Error> {
     let rows = queries::backends(ctx.proposer.catalog(), Consistency::Stale).await?;
     let mut warnings = redundancy::shared_devices(&rows);
 
+    let now = ctx.proposer.clock().now();
+    let status = queries::cluster_status(ctx.proposer.catalog(), Consistency::Stale).await?;
+    if let Some(end) = status.maintenance_end(now) {
+        let minutes = (end.0 - now.0).div_ceil(60_000);
+        warnings.push(format!(
+            "unreachable disks are not rebuilt for another {minutes} minute(s); `vaultaire backend maintenance 0s` \
+             ends the maintenance window"
+        ));
+    }
+
     let nodes = queries::nodes(ctx.proposer.catalog(), Consistency::Stale).await?;
     let is_removed =
         |id| nodes.iter().any(|node| node.id == id && node.phase == NodePhase::Removed);

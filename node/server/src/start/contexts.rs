@@ -274,6 +274,7 @@ impl NodeParts<'_> {
 
     fn decommission(&self) -> Arc<DecommissionContext> {
         Arc::new(DecommissionContext {
+            control: self.control.clone(),
             proposer: self.control.proposer.clone(),
             registry: Arc::clone(&self.engine.backends.registry),
             targets: Arc::clone(&self.engine.watch.targets),

@@ -32,6 +32,7 @@ use vaultaire_cluster::raft::group::{Groups, StartedGroups};
 use vaultaire_cluster::raft::snapshot_inbox::SnapshotInbox;
 use vaultaire_cluster::raft::startup::{GroupsConfig, Origin, cluster_id};
 use vaultaire_cluster::runtime::clock::NodeClock;
+use vaultaire_data::backends::outages::Outages;
 use vaultaire_data::backends::sync::BackendSync;
 use vaultaire_data::backends::trials::Trials;
 use vaultaire_data::backends::write_to::WriteTo;
@@ -345,6 +346,7 @@ pub fn backend_watch(
     };
     let absent = Arc::clone(&backends.absent);
     BackendSync {
+        outages: Outages::new(settings.repair.rebuild_after),
         pool,
         registry,
         targets: Arc::default(),

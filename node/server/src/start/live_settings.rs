@@ -102,6 +102,7 @@ impl LiveSettings {
             ("access_log", new.access_log == old.access_log),
             ("functions.socket", new.functions_socket == old.functions_socket),
             ("gc", new.garbage == old.garbage),
+            ("repair.rebuild_after", new.repair.rebuild_after == old.repair.rebuild_after),
             ("repair.scrub_every", new.repair.scrub_every == old.repair.scrub_every),
             ("backup", new.backup == old.backup),
             ("backends", new.backends == old.backends),

@@ -137,11 +137,11 @@ pub fn spawn_all(
             => |balancer, node| balancer.step(&node.engine.groups, &node.engine.proposer);
         "fences", fences::PAUSE, () => |(), node| fences::step(&node.context);
         "compare", compare::PAUSE, () => |(), node| node.comparer.step();
-        "marks", marks::PAUSE, Marker::new(marks)
+        "marks", marks::PAUSE, Marker::new(marks).remembering_in(data_dir)
             => |marker, node| marker.step(&node.engine.groups, &node.data);
 
         "backends", sync::PAUSE, ()
-            => |(), node| node.engine.watch.step(node.engine.proposer.catalog());
+            => |(), node| node.engine.watch.step(&node.engine.proposer);
         "missing-backends", missing::PAUSE, () => |(), node| {
             node.engine.backends.absent.step(&node.data.registry, &node.context.metrics)
         };

@@ -696,6 +696,7 @@ fn object() -> Vec<(&'static str, Operation)> {
         ("adopt_copy", Operation::AdoptCopy(put_copy)),
         ("keep_garbage", Operation::KeepGarbage { backend: BACKEND, kept: true }),
         ("move_backend", Operation::MoveBackend { backend: BACKEND, node: NODE }),
+        ("set_maintenance", Operation::SetMaintenance { duration_ms: 1 }),
         ("set_cloud_backups", Operation::SetCloudBackups { enabled: true }),
         ("note_recovery_secret", Operation::NoteRecoverySecret { saved: true }),
         ("keep_for_backups", Operation::KeepForBackups { kept_ms: 604_800_000 }),

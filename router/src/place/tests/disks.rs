@@ -72,6 +72,54 @@ fn the_copies_of_a_lost_cold_disk_leave_room_below_a_watermark() {
 }
 
 #[test]
+fn a_rebuild_waits_for_the_delay_and_leaves_room_for_new_objects() {
+    let mut all = listed(&[(1, 1), (1, 2), (1, 3)]);
+    let step =
+        |all: &[Candidate], health| next(all, kept(&ids(&[1, 2])), TWO, well_but(&[1], health), 0);
+    assert_eq!(step(&all, Health::Away), UpkeepStep::Keep);
+    assert_eq!(step(&all, Health::Down), UpkeepStep::Add(BackendId(3)));
+
+    all[2].disk.space = Some(Space { free_bytes: 10, total_bytes: 100 });
+    assert_eq!(step(&all, Health::Down), UpkeepStep::Wait);
+}
+
+#[test]
+fn a_rebuilt_copy_stays_while_its_disk_is_suspect() {
+    let all = listed(&[(1, 1), (1, 2), (1, 3)]);
+    let health = |id: BackendId| [Health::Down, Health::Well, Health::Suspect][id.0 as usize - 1];
+    assert_eq!(next(&all, kept(&ids(&[1, 2, 3])), TWO, health, 0), UpkeepStep::Keep);
+}
+
+/// Takes steps until none is left, and returns the safety of the reachable copies.
+fn repair(
+    all: &[Candidate],
+    held: &mut Vec<BackendId>,
+    copies: CopyPolicy,
+    down: &[u32],
+) -> Safety {
+    let health = |id: BackendId| if down.contains(&id.0) { Health::Down } else { Health::Well };
+    let reachable = |held: &[BackendId]| {
+        let up = Vec::from_iter(held.iter().copied().filter(|id| health(*id) == Health::Well));
+        safety(all, &up, copies)
+    };
+
+    for seed in 0..40 {
+        let before = reachable(held);
+        match next(all, kept(held), copies, health, seed) {
+            UpkeepStep::Keep | UpkeepStep::Wait => return before,
+            UpkeepStep::Add(to) => held.push(to),
+            UpkeepStep::Drop(from) => held.retain(|id| *id != from),
+            UpkeepStep::Move(from, to) => {
+                held.retain(|id| *id != from);
+                held.push(to);
+            }
+        }
+        assert!(reachable(held).copies >= before.copies, "{held:?}");
+    }
+    panic!("repair does not end: {held:?}");
+}
+
+#[test]
 fn redundancy_counts_reachable_devices() {
     let all = listed(&[(1, 1), (1, 1), (1, 2)]);
     let of = |held: &[u32]| redundancy(&all, &ids(held), well_but(&[], Health::Well));
@@ -260,7 +308,7 @@ fn an_added_disk_of_any_size_moves_no_more_than_its_share() {
 }
 
 #[test]
-fn nothing_moves_to_a_disk_that_other_files_fill_or_in_a_pool_without_lists() {
+fn nothing_moves_to_a_disk_that_other_files_fill_with_or_without_lists() {
     let mut pool = Pool::new(1, &[1], ONE);
     pool.fill(50, 0);
     pool.add_disk(2, UNIT_BYTES);
@@ -272,7 +320,7 @@ fn nothing_moves_to_a_disk_that_other_files_fill_or_in_a_pool_without_lists() {
 
     let mut unlisted = pool.disks.clone();
     unlisted.iter_mut().for_each(|one| one.disk.directory = None);
-    assert_eq!(uneven(&unlisted), 0);
+    assert_eq!(uneven(&unlisted), UNIT_BYTES / 4);
 
     pool.space(BackendId(2)).free_bytes = UNIT_BYTES / 4;
     assert_eq!(uneven(&pool.disks), 0);
@@ -328,5 +376,24 @@ proptest! {
                 held.iter().map(|id| if id == from { to } else { *id }).collect();
             prop_assert_eq!(safety(&all, &after, copies), safety(&all, &held, copies));
         }
+    }
+
+    #[test]
+    fn copies_follow_the_disks_that_go_down_and_return(
+        (all, copies) in layouts(),
+        outages in prop::collection::vec(prop::collection::vec(1_u32..10, 0..5), 1..6),
+    ) {
+        let mut held = choose(&all, copies, |_| Health::Well, 0).unwrap();
+
+        for down in outages {
+            let has_source = held.iter().any(|id| !down.contains(&id.0));
+            let up = Vec::from_iter(all.iter().copied().filter(|one| !down.contains(&one.backend.0)));
+            let reached = repair(&all, &mut held, copies, &down);
+            prop_assert!(!has_source || reached.covers_disks(offered(&up, copies)), "{held:?}");
+        }
+
+        let wanted = offered(&all, copies);
+        prop_assert_eq!(repair(&all, &mut held, copies, &[]), wanted);
+        prop_assert_eq!(held.len(), wanted.copies);
     }
 }

@@ -19,7 +19,7 @@ use vaultaire_runtime::metrics::Metrics;
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::backends::identity::Claim;
 use vaultaire_storage::config::BackendConfig;
-use vaultaire_storage::error::{Class, Error as StorageError};
+use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::registry::Registry;
 
 /// Pause between two attempts to open them.
@@ -62,14 +62,12 @@ impl MissingBackends {
         opening: Claim,
         registry: &Registry,
     ) -> Result<(), Error> {
-        // A new backend holds nothing yet, so its path or endpoint must be a configuration mistake.
+        // A new backend holds nothing yet, so its failure must be a configuration mistake.
         let in_use =
             opening.expect == vaultaire_storage::backends::identity::ExpectedIdentity::Ours;
         match self.open_now(named, opening.clone(), registry).await {
             Ok(backend) => Ok(registry.insert(backend)?),
-            Err(Error::Storage(error))
-                if in_use && (is_unreachable(&error) || has_failed(named, &error)) =>
-            {
+            Err(Error::Storage(error)) if in_use && !is_conflict(&error) => {
                 let why = self.explain(named, &error);
                 tracing::error!(
                     backend = named.name,
@@ -205,26 +203,16 @@ fn unlisted_text(name: &str) -> String {
     )
 }
 
-/// Whether a disk of a list is broken, as opposed to being the wrong one. The node needs to serve the
-/// other disks, whatever the error is.
-fn has_failed(named: &NamedBackend, error: &StorageError) -> bool {
-    let is_listed = matches!(&named.config, BackendConfig::Disk(disk) if disk.is_listed());
-    let is_mistake = matches!(
+/// Whether the backend is the wrong one, or this node must not use it. After any other error, the cluster
+/// still needs the node's vote and its other backends.
+fn is_conflict(error: &StorageError) -> bool {
+    matches!(
         error,
         StorageError::IdentityMismatch { .. }
             | StorageError::Superseded { .. }
+            | StorageError::InUse { .. }
             | StorageError::FormatTooNew { .. }
-    );
-    is_listed && !is_mistake
-}
-
-/// Whether the backend may come back by itself. An empty folder is a mount point without its disk.
-fn is_unreachable(error: &StorageError) -> bool {
-    match error.class() {
-        Class::Transient => true,
-        Class::Operator => matches!(error, StorageError::IdentityMissing { .. }),
-        _ => false,
-    }
+    )
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ use vaultaire_storage::backend::{Backend, BackendKind};
 use vaultaire_storage::registry::Registry;
 
 use crate::backends::missing::MissingBackends;
+use crate::backends::outages::Outages;
 use crate::backends::trials::{Trials, WriteTrial};
 use crate::backends::write_to::WriteTo;
 
@@ -40,15 +41,37 @@ pub struct BackendSync {
     pub absent: Arc<MissingBackends>,
     pub write_to: WriteTo,
     pub trials: Trials,
+    pub outages: Outages,
 }
 
 impl BackendSync {
     /// Applies the rows, then checks which backends answer.
-    pub async fn step(&self, catalog: &dyn Catalog) {
-        if let Err(error) = self.follow(catalog).await {
+    pub async fn step(&self, proposer: &Proposer) {
+        let followed = self.follow(proposer.catalog()).await;
+        self.probe().await;
+
+        if let Err(error) = followed.and(self.mark_down(proposer).await) {
             tracing::warn!(%error, "the list of backends could not be refreshed; will retry");
         }
-        self.probe().await;
+    }
+
+    /// Lets repair replace the copies on disks that have been unreachable for too long.
+    async fn mark_down(&self, proposer: &Proposer) -> Result<(), Error> {
+        let rows = queries::backends(proposer.catalog(), Consistency::Stale).await?;
+        let disks = rows.iter().filter(|row| row.node.is_some() && !row.state.is_gone());
+        let is_unreachable =
+            |id: &BackendId| self.registry.get(*id).is_err() || self.trials.is_silent(*id);
+        let mut down =
+            self.outages.update(&disks.map(|row| row.id).filter(is_unreachable).collect());
+
+        if !down.is_empty() {
+            let status = queries::cluster_status(proposer.catalog(), Consistency::Stale).await?;
+            if status.maintenance_end(proposer.clock().now()).is_some() {
+                down.clear();
+            }
+        }
+        self.targets.set_down(down);
+        Ok(())
     }
 
     /// Applies the rows, and asks again those that failed a moment ago, since a request depends on
@@ -317,6 +340,7 @@ mod tests {
                 absent,
                 write_to: WriteTo::default(),
                 trials: Trials::default(),
+                outages: Outages::new(Duration::ZERO),
             };
             Self { proposer: Proposer::new(catalog, clock), watch }
         }

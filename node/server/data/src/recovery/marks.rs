@@ -4,7 +4,10 @@
 //! The note is an empty blob whose name is the number of entries that all shards have applied: it can
 //! only rise, unless rows are put back.
 
+mod outdated;
+
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +20,7 @@ use vaultaire_proto::{BackendId, BackendKey, Consistency, NodeId};
 use vaultaire_storage::backend::{Backend, BlobAttributes, LIST_PAGE_MAX, one_chunk_stream};
 use vaultaire_storage::error::{Class, Error as StorageError};
 
+use self::outdated::OutdatedDisks;
 use crate::data::DataContext;
 
 /// Objects that were acknowledged in the last such pause before a loss may not be noticed.
@@ -60,22 +64,27 @@ impl MarkFolder {
 pub struct Marker {
     folder: MarkFolder,
     written: BTreeMap<BackendId, u64>,
+    outdated: Option<OutdatedDisks>,
 }
 
 impl Marker {
     pub fn new(folder: MarkFolder) -> Self {
-        Self { folder, written: BTreeMap::new() }
+        Self { folder, written: BTreeMap::new(), outdated: None }
+    }
+
+    /// Also notices disks that return with older content.
+    pub fn remembering_in(self, data_dir: &Path) -> Self {
+        Self { outdated: Some(OutdatedDisks::open(data_dir)), ..self }
     }
 
     pub async fn step(&mut self, groups: &Groups, context: &DataContext) {
         let shards = groups.replicas().iter().filter(|replica| replica.id.is_shard());
         let applied = shards.filter_map(|shard| Some(shard.table.applied()?.index)).sum();
-        let mut disks = context.registry.all();
+        let mut disks = self.current_disks(context).await;
         disks.retain(|backend| {
-            let is_own = backend.kind().is_of_node() && !backend.is_relayed();
             // Other workers report what is wrong with a disk.
             let is_well = context.targets.condition(backend.id()).problem.is_none();
-            is_own && is_well && self.written.get(&backend.id()) != Some(&applied)
+            is_well && self.written.get(&backend.id()) != Some(&applied)
         });
         if disks.is_empty() {
             return;
@@ -89,10 +98,35 @@ impl Marker {
         });
         for disk in disks {
             match timeout(PAUSE, self.write(&disk, applied)).await {
-                Ok(Ok(())) => drop(self.written.insert(disk.id(), applied)),
+                Ok(Ok(())) => {
+                    self.written.insert(disk.id(), applied);
+                    if let Some(outdated) = &mut self.outdated {
+                        outdated.remember(&self.folder, disk.id(), applied).await;
+                    }
+                }
                 failed => tracing::debug!(backend = disk.name(), ?failed, "not noted"),
             }
         }
+    }
+
+    /// The disks of this node, without those that are still being checked for missing copies.
+    async fn current_disks(&mut self, context: &DataContext) -> Vec<Arc<dyn Backend>> {
+        let mut disks = context.registry.all();
+        disks.retain(|backend| backend.kind().is_of_node() && !backend.is_relayed());
+        let Some(outdated) = &mut self.outdated else { return disks };
+
+        let mut current = Vec::new();
+        for disk in disks.into_iter().filter(|disk| !context.targets.is_doubtful(disk.id())) {
+            match timeout(PAUSE, outdated.check(context, &self.folder, &disk)).await {
+                Ok(Ok(())) => current.push(disk),
+                outcome => tracing::debug!(
+                    backend = disk.name(),
+                    ?outcome,
+                    "the check of a disk resumes later"
+                ),
+            }
+        }
+        current
     }
 
     /// The former notes go last, so that there is always one.

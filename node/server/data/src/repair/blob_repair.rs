@@ -9,7 +9,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::PutCopy;
 use vaultaire_proto::object::{Blob, Body, Location, VersionEntry};
 use vaultaire_proto::planted::{self, PlantedFault};
-use vaultaire_proto::row::{BlobOwner, CopyPolicy};
+use vaultaire_proto::row::{BlobOwner, Bucket, CopyPolicy};
 use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, Rejection, Response, steps};
 use vaultaire_router::epochs::KeyLease;
 use vaultaire_router::place::Redundancy;
@@ -22,6 +22,7 @@ use crate::backends::blob_label;
 use crate::backends::condition::{CopyCondition, inspect, is_in_cloud};
 use crate::data::DataContext;
 use crate::region_clients::holders::{Holding, Rests};
+use crate::repair::census::Scope;
 use crate::repair::fetch::Fetcher;
 use crate::repair::tier_notes::note_replacement;
 
@@ -96,40 +97,68 @@ pub struct Finding {
     pub outcome: RepairOutcome,
     /// The blob's redundancy before the repair, for one of its copies only.
     pub redundancy: Option<Redundancy>,
+    /// Whether unreachable backends left it with too few copies, for that copy only.
+    pub is_degraded: bool,
+}
+
+impl From<RepairOutcome> for Finding {
+    fn from(outcome: RepairOutcome) -> Self {
+        Self { outcome, redundancy: None, is_degraded: false }
+    }
 }
 
 impl BlobRepair<'_> {
     /// The finding for a blob with a readable copy. `None`: a copy must be added, moved or dropped.
-    pub async fn assess(&self, blob: &Blob) -> Result<Option<Finding>, Error> {
-        let catalog = self.context.proposer.catalog();
-        let bucket =
-            queries::bucket_by_id(catalog, Consistency::Stale, self.owner.bucket()).await?;
-        let copies = bucket.and_then(|row| row.copies).unwrap_or_default();
+    pub async fn assess(&self, blob: &Blob, scope: Scope) -> Result<Option<Finding>, Error> {
+        let copies = policy_of(self.bucket().await?.as_ref());
+        let finding = self.describe(blob, copies);
+        let may_wait = scope == Scope::LastCopies
+            && !matches!(finding.redundancy, Some(Redundancy::Disks(..=1)));
 
         Ok(match self.next_action(blob, copies) {
-            Action::Nothing(outcome) => {
-                Some(Finding { outcome, redundancy: self.redundancy(blob) })
-            }
-            Action::Put { .. } | Action::Drop(_) => None,
+            Action::Nothing(outcome) => Some(Finding { outcome, ..finding }),
+            Action::Put { .. } | Action::Drop(_) => may_wait.then_some(finding),
         })
     }
 
     pub async fn run(&self) -> Finding {
-        let failed = |error: Error| {
-            tracing::warn!(copy = ?self.copy, %error, "a copy could not be moved");
-            RepairOutcome::Failed
-        };
+        self.try_run().await.unwrap_or_else(|error| self.failed(&error).into())
+    }
 
+    async fn try_run(&self) -> Result<Finding, Error> {
         // A stale answer is safe, as every change is a compare-and-set.
         let catalog = self.context.proposer.catalog();
-        match queries::blob_of(catalog, Consistency::Stale, self.shard, self.copy).await {
-            Ok(Some(blob)) => {
-                let redundancy = self.redundancy(&blob);
-                Finding { outcome: self.attempt(blob).await.unwrap_or_else(failed), redundancy }
-            }
-            Ok(None) => Finding { outcome: RepairOutcome::Superseded, redundancy: None },
-            Err(error) => Finding { outcome: failed(error.into()), redundancy: None },
-        }
+        let blob = queries::blob_of(catalog, Consistency::Stale, self.shard, self.copy).await?;
+        let Some(blob) = blob else { return Ok(RepairOutcome::Superseded.into()) };
+
+        let bucket = self.bucket().await?;
+        let finding = self.describe(&blob, policy_of(bucket.as_ref()));
+        let outcome = self.attempt(blob, bucket.as_ref()).await;
+        Ok(Finding { outcome: outcome.unwrap_or_else(|error| self.failed(&error)), ..finding })
+    }
+
+    fn failed(&self, error: &Error) -> RepairOutcome {
+        tracing::warn!(copy = ?self.copy, %error, "a copy could not be moved");
+        RepairOutcome::Failed
+    }
+
+    async fn bucket(&self) -> Result<Option<Bucket>, Error> {
+        let catalog = self.context.proposer.catalog();
+        Ok(queries::bucket_by_id(catalog, Consistency::Stale, self.owner.bucket()).await?)
+    }
+
+    /// The finding for a blob that stays as it is.
+    fn describe(&self, blob: &Blob, copies: CopyPolicy) -> Finding {
+        let redundancy = self.redundancy(blob);
+        let reachable = blob.copies.iter().filter(|copy| self.is_reachable(**copy)).count();
+        let is_short = reachable < blob.copies.len().min(copies.count as usize);
+
+        let is_degraded = is_short && matches!(redundancy, Some(Redundancy::Disks(_)));
+        Finding { outcome: RepairOutcome::NothingToDo, redundancy, is_degraded }
+    }
+
+    fn is_reachable(&self, copy: Location) -> bool {
+        self.context.targets.is_reachable(&self.context.registry, copy.backend)
     }
 
     /// A blob is counted at its first copy that may stay, or else at its first.
@@ -145,21 +174,18 @@ impl BlobRepair<'_> {
     }
 
     /// The large futures are boxed, because a page has hundreds of these.
-    async fn attempt(&self, blob: Blob) -> Result<RepairOutcome, Error> {
-        let (catalog, stale) = (self.context.proposer.catalog(), Consistency::Stale);
+    async fn attempt(&self, blob: Blob, bucket: Option<&Bucket>) -> Result<RepairOutcome, Error> {
         let readable = |copy: &Location| !self.states.gone.contains(&copy.backend);
         let left: Vec<Location> = blob.copies.iter().copied().filter(readable).collect();
         if left.is_empty() {
             return Box::pin(self.fetch_lost(&blob)).await;
         }
-        let bucket = queries::bucket_by_id(catalog, stale, self.owner.bucket()).await?;
-        let copies = bucket.as_ref().and_then(|row| row.copies).unwrap_or_default();
-        match self.next_action(&blob, copies) {
+        match self.next_action(&blob, policy_of(bucket)) {
             Action::Nothing(outcome) => Ok(outcome),
             Action::Drop(copy) => Box::pin(self.drop_unless_resting(&blob, copy)).await,
             Action::Put { to, beside, replaces } => {
                 let put = PutCopy { blob: blob.clone(), beside, replaces };
-                let attributes = blob_copy::attributes(&self.owner, bucket.as_ref());
+                let attributes = blob_copy::attributes(&self.owner, bucket);
                 Box::pin(self.put_copy(put, to, Blob { copies: left, ..blob }, attributes)).await
             }
         }
@@ -253,6 +279,18 @@ impl BlobRepair<'_> {
         let mut staying: Vec<Location> = blob.copies.iter().copied().filter(stays).collect();
         staying.sort_by_key(|other| is_in_cloud(&context.registry, *other));
 
+        // A disk that has just returned may lack its copy, so a surplus copy needs all others.
+        let needs_all = !states.leaving.contains(&copy.backend)
+            && !staying.iter().any(|other| is_in_cloud(&context.registry, *other));
+        if needs_all {
+            staying.retain(|other| self.is_reachable(*other));
+            let wanted = policy_of(self.bucket().await?.as_ref()).count as usize;
+            let left = blob.copies.iter().copied().filter(stays).count();
+            if staying.len() < wanted.min(left) {
+                return Ok(RepairOutcome::NothingToDo);
+            }
+        }
+
         for other in staying {
             match inspect(context, throttle, blob, other).await {
                 // Its size is no reason to forget a copy that `backend recover` may still read.
@@ -261,13 +299,17 @@ impl BlobRepair<'_> {
                 }
                 CopyCondition::Good | CopyCondition::Archived => {
                     has_good = true;
-                    break;
+                    if !needs_all {
+                        break;
+                    }
                 }
                 CopyCondition::Damaged(why) => damaged = Some((other, why)),
                 CopyCondition::Unreadable(why) | CopyCondition::Unknown(why) => unknown = Some(why),
             }
         }
-        match (has_good, damaged, unknown) {
+
+        let has_doubt = needs_all && (damaged.is_some() || unknown.is_some());
+        match (has_good && !has_doubt, damaged, unknown) {
             (true, ..) => self.commit_drop(copy).await,
             (false, Some((other, why)), _) => {
                 let owner = self.owner.clone();
@@ -385,4 +427,8 @@ impl BlobRepair<'_> {
         };
         Ok(beside.map_or(put.clone(), |beside| PutCopy { blob, beside, ..put }))
     }
+}
+
+fn policy_of(bucket: Option<&Bucket>) -> CopyPolicy {
+    bucket.and_then(|row| row.copies).unwrap_or_default()
 }

@@ -19,10 +19,18 @@ const STALE: Consistency = Consistency::Stale;
 /// What was decided for the blobs of a bucket with copies on these backends. `None`: they need repair.
 type Decisions = BTreeMap<(BucketId, Vec<BackendId>), Option<Finding>>;
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    All,
+    /// Blobs with reachable copies on at most one disk.
+    LastCopies,
+}
+
 /// Counts the blobs of a page that stay as they are, and returns the others.
 pub async fn assess(
     repair: RepairContext<'_>,
     page: Vec<(ScanPosition, VersionEntry)>,
+    scope: Scope,
     tally: &mut Tally,
 ) -> Result<Vec<Task>, Error> {
     let catalog = repair.context.proposer.catalog();
@@ -45,7 +53,7 @@ pub async fn assess(
                 None => {
                     // The walks of leaving backends handle a blob that has no other copy.
                     let Some(task) = task() else { continue };
-                    let decision = repair.of(task.copy, task.owner).assess(blob).await?;
+                    let decision = repair.of(task.copy, task.owner).assess(blob, scope).await?;
                     *decisions.entry(kind).or_insert(decision)
                 }
             };

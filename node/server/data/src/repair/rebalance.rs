@@ -1,4 +1,4 @@
-//! Evens out the disks of each tier that has a list of paths. `place/balance.rs` in the router decides
+//! Evens out the disks of each tier. `place/balance.rs` in the router decides
 //! which copy goes where. Each node moves the copies of the shards that it leads, and all plan with the
 //! same counters of live bytes, so they need no coordination. An even tier costs a look at those counters.
 //!
@@ -19,7 +19,8 @@ use tokio::time::Instant;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::row::{BackendRow, BackendState};
+use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
+use vaultaire_proto::row::{BackendRow, BackendState, disk};
 use vaultaire_proto::{BackendId, Consistency, GroupId};
 use vaultaire_router::place::balance::Balance;
 use vaultaire_storage::backoff::Backoff;
@@ -204,15 +205,19 @@ impl Pass {
     }
 }
 
-/// The tiers with a listed disk, except archives, whose blobs cannot be read, and tiers that are being
+/// The tiers with a disk, except archives, whose blobs cannot be read, and tiers that are being
 /// evacuated.
 async fn balanced_tiers(
     context: &DataContext,
     backends: &[BackendRow],
 ) -> Result<BTreeSet<String>, Error> {
-    let listed =
-        backends.iter().filter(|row| row.disk.is_some() && row.state == BackendState::Active);
-    let mut tiers: BTreeSet<String> = listed.map(|row| row.tier().to_owned()).collect();
+    if !context.proposer.catalog().supports(MOVE_SOURCES_LEVEL) {
+        return Ok(BTreeSet::new());
+    }
+
+    let disks =
+        backends.iter().filter(|row| row.kind == disk::KIND && row.state == BackendState::Active);
+    let mut tiers: BTreeSet<String> = disks.map(|row| row.tier().to_owned()).collect();
     if tiers.is_empty() {
         return Ok(tiers);
     }

@@ -395,3 +395,21 @@ async fn a_change_during_a_census_reaches_the_objects_that_it_has_passed() {
     let blob = queries::blob_of(catalog, FRESH, SHARD, short).await.unwrap().unwrap();
     assert_eq!(blob.copies.len(), 2);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_rebuilt_copy_is_dropped_only_once_the_returned_disk_has_an_intact_one() {
+    let mut pool = Pool::new().await;
+    let former = pool.put("k").await;
+
+    pool.world.context.targets.set_down([former[0].backend].into());
+    pool.steps(8).await;
+    assert_eq!(pool.live().await.len(), 3);
+
+    let cluster = pool.world.context.proposer.catalog().cluster().cluster;
+    pool.backends[0].delete(&former[0].key.backend_key(cluster)).await.unwrap();
+    pool.world.context.targets.set_down([].into());
+    pool.steps(12).await;
+
+    let live = pool.live().await;
+    assert!(live.len() == 2 && !live.contains(&former[0]), "{live:?}");
+}

@@ -16,6 +16,7 @@ use vaultaire_runtime::blob_counts::BlobCounts;
 use vaultaire_storage::backoff::Backoff;
 
 use super::blob_repair::{Finding, RepairContext, RepairOutcome};
+use super::census::Scope;
 use super::move_sources::MoveSources;
 use super::{COPIES_IN_FLIGHT, PAGE, census};
 use crate::packs::compaction::Compactor;
@@ -61,6 +62,8 @@ pub struct Tally {
     pub unreadable: u64,
     /// Blobs for which no backend can take a copy.
     pub without_target: u64,
+    /// Those, and blobs with too few reachable copies.
+    pub under_replicated: u64,
     failed: u64,
     pub blobs: BlobCounts,
 }
@@ -86,6 +89,8 @@ pub struct WalkProgress {
     /// How many passes are urgent, beginning with the current one.
     urgent_passes: u8,
     has_begun: bool,
+    /// The blobs that the current pass repairs.
+    scope: Scope,
     /// Of the current pass.
     steps: u64,
     compactor: Compactor,
@@ -102,6 +107,7 @@ impl WalkProgress {
             rest: None,
             urgent_passes: 1,
             has_begun: false,
+            scope: Scope::All,
             steps: 0,
             compactor: Compactor::default(),
         };
@@ -113,6 +119,14 @@ impl WalkProgress {
     pub fn hurry(&mut self) {
         self.rest = None;
         self.urgent_passes = 1 + u8::from(self.has_begun);
+    }
+
+    /// Begins a pass over the blobs that another failure would lose. The others follow in the next pass.
+    pub fn begin_with_last_copies(&mut self) {
+        self.rewind();
+        self.tally = Tally::default();
+        self.compactor = Compactor::default();
+        self.scope = Scope::LastCopies;
     }
 
     /// Takes this walk's turn in a step. Returns true if a pass that changed copies has ended.
@@ -190,7 +204,7 @@ impl WalkProgress {
         // After an error the page is read again, and must not be counted twice.
         let last = page.rows.last().map(|(position, _)| position.clone());
         let mut tally = self.tally;
-        let tasks = census::assess(repair, page.rows, &mut tally).await?;
+        let tasks = census::assess(repair, page.rows, self.scope, &mut tally).await?;
 
         self.tally = tally;
         self.versions = Cursor::following(last);
@@ -261,6 +275,9 @@ impl WalkProgress {
         self.last.blobs.shards = u32::from(walk == Walk::Census);
         self.urgent_passes = self.urgent_passes.saturating_sub(1);
         self.rewind();
+        if std::mem::replace(&mut self.scope, Scope::All) != Scope::All {
+            self.hurry();
+        }
 
         let moved = self.last.moved;
         if moved > 0 {
@@ -290,6 +307,9 @@ impl Tally {
         if let Some(redundancy) = finding.redundancy {
             self.blobs.count(redundancy);
         }
+
+        let is_short = finding.is_degraded || finding.outcome == RepairOutcome::WithoutTarget;
+        self.under_replicated += u64::from(is_short);
 
         let count = match finding.outcome {
             RepairOutcome::NothingToDo => return,

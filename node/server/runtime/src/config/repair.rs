@@ -22,6 +22,10 @@ pub struct RepairSection {
     /// every copy; `"0s"` disables it. Default: `"24h"`.
     #[serde(default, deserialize_with = "gc::duration")]
     pub scrub_every: Option<Duration>,
+    /// How long a disk is unreachable before its copies are
+    /// [rebuilt](../operations/disks.md#automatic-rebuild) on other disks. Default: `"10m"`.
+    #[serde(default, deserialize_with = "gc::duration")]
+    pub rebuild_after: Option<Duration>,
 }
 
 impl RepairSection {
@@ -37,7 +41,8 @@ impl RepairSection {
         }
 
         let yields_to_clients = self.yields_to_clients.unwrap_or(usual.yields_to_clients);
-        Ok(RepairSettings { bytes_per_second, yields_to_clients, scrub_every })
+        let rebuild_after = self.rebuild_after.unwrap_or(usual.rebuild_after);
+        Ok(RepairSettings { bytes_per_second, yields_to_clients, scrub_every, rebuild_after })
     }
 }
 

@@ -209,6 +209,7 @@ pub struct RepairSettings {
     pub yields_to_clients: bool,
     /// How often every copy is looked at. Zero: never.
     pub scrub_every: Duration,
+    pub rebuild_after: Duration,
 }
 
 impl Default for RepairSettings {
@@ -217,6 +218,7 @@ impl Default for RepairSettings {
             bytes_per_second: 128 * MIB,
             yields_to_clients: true,
             scrub_every: Duration::from_secs(24 * 60 * 60),
+            rebuild_after: Duration::from_secs(10 * 60),
         }
     }
 }
