@@ -94,6 +94,42 @@ def test_unencrypted_objects_return_although_no_secret_was_saved(site):
     node.assert_serves(objects | node.fill("new", **ENCRYPTED))
 
 
+def test_a_restore_without_the_secret_reports_what_is_lost(site):
+    node = site.one_node(disks=2)
+    encrypted = node.fill("confidential", 3, **ENCRYPTED)
+    (site.folder / "policy").write_text(json.dumps(READ_ONLY))
+    reader = node.cli("access-key", "create", "--name", "reader", "--policy", site.folder / "policy")
+
+    other = site.configure("n2")
+    other.config.write_text(other.config.read_text().rsplit("[first]", 1)[0])
+    other.start()
+    token = site.folder / "token"
+    token.write_text(node.cli("site", "token", "--name", "eu", "--url", node.url)["token"])
+    other.cli("site", "join", token, "--name", "us", "--url", other.url)
+    wait_until(lambda: other.keys() == encrypted.keys(), "the replicas")
+    node.lose_metadata()
+
+    report = node.restore("--without-secret", code=1)
+    assert report["objects"]["inconsistent"] == len(encrypted)
+    assert report["has_lost_site_key"]
+    policies = {key["access_key"]: key["policy"] for key in report["restricted_keys"]}
+    assert json.loads(policies[reader["access_key"]]) == READ_ONLY
+
+    node.start()
+    assert "confidential-0" in json.dumps(node.cli("verify", code=1))
+    wait_until(lambda: "site remove NAME" in node.attempt("info").stdout, "the problem of the site")
+
+    node.cli("site", "leave", "--force")
+    wait_until(lambda: "site remove NAME" not in node.attempt("info").stdout, "the end of that problem")
+
+    # If the site joins again nevertheless, its encrypted versions do not count as replicated.
+    other.cli("site", "remove", "eu", "--force")
+    token.write_text(other.cli("site", "token", "--name", "us", "--url", other.url)["token"])
+    merged = ("--merge-user", "admin", "--merge-user", "reader", "--merge-bucket", BUCKET)
+    node.cli("site", "join", token, "--name", "eu", "--url", node.url, *merged)
+    wait_until(lambda: "lost the master key" in other.attempt("replication", "status").stdout, "failed versions")
+
+
 def test_three_lost_nodes_return_from_their_cloud_tier(site):
     cloud, section = site.minio()
     nodes = site.three_nodes(section)

@@ -57,7 +57,7 @@ def test_a_node_is_rebuilt_after_maintenance_and_the_surplus_goes(site):
     objects = third.fill("photo", 30)
     remaining = first.disks + second.disks
 
-    assert first.attempt("backend", "maintenance", "8days").returncode == 2
+    assert "at most 7 days" in first.attempt("backend", "maintenance", "8days").stderr
     first.cli("backend", "maintenance", "1h")
     assert "maintenance window" in first.warnings()
     third.stop()
@@ -112,4 +112,4 @@ def test_a_node_starts_although_a_provider_refuses_its_key(site):
     node.config.write_text(node.config.read_text().replace(section, section.replace(ACCESS_KEY, "REVOKED")))
     node.start()
     node.assert_serves(objects)
-    assert "backend cold" in " ".join(node.cli("info", code=1)["nodes"][0]["problems"])
+    assert "backend cold" in " ".join(node.cli("info")["nodes"][0]["problems"])

@@ -68,6 +68,14 @@ impl KeyRing {
         }
     }
 
+    /// Whether the cluster was restored without its recovery secret. Only that removes the first key.
+    pub async fn has_lost_keys(&self) -> bool {
+        if self.refresh().await.is_err() {
+            return false;
+        }
+        self.known.lock().keys.first_key_value().is_some_and(|(number, _)| *number > 1)
+    }
+
     /// The key that a blob names.
     pub async fn get(&self, number: u32) -> Result<MasterKey, StorageError> {
         if number >= named_key::NUMBER_MIN {

@@ -116,6 +116,7 @@ pub struct Found {
     pub unrecovered: u64,
     /// When the last unknown blob was written.
     pub newest_unknown_ms: u64,
+    pub inconsistent: u64,
     archived: ArchivedBlobs,
     pub missing: u64,
     pub unreadable: u64,
@@ -174,6 +175,7 @@ impl Found {
         self.unexamined += u64::from(!finding.unexamined_reason.is_empty());
         self.unrecovered += u64::from(finding.is_unrecovered);
         self.newest_unknown_ms = self.newest_unknown_ms.max(finding.written_ms);
+        self.inconsistent += u64::from(finding.kind() == admin::FindingKind::Inconsistent);
         self.archived.add(finding);
 
         let is_unlisted = finding.backend_key.is_empty() && finding.unchecked_copies == 0;

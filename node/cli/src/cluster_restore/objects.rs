@@ -31,6 +31,8 @@ pub struct ObjectReport {
     /// Copies that the metadata refers to.
     pub missing: u64,
     pub unreadable: u64,
+    /// Versions without their master key, or with contradictory metadata.
+    pub inconsistent: u64,
     pub unlisted_backends: u64,
     /// Blobs that it does not refer to.
     pub unknown: u64,
@@ -89,6 +91,7 @@ async fn reconcile_and_salvage(
 
     report.missing = found.missing;
     report.unreadable = found.unreadable;
+    report.inconsistent = found.inconsistent;
     report.unlisted_backends = found.unlisted;
     report.unknown = found.unknown;
     report.unread_bytes = found.unread_bytes;
@@ -108,8 +111,14 @@ async fn reconcile_and_salvage(
 
 impl ObjectReport {
     pub fn is_complete(&self) -> bool {
-        [self.not_salvaged, self.missing, self.unreadable, self.unlisted_backends, self.unrecovered]
-            == [0; 5]
+        [
+            self.not_salvaged,
+            self.missing,
+            self.unreadable,
+            self.inconsistent,
+            self.unlisted_backends,
+            self.unrecovered,
+        ] == [0; 6]
     }
 
     async fn salvage(

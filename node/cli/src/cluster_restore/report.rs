@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use vaultaire_data::recovery::restored::Restored;
+use vaultaire_proto::row::AccessKey;
 
 use super::objects::ObjectReport;
 use crate::output::{bytes, table, time};
@@ -17,6 +18,15 @@ pub fn to_json(restored: &Restored, objects: Option<&ObjectReport>) -> Value {
         })
     });
 
+    let restricted_keys = restored.restricted_keys.iter().map(|key| {
+        json!({
+            "access_key": key.access_key,
+            "inactive": key.is_inactive,
+            "expires_ms": key.limits.expires.map(|expires| expires.0),
+            "policy": key.limits.policy,
+        })
+    });
+
     json!({
         "node": restored.node.0,
         "generation": restored.generation,
@@ -27,6 +37,8 @@ pub fn to_json(restored: &Restored, objects: Option<&ObjectReport>) -> Value {
         "replayed_entries": restored.replay.entries,
         "accepted": restored.doubts,
         "has_new_keys": restored.has_new_keys,
+        "restricted_keys": restricted_keys.collect::<Vec<_>>(),
+        "has_lost_site_key": restored.has_lost_site_key,
         "backends": backends.collect::<Vec<_>>(),
         "objects": objects,
     })
@@ -71,9 +83,9 @@ fn metadata_text(restored: &Restored) -> String {
 fn survey_table(restored: &Restored) -> String {
     let rows = restored.backends.iter().map(|backend| {
         let mut cells = vec![backend.name.clone()];
-        cells.extend(
-            [backend.found, backend.missing, backend.unknown].map(|count| count.to_string()),
-        );
+        cells.extend([backend.found, backend.missing, backend.unknown].map(|count| {
+            if backend.problem.is_empty() { count.to_string() } else { "?".to_owned() }
+        }));
         cells.push(backend.problem.clone());
         cells
     });
@@ -89,6 +101,10 @@ fn objects_text(objects: &ObjectReport) -> String {
         ),
         (objects.missing, "blob copies are missing."),
         (objects.unreadable, "blob copies cannot be read."),
+        (
+            objects.inconsistent,
+            "version(s) lack their master key or have inconsistent metadata; `vaultaire verify` names them.",
+        ),
         (objects.unlisted_backends, "backend(s) cannot be reached."),
         (objects.unrecovered, "unknown blob(s) may hold objects that are not salvaged."),
     ];
@@ -115,10 +131,29 @@ fn next_steps(
     let mut add_if = |applies: bool, step: &str| steps.extend(applies.then(|| step.to_owned()));
 
     add_if(
+        restored.has_lost_site_key,
+        "This site has lost its keys, and receives no revocations: keep clients away, and use it only to copy the \
+         objects that other sites lack. Then run `vaultaire site remove NAME --force` at another site, and join a \
+         new, empty cluster. That also brings back the replicated encrypted objects and access keys.",
+    );
+    add_if(
+        !restored.replay.from_log_mirror,
+        "Before clients can reach the node, repeat the revocations made after the restored time. Until then, \
+         those users can read all objects that they could before, and newer ones.",
+    );
+    add_if(
         restored.has_new_keys,
         "The former secret is lost, so objects with SSE-S3 or SSE-KMS CANNOT BE READ. Save the new one with \
          `vaultaire backup secret FILE`. Create each access key again with `vaultaire access-key create`, and \
          set the credentials of remotes, webhooks and adopted buckets again.",
+    );
+    add_if(
+        !restored.restricted_keys.is_empty(),
+        &format!(
+            "These access keys were restricted. Create them only with the same --policy and --valid, and leave \
+             out the inactive ones:{}",
+            String::from_iter(restored.restricted_keys.iter().map(restrictions))
+        ),
     );
     add_if(
         restored.other_nodes > 0,
@@ -141,7 +176,7 @@ fn next_steps(
         add_if(
             objects.unlisted_backends + objects.unreadable > 0,
             "For each disk in `vaultaire backend list` that will not return, run `vaultaire backend remove NAME \
-             --lost`. Then restart the node, so that it uses its empty disks.",
+             --lost`. Then restart the node, so that it uses its empty disks. They must not be on the root file system.",
         );
         add_if(
             objects.not_salvaged + objects.unrecovered > 0,
@@ -155,4 +190,18 @@ fn next_steps(
         "Garbage collection is paused until you have reviewed the unknown blobs: vaultaire catalog reconcile",
     );
     steps
+}
+
+fn restrictions(key: &AccessKey) -> String {
+    let policy = Vec::from_iter(key.limits.policy.lines().map(str::trim)).join(" ");
+    let parts = [
+        key.is_inactive.then(|| "inactive".to_owned()),
+        key.limits.expires.map(|expires| format!("valid until {}", time(expires.0))),
+        (!policy.is_empty()).then(|| format!("policy {policy}")),
+    ];
+    format!(
+        "\n       {}: {}",
+        key.access_key,
+        Vec::from_iter(parts.into_iter().flatten()).join(", ")
+    )
 }

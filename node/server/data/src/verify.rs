@@ -12,6 +12,7 @@ mod missing;
 pub mod missing_copies;
 mod duplicates;
 mod lost_versions;
+mod lost_keys;
 mod reunion;
 pub mod tally;
 pub mod rows;
@@ -140,6 +141,8 @@ pub struct Verifier {
     salvaged: lost_versions::SalvagedVersions,
     /// Decrypts the names of unknown bytes. `None`: they stay secret.
     keys: Option<Arc<KeyRing>>,
+    /// Whether each master key so far was unavailable.
+    lost_keys: BTreeMap<u32, bool>,
     /// Finds out whether every node can apply what puts a copy back.
     support: Option<CommandLevelCheck>,
     missing: MissingCopies,
@@ -170,6 +173,7 @@ impl Verifier {
             reunion: options.reunites.then(Reunion::default),
             salvaged: lost_versions::SalvagedVersions::default(),
             keys: None,
+            lost_keys: BTreeMap::new(),
             support: None,
             missing: MissingCopies::default(),
             objects: None,

@@ -156,6 +156,7 @@ macro_rules! metrics {
             functions: Mutex<HashSet<FunctionLabel>>,
             blob_counts: Mutex<BlobCounts>,
             blobs_without_target: Number,
+            site_problem: Mutex<Option<String>>,
             /// Why tiers stay above their watermarks.
             watermark_problems: Mutex<Vec<String>>,
         }
@@ -446,6 +447,14 @@ impl Metrics {
             let seconds = Duration::from_millis(lag_ms).as_secs_f64();
             self.site_lag.get_or_create(&SiteLabel { site }).set(seconds);
         }
+    }
+
+    pub fn set_site_problem(&self, problem: Option<String>) {
+        *self.site_problem.lock() = problem;
+    }
+
+    pub fn site_problem(&self) -> Option<String> {
+        self.site_problem.lock().clone()
     }
 
     pub fn replicas_crossed(&self, bucket: &str, count: u64) {

@@ -301,6 +301,7 @@ impl SelfDiagnosis for NodeReadiness {
             .extend(absent.all().into_iter().map(|(name, why)| format!("backend {name}: {why}")));
         problems.extend(metrics.missing_copies());
         problems.extend(metrics.tier_problems());
+        problems.extend(metrics.site_problem());
         problems.extend(self.key_health.messages(Fault::Unusable));
         problems.extend(self.origins.get().into_iter().flat_map(|origins| origins.problems()));
         problems.extend(self.homecoming.get().into_iter().flat_map(|one| one.problems()));

@@ -69,7 +69,12 @@ async fn take_without_bytes(to: &Destination<'_>, replica: &Replica) -> Result<b
         (&*to.ctx.catalog, Consistency::Linearizable, Some(entry.selector()));
     let found =
         queries::version_without_parts(catalog, fresh, to.bucket.id, replica.key.clone(), selector);
-    match (found.await?, &entry) {
+    let found = found.await?;
+    if found.is_some() && to.ctx.keys.has_lost_keys().await {
+        Box::pin(ensure_decryptable(to, replica)).await?;
+    }
+
+    match (found, &entry) {
         (None, VersionEntry::Object(_)) => return is_removed(to, replica).await,
         (Some(VersionEntry::Object(own)), VersionEntry::Object(sent))
             if own.is_same(sent) && has_nothing_new(to, replica, &own, sent) =>
@@ -87,6 +92,33 @@ async fn take_without_bytes(to: &Destination<'_>, replica: &Replica) -> Result<b
         Err(error) if error.is(Code::NoSuchVersion) => Ok(false),
         committed => committed.map(|()| true),
     }
+}
+
+/// The sender must not count a version as replicated whose master key is lost here.
+async fn ensure_decryptable(to: &Destination<'_>, replica: &Replica) -> Result<(), Error> {
+    let selector = Some(replica.entry.selector());
+    let found = queries::version(
+        &*to.ctx.catalog,
+        Consistency::Linearizable,
+        to.bucket.id,
+        replica.key.clone(),
+        selector,
+    );
+    let first = found.await?.and_then(VersionEntry::object).and_then(|own| match own.body {
+        Body::Whole(blob) => Some(blob),
+        Body::Parts(parts) => parts.first().map(|part| part.blob.clone()),
+        Body::Manifest { .. } | Body::Original { .. } => None,
+    });
+
+    let sealing = first.filter(|blob| !blob.has_customer_key()).and_then(|blob| blob.sealing);
+    if let Some(sealing) = sealing
+        && to.ctx.keys.get(sealing.ring_key).await.is_err()
+    {
+        let why = "The destination has lost the master key of this version. Delete the version there, and \
+                   replicate the bucket with --existing --restore-removed.";
+        return Err(Error::with(Code::InvalidArgument, why));
+    }
+    Ok(())
 }
 
 async fn is_removed(to: &Destination<'_>, replica: &Replica) -> Result<bool, Error> {

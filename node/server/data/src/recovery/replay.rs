@@ -178,7 +178,13 @@ impl<'run> Replay<'run> {
             && !is_scheduled
             && !self.histories.contains(&changes.history)
         {
-            self.outcome.newer = self.outcome.newer.max(Some(time));
+            // A mirror is named after its beginning.
+            let last_change = changes
+                .groups
+                .iter()
+                .map(|group| TimeMs(history::end_of(group).stamped_at_ms))
+                .max();
+            self.outcome.newer = self.outcome.newer.max(Some(time)).max(last_change);
             return Ok(None);
         }
 

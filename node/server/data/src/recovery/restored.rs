@@ -17,7 +17,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::journal::{self, handle::Journal};
 use vaultaire_cluster::runtime::executor::Executor;
 use vaultaire_cluster::tables::inspection;
-use vaultaire_proto::row::{NodePhase, NodeRole, NodeRow};
+use vaultaire_proto::row::{AccessKey, NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::state::{cluster_status, key_ring, remote};
 use vaultaire_proto::{ClusterId, NodeId, TimeMs};
 use vaultaire_runtime::config::settings::{NamedBackend, Settings};
@@ -50,6 +50,9 @@ pub struct Restored {
     /// The reasons for which the operator has accepted an incomplete restore.
     pub doubts: Vec<String>,
     pub has_new_keys: bool,
+    /// The removed access keys that were inactive, or had limits of their own.
+    pub restricted_keys: Vec<AccessKey>,
+    pub has_lost_site_key: bool,
     pub has_remotes: bool,
     pub other_nodes: usize,
     pub backends: Vec<BackendSurvey>,
@@ -199,6 +202,7 @@ impl Metadata {
 
         // The backends are opened again below.
         self.sources = Sources::default();
+        let has_new_keys = self.keys.is_none();
         let restored = Restored {
             node,
             generation: former.next_generation(settings, node).await?,
@@ -215,7 +219,13 @@ impl Metadata {
                 ..self.outcome.clone()
             },
             doubts,
-            has_new_keys: self.keys.is_none(),
+            has_new_keys,
+            restricted_keys: if has_new_keys {
+                secret::restricted_keys(&self.new.tables[0])
+            } else {
+                Vec::new()
+            },
+            has_lost_site_key: has_new_keys && secret::has_site_key(&self.new.tables[0]),
             has_remotes: !remote::all(&self.new.tables[0].view()).is_empty(),
             other_nodes: former.others(node).len(),
             backends: survey::of(&self.new.tables, &former, settings, node).await?,

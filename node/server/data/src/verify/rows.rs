@@ -249,6 +249,7 @@ impl Verifier {
                 let Some(version) = version else { continue };
                 if is_first_row && is_of_clients {
                     self.check_block_checksums(&version).await?;
+                    self.check_master_keys(&position, &version).await?;
                 }
                 self.check_version(&position, version, &confirmed).await?;
             }

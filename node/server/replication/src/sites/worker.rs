@@ -37,6 +37,10 @@ const RETRY_PAUSE: Duration = Duration::from_secs(10);
 const FILLING_PAUSE_FACTOR: u32 = 20;
 const FILLING_PAUSE_MAX: Duration = Duration::from_secs(5);
 
+const LOST_KEY: &str = "this site receives no changes to users and policies, because its keys cannot be decrypted. \
+    If the recovery secret is lost, copy the objects that other sites lack, run `vaultaire site remove NAME --force` \
+    at another site, and join a new, empty cluster";
+
 #[derive(Debug)]
 pub struct SiteWorker {
     ctx: Arc<ReplicationContext>,
@@ -70,7 +74,11 @@ impl SiteWorker {
     }
 
     pub async fn step(&mut self, context: &WorkerContext) {
-        if let Err(error) = self.try_step(context).await {
+        let outcome = self.try_step(context).await;
+        let has_lost_key = matches!(outcome, Err(Error::Sealed { .. }));
+        context.metrics.set_site_problem(has_lost_key.then(|| LOST_KEY.to_owned()));
+
+        if let Err(error) = outcome {
             tracing::warn!(%error, "site replication could not be processed; will retry");
         }
     }

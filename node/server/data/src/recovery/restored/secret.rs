@@ -8,10 +8,11 @@ use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::authority::Authority;
 use vaultaire_cluster::tables::table::{Table, Work, WorkResult};
+use vaultaire_proto::row::identity::KeyLimits;
 use vaultaire_proto::row::{AccessKey, ClusterStatus, RingKey};
 use vaultaire_proto::state::key::{self, Prefix};
 use vaultaire_proto::state::{cluster_status, dedupe, key_ring, rows};
-use vaultaire_proto::tables::Tables;
+use vaultaire_proto::tables::{Reader, Tables};
 use vaultaire_runtime::config::settings::Settings;
 use vaultaire_storage::pipeline::seal;
 
@@ -56,6 +57,19 @@ pub fn find_keys(
              export, the secrets.key of any node, or the backup passphrase{alternative}"
         ))
     }))
+}
+
+/// The access keys that would gain permissions if they were created again with default options.
+pub fn restricted_keys(control: &Table) -> Vec<AccessKey> {
+    let mut keys: Vec<AccessKey> = rows::all(&control.view(), &key::all(Prefix::AccessKey));
+    keys.retain(|row| {
+        row.session.is_none() && (row.is_inactive || row.limits != KeyLimits::default())
+    });
+    keys
+}
+
+pub fn has_site_key(control: &Table) -> bool {
+    control.view().get(&key::all(Prefix::SiteMembership)).is_some()
 }
 
 /// Gives the cluster a new key, and removes the access keys and ring keys that only the lost one opens. The
