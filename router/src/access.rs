@@ -42,6 +42,8 @@ pub struct Wanted<'a> {
     pub version: Option<&'a str>,
     /// The value of `s3:prefix`, if it is not that of the request's query.
     pub prefix: Option<&'a str>,
+    /// The ETag of an entry of DeleteObjects.
+    pub if_match: Option<&'a str>,
     pub existing: Existing<'a>,
     /// Whether only the result of the request's function is wanted. Policies then see `vaultaire:Function`.
     pub runs_function: bool,
@@ -74,6 +76,7 @@ impl<'a> Wanted<'a> {
             key,
             version,
             prefix: None,
+            if_match: None,
             existing: Existing::Unread,
             runs_function: functions::request::runs_function(call),
         }

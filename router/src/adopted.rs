@@ -161,19 +161,16 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let origin = ctx.origins.of(ctx, &bucket).await?;
 
     let mut permit = Permit::default();
-    if needs_permit_now(&call)? {
+    if needs_permit_now(&origin, &call)? {
         let written = [call.object_key()?.clone()];
-        let is_conditional_deletion = call.operation == Operation::DeleteObject
-            && conditions::Expected::of(&call).has_condition();
-        let mode = conditions::permit_mode(&origin, is_conditional_deletion);
-
+        let mode = conditions::permit_mode(&origin, &call);
         let Some(granted) = Permit::acquire(ctx, &call, &bucket, &written, mode).await? else {
             return after_cutover(ctx, call).await;
         };
         permit = granted;
     }
 
-    if let Err(error) = conditions::check_write(&origin, &call).await {
+    if let Err(error) = permit.protect(conditions::check_write(&origin, &call)).await {
         permit.release();
         let wanted = access::Wanted::of(&call);
         return Err(Box::pin(access::hide_absence(ctx, &bucket, wanted, error)).await);
@@ -186,10 +183,12 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
         }
         Operation::DeleteObject
         | Operation::DeleteObjectTagging
-        | Operation::AbortMultipartUpload => origin.send(request::of(&call, Method::DELETE)).await,
+        | Operation::AbortMultipartUpload => {
+            permit.protect(origin.send(request::of(&call, Method::DELETE))).await
+        }
         Operation::CreateMultipartUpload => origin.send(request::of(&call, Method::POST)).await,
         _ => match documents::request(ctx, &mut call).await {
-            Ok(request) => origin.send(request).await,
+            Ok(request) => permit.protect(origin.send(request)).await,
             Err(error) => {
                 permit.release();
                 return Err(error);
@@ -210,9 +209,10 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
 }
 
 /// Whether a write needs its permit before its body is read. `deletions` must read the keys first.
-fn needs_permit_now(call: &Call) -> Result<bool, Error> {
+fn needs_permit_now(origin: &Origin, call: &Call) -> Result<bool, Error> {
     Ok(match call.operation {
-        Operation::PutObject => !upload::is_long(call)?,
+        // MinIO locks the key during a conditional PUT, which must then not wait for a permit.
+        Operation::PutObject => !upload::is_long(call)? || conditions::may_ignore(origin, call),
         Operation::DeleteObject
         | Operation::CreateMultipartUpload
         | Operation::CompleteMultipartUpload

@@ -12,6 +12,7 @@ use vaultaire_proto::planted::{self, PlantedFault};
 use crate::access::facts;
 use crate::call::Call;
 use crate::field_hasher::FieldHasher;
+use crate::operation::Operation;
 
 const INVOCATION_ID: &str = "amz-sdk-invocation-id";
 
@@ -67,14 +68,21 @@ fn attempt_of(call: &Call) -> Option<Attempt> {
     Some(Attempt { call: call_digest(call)?, number, signed_at: facts::signed_at(call)? })
 }
 
-/// Includes the signer, so that no user can delay the requests of another.
+/// Includes the user, so that none can delay the requests of another. The access key may change between attempts.
 fn call_digest(call: &Call) -> Option<[u8; 16]> {
     let invocation_id = call.headers.get(INVOCATION_ID)?;
 
+    // A copy from or to an adopted bucket may continue as an upload.
+    let operation = match call.operation {
+        Operation::CopyObject => Operation::PutObject,
+        Operation::UploadPartCopy => Operation::UploadPart,
+        other => other,
+    };
+
     let mut fields = FieldHasher::default();
     fields.bytes(invocation_id.as_bytes());
-    fields.text(&call.identity.access_key);
-    fields.text(call.operation.name());
+    fields.bytes(&call.identity.user.map_or(0, |user| user.0).to_be_bytes());
+    fields.text(operation.name());
     fields.text(call.bucket.as_ref().map_or("", |name| name.as_str()));
     fields.text(call.key.as_ref().map_or("", |key| key.as_str()));
     for name in ["versionId", "uploadId", "partNumber"] {

@@ -69,14 +69,24 @@ pub enum PermitChange {
     Grant {
         generation: u64,
         keys: Vec<ObjectKey>,
-        /// Whether no other permit of this shard may cover one of the keys at the same time.
-        is_exclusive: bool,
+        mode: PermitMode,
     },
     Renew,
     /// The rows show the write, or it had no effect.
     Release,
     /// The rows show what the origin had after this time, at which the permit ended.
     Expire(TimeMs),
+}
+
+/// Says which other permits of a shard may cover the same key. The numbers are part of row keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PermitMode {
+    Shared = 0,
+    /// The node compares the object before it writes.
+    Exclusive = 1,
+    Deletion = 2,
+    /// The node checks that the object exists, and the origin compares it.
+    Replacement = 3,
 }
 
 /// For the shard of one key. Each is a compare-and-set.

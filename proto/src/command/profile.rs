@@ -6,7 +6,7 @@ use self::RepeatRule::{ByDigest, Harmless, Remembered};
 use super::archives::RequestRestore;
 use super::changes::{BucketChange, SetGuard, UserRulesChange};
 use super::custody::{
-    CustodyChange, Occasion, OriginalChange, PermitChange, REVERT_LEVEL, VersionsChange,
+    CustodyChange, Occasion, OriginalChange, PermitChange, PermitMode, REVERT_LEVEL, VersionsChange,
 };
 use super::identity::IdentityChange;
 use super::members::MemberChange;
@@ -320,7 +320,7 @@ impl Operation {
             Self::ChangeOriginal { key, change, .. } => profile_of_original(key, change),
             Self::PurgeOrigin { .. }       => row(16, Shards, Harmless),
             // A permit that a late repeat brings back expires.
-            Self::ChangePermit { change: PermitChange::Grant { keys, is_exclusive, .. }, .. } => row(if *is_exclusive { 23 } else { 22 }, Shards, Harmless)
+            Self::ChangePermit { change: PermitChange::Grant { keys, mode, .. }, .. } => row(if *mode == PermitMode::Shared { 22 } else { 23 }, Shards, Harmless)
                 .with_bytes(keys.iter().map(|key| key.as_str().len()).sum()),
             Self::ChangePermit { .. }      => row(22, Shards, Harmless),
         }

@@ -108,6 +108,6 @@ choice!(
     PermitChange => PermitOneof in permit_change, "change of a write permit",
     units [Renew, Release],
     values { Expire in Expire { due_ms } },
-    records { Grant { generation, keys, is_exclusive } },
+    records { Grant { generation, keys, mode } },
 );
 wrapped!(PermitChange in wire::PermitChange, change);

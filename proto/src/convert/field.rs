@@ -10,6 +10,7 @@ use proptest::{
 };
 
 use super::shape::{ConversionError, Field, Wire};
+use crate::command::custody::PermitMode;
 use crate::command::replication::LinkChange;
 use crate::id::{
     BackendId, BlobKey, BucketId, ClusterId, EpochId, GroupId, LinkId, NodeId, RequestId, UploadId,
@@ -286,6 +287,7 @@ plain_enum! {
     BucketPhase { Open, Deleting, Deleted } or Unspecified;
     BackendState { Active, Draining, Removed, Lost } or Unspecified;
     Spread { Node, Zone, Region };
+    PermitMode { Shared, Exclusive, Deletion, Replacement };
     Permission { Read, Write, ReadAcl, WriteAcl, FullControl } or Unspecified;
     RetentionMode { Governance, Compliance } or Unspecified;
     ObjectOwnership { BucketOwnerEnforced, BucketOwnerPreferred, ObjectWriter, Deleted }

@@ -1,6 +1,7 @@
 //! The keys of all rows: a prefix for each kind, then fields encoded so that bytes sort as the
 //! fields do. No other module builds row keys. Values are encoded in `convert/`.
 
+use crate::command::custody::PermitMode;
 use crate::id::form::BlobForm;
 use crate::id::{
     BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, RequestId, UploadId, UserId,
@@ -174,8 +175,8 @@ pub enum Prefix {
     GuardedKey = 0x70,
     /// (bucket, id) -> a write that a node forwards to the bucket's origin.
     WritePermit = 0x7b,
-    /// (bucket, id) -> a second row for each exclusive permit, so that other writes need to scan only these.
-    ExclusivePermit = 0x7c,
+    /// (bucket, mode, id) -> a second row for each permit that is not shared, so that other writes need to scan only these.
+    PermitByMode = 0x7c,
     /// (bucket, key, id of an alias) -> the id of the version that has this alias.
     VersionAlias = 0x90,
     /// (bucket, key, id of an alias) -> a version that the source still has, and that was removed here.
@@ -471,8 +472,8 @@ pub fn write_permit(bucket: BucketId, id: RequestId) -> Vec<u8> {
     joined(Prefix::WritePermit, &[&bucket.0.to_be_bytes(), &id.0])
 }
 
-pub fn exclusive_permit(bucket: BucketId, id: RequestId) -> Vec<u8> {
-    joined(Prefix::ExclusivePermit, &[&bucket.0.to_be_bytes(), &id.0])
+pub fn permits_by_mode(bucket: BucketId, mode: PermitMode) -> Vec<u8> {
+    joined(Prefix::PermitByMode, &[&bucket.0.to_be_bytes(), &[mode as u8]])
 }
 
 pub fn remnant(bucket: BucketId, due: TimeMs, key: &str) -> Vec<u8> {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::command::Target;
-use crate::command::custody::{PERMIT_MS, PermitChange};
+use crate::command::custody::{PERMIT_MS, PermitChange, PermitMode};
 use crate::id::{BucketId, RequestId};
 use crate::name::ObjectKey;
 use crate::rejection::Rejection;
@@ -32,12 +32,13 @@ pub(crate) fn change(
     let due = began.plus_ms(PERMIT_MS);
 
     let next = match change {
-        PermitChange::Grant { generation, keys, is_exclusive } => {
+        PermitChange::Grant { generation, keys, mode } => {
             check_open(context, bucket, *generation, keys)?;
 
             let permit = WritePermit { id, keys: keys.clone(), began, due };
-            let others = if *is_exclusive { Prefix::WritePermit } else { Prefix::ExclusivePermit };
-            check_disjoint(context, &permit, &key::rows_of_bucket(others, bucket))?;
+            for prefix in conflicting_rows(bucket, *mode) {
+                check_disjoint(context, &permit, &prefix)?;
+            }
             Some(permit)
         }
         PermitChange::Renew => {
@@ -52,12 +53,16 @@ pub(crate) fn change(
         }
     };
 
-    let exclusive_key = key::exclusive_permit(bucket, id);
-    let is_exclusive = matches!(change, PermitChange::Grant { is_exclusive: true, .. })
-        || context.tables.get(&exclusive_key).is_some();
-    let row_keys = [Some(key::write_permit(bucket, id)), is_exclusive.then_some(exclusive_key)];
+    let mut row_keys = vec![key::write_permit(bucket, id)];
+    for indexed in [PermitMode::Exclusive, PermitMode::Deletion, PermitMode::Replacement] {
+        let row_key = [key::permits_by_mode(bucket, indexed).as_slice(), &id.0].concat();
+        let is_new = matches!(change, PermitChange::Grant { mode, .. } if *mode == indexed);
+        if is_new || (former.is_some() && context.tables.get(&row_key).is_some()) {
+            row_keys.push(row_key);
+        }
+    }
 
-    for row_key in row_keys.into_iter().flatten() {
+    for row_key in row_keys {
         if let Some(former) = &former {
             context.tables.delete(&key::expiry(former.due.plus_ms(KEPT_MS), &row_key));
             context.tables.delete(&row_key);
@@ -69,6 +74,17 @@ pub(crate) fn change(
     }
 
     Ok(Response::Done)
+}
+
+/// The prefixes of the permits that must not share a key with one of this mode.
+fn conflicting_rows(bucket: BucketId, mode: PermitMode) -> Vec<Vec<u8>> {
+    let of = |other| key::permits_by_mode(bucket, other);
+    match mode {
+        PermitMode::Shared => vec![of(PermitMode::Exclusive)],
+        PermitMode::Deletion => vec![of(PermitMode::Exclusive), of(PermitMode::Replacement)],
+        PermitMode::Replacement => vec![of(PermitMode::Exclusive), of(PermitMode::Deletion)],
+        PermitMode::Exclusive => vec![key::rows_of_bucket(Prefix::WritePermit, bucket)],
+    }
 }
 
 /// Fails if another current permit under `prefix` covers one of the keys.

@@ -22,6 +22,7 @@ use crate::call::Context;
 use crate::error::Error;
 use crate::functions::request::FunctionRequest;
 use crate::lookup::{self, Manifest};
+use crate::operation::Operation;
 use crate::principal::Principal;
 use crate::{adopted, query};
 
@@ -125,6 +126,14 @@ impl<'a> Evaluation<'a> {
         let asker = Asker { principal: principal.as_ref(), owner: Some(bucket.owner) };
         let mut facts = facts::of(ctx, wanted.call, asker, keys);
         facts.extend(wanted.prefix.map(|prefix| ("s3:prefix".to_owned(), vec![prefix.to_owned()])));
+
+        // A batch ignores the header, and enforces the ETag of each entry.
+        if wanted.call.operation == Operation::DeleteObjects {
+            facts.remove("s3:if-match");
+            facts.extend(
+                wanted.if_match.map(|etag| ("s3:if-match".to_owned(), vec![etag.to_owned()])),
+            );
+        }
 
         if wanted.runs_function {
             let value = FunctionRequest::parse(&wanted.call.query)?.policy_value();

@@ -1,16 +1,16 @@
 //! Some stores, such as MinIO, ignore the conditions of some requests, so the node checks them first.
-//! During a deletion, an exclusive permit holds back the cluster's other writes of the key. Only the store
+//! Meanwhile, a permit holds back the cluster's conflicting writes of the key. Only the store
 //! itself could hold back those of its direct clients.
 
 use http::header::{CONTENT_LENGTH, ETAG, IF_MATCH, IF_NONE_MATCH, LAST_MODIFIED};
 use http::{HeaderMap, HeaderName, Method, StatusCode};
 use vaultaire_proto::TimeMs;
+use vaultaire_proto::command::custody::PermitMode;
 use vaultaire_storage::origin::{OriginRequest, Payload, histories, listing};
 use vaultaire_storage::provider::{Provider, Support};
 
 use super::answer;
 use super::clients::Origin;
-use super::permit::PermitMode;
 use crate::call::Call;
 use crate::error::Error;
 use crate::error::code::Code;
@@ -69,10 +69,7 @@ pub async fn check_write(origin: &Origin, call: &Call) -> Result<(), Error> {
             let key = call.object_key()?.as_str();
             check_deletion(origin, key, call.query.get("versionId"), Expected::of(call)).await
         }
-        // MinIO compares the ETag atomically, but only if the object exists.
-        Operation::PutObject | Operation::CompleteMultipartUpload
-            if call.headers.contains_key(IF_MATCH) && may_ignore(origin, call) =>
-        {
+        _ if needs_object(origin, call) => {
             let found = head(origin, call.object_key()?.as_str(), None).await?;
             found.map(drop).ok_or_else(|| Error::new(Code::NoSuchKey))
         }
@@ -97,9 +94,27 @@ pub async fn check_deletion(
     }
 }
 
-pub fn permit_mode(origin: &Origin, is_conditional_deletion: bool) -> PermitMode {
-    if is_conditional_deletion && !honors_for_deletion(origin) {
+/// The mode that keeps the result of [`check_write`] true, for this request and for others.
+pub fn permit_mode(origin: &Origin, call: &Call) -> PermitMode {
+    match call.operation {
+        Operation::DeleteObject => deletion_mode(origin, Expected::of(call).has_condition()),
+        _ if needs_object(origin, call) => PermitMode::Replacement,
+        _ => PermitMode::Shared,
+    }
+}
+
+/// MinIO compares the ETag of an upload atomically, but only if the object exists.
+fn needs_object(origin: &Origin, call: &Call) -> bool {
+    matches!(call.operation, Operation::PutObject | Operation::CompleteMultipartUpload)
+        && call.headers.contains_key(IF_MATCH)
+        && may_ignore(origin, call)
+}
+
+pub fn deletion_mode(origin: &Origin, is_conditional: bool) -> PermitMode {
+    if is_conditional && !honors_for_deletion(origin) {
         PermitMode::Exclusive
+    } else if origin.client.capabilities().provider != Provider::Amazon {
+        PermitMode::Deletion
     } else {
         PermitMode::Shared
     }

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use http::header::{CONTENT_LENGTH, ETAG, IF_MATCH};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use s3s::{Body, dto};
+use vaultaire_proto::command::custody::PermitMode;
 use vaultaire_proto::command::level::REPLACE_METADATA_LEVEL;
 use vaultaire_proto::object::access::source_digest;
 use vaultaire_proto::row::Bucket;
 use vaultaire_storage::origin::VIA;
 
-use super::permit::{Permit, PermitMode};
+use super::permit::Permit;
 use super::request;
 use super::{answer, conditions, forwarded, keys, rights};
 use crate::access::{self, Wanted, actions, facts, rules};
@@ -107,11 +108,16 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
 
             let is_part = call.operation == Operation::UploadPartCopy;
             let written = Vec::from_iter(call.key.clone().filter(|_| !is_part));
-            let Some(permit) =
-                Permit::acquire(ctx, &call, &bucket, &written, PermitMode::Shared).await?
-            else {
+            let mode = if may_overwrite { PermitMode::Exclusive } else { PermitMode::Shared };
+            let Some(permit) = Permit::acquire(ctx, &call, &bucket, &written, mode).await? else {
                 return super::after_cutover(ctx, call).await;
             };
+
+            // Only a check under the permit stays true until the copy.
+            if may_overwrite && let Err(error) = conditions::check_destination(&to, &call).await {
+                permit.release();
+                return Err(error);
+            }
 
             let version =
                 named.version.iter().map(|id| format!("?versionId={}", attributes::url_encode(id)));
@@ -129,7 +135,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
                 request.headers.insert(SOURCE_IF_MATCH, etag);
             }
 
-            let outcome = to.send(request).await;
+            let outcome = permit.protect(to.send(request)).await;
             return match forwarded::confirm(ctx, &call, bucket.id, permit, outcome).await {
                 Ok(answer) => Ok(answer::reply(&call, &to, answer)),
                 Err(error) => Err(access::hide_absence(ctx, &source, wanted, error).await),

@@ -42,8 +42,10 @@ pub async fn handle(
     }
 
     let written = Vec::from_iter(permitted.iter().map(|(key, _)| key.clone()));
-    let mode =
-        conditions::permit_mode(origin, permitted.iter().any(|(_, object)| has_condition(object)));
+    let mode = conditions::deletion_mode(
+        origin,
+        permitted.iter().any(|(_, object)| has_condition(object)),
+    );
     let permit =
         Permit::acquire(ctx, &call, bucket, &written, mode).await?.ok_or_else(owned::changing)?;
 
@@ -63,8 +65,9 @@ pub async fn handle(
     xml.open_root(ROOT);
     if !allowed.is_empty() {
         let document = reply::serialized(&dto::Delete { objects: allowed, quiet })?;
-        let answer =
-            origin.send(documents::with_document(&call, Method::POST, document.into())).await?;
+        let answer = permit
+            .protect(origin.send(documents::with_document(&call, Method::POST, document.into())))
+            .await?;
         let outcome = origin::whole(answer.into_body()).await.map_err(answer::error)?;
         xml.verbatim(lines(&String::from_utf8_lossy(&outcome)).ok_or_else(answer::unavailable)?);
         let failed = texts(&outcome, &["Error", "Key"]).map_err(answer::error)?;
@@ -103,7 +106,8 @@ async fn authorize(
     rights::check_version(version)?;
     rights::check_not_deed(&bucket.rules.keys.normalize(&key))?;
     let actions = actions::of(Operation::DeleteObject, version.is_some());
-    let wanted = Wanted { version, ..Wanted::of(call).with(actions, &key) };
+    let if_match = object.e_tag.as_ref().map(|etag| etag.value());
+    let wanted = Wanted { version, if_match, ..Wanted::of(call).with(actions, &key) };
     access::check(ctx, bucket, wanted).await?;
     rights::check_other_readings(ctx, bucket, wanted).await?;
     rights::check_bypass(ctx, bucket, wanted).await?;

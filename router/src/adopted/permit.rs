@@ -4,17 +4,20 @@
 //! then miss it. So the write is recorded in a shard before it can take effect, and a cutover waits
 //! for all permits. This is the node's side; the steward's is `custody::cutover` in the migration crate.
 //!
-//! An exclusive permit also keeps the cluster's other writes from a key, while a node checks a condition
+//! The mode of a permit also keeps conflicting writes from a key, while a node checks a condition
 //! that the origin would ignore.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::custody::{PERMIT_MS, PermitChange};
+use vaultaire_proto::command::custody::{PERMIT_MS, PermitChange, PermitMode};
 use vaultaire_proto::command::level::RETRY_SCOPE_LEVEL;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::origin::AdoptionMode;
@@ -32,18 +35,17 @@ use crate::{commit, custody, limits, request_id};
 
 const RENEWED_EVERY: Duration = Duration::from_millis(PERMIT_MS / 4);
 
+/// The rest of the permit's time is left for a request that is on its way to the origin.
+const VALID_FOR: Duration = Duration::from_millis(PERMIT_MS * 3 / 4);
+
 /// It is renewed while it lives. If it is dropped without `release`, it expires, and a migration then
 /// looks at its keys. The default stands for a write that needs no permit.
 #[derive(Debug, Default)]
 pub struct Permit {
     /// One for each shard with a record.
     released: Vec<oneshot::Sender<()>>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PermitMode {
-    Shared,
-    Exclusive,
+    /// When each record of a checked write was last known to be current. A lapse is final.
+    confirmed: Vec<Arc<Mutex<Instant>>>,
 }
 
 /// Where a permit is recorded.
@@ -52,6 +54,7 @@ struct PermitRecord {
     shard: GroupId,
     bucket: BucketId,
     id: RequestId,
+    confirmed: Arc<Mutex<Instant>>,
 }
 
 impl Permit {
@@ -71,11 +74,13 @@ impl Permit {
             return Ok(Some(Self::default()));
         }
 
+        let mode = if ctx.catalog.supports(RETRY_SCOPE_LEVEL) { mode } else { PermitMode::Shared };
+        let is_checked = matches!(mode, PermitMode::Exclusive | PermitMode::Replacement);
+
         // Uploads of a key ask its own shard. The order of the shards prevents deadlocks.
-        let is_exclusive = mode == PermitMode::Exclusive && ctx.catalog.supports(RETRY_SCOPE_LEVEL);
         let mut by_shard = BTreeMap::<GroupId, Vec<ObjectKey>>::new();
         for key in keys {
-            let shard = ctx.shard(bucket, if is_exclusive { key } else { first });
+            let shard = ctx.shard(bucket, if mode == PermitMode::Shared { first } else { key });
             by_shard.entry(shard).or_default().push(key.clone());
         }
 
@@ -86,18 +91,41 @@ impl Permit {
                 shard,
                 bucket: bucket.id,
                 id: request_id::fresh(),
+                confirmed: Arc::new(Mutex::new(Instant::now())),
             };
-            let granted = record.grant(call, bucket.clone(), &keys, is_exclusive).await;
+            let granted = record.grant(call, bucket.clone(), &keys, mode).await;
             if !matches!(granted, Ok(true)) {
                 permit.release();
                 return granted.map(|_| None);
             }
 
+            permit.confirmed.extend(is_checked.then(|| Arc::clone(&record.confirmed)));
             let (tx, rx) = oneshot::channel();
             tokio::spawn(record.keep(rx));
             permit.released.push(tx);
         }
         Ok(Some(permit))
+    }
+
+    pub fn is_held(&self) -> bool {
+        !self.released.is_empty()
+    }
+
+    /// Cancels a request to the origin once the permit of a checked write may have expired, as after a pause of this
+    /// process. Another write may then have changed the object that the node has checked.
+    pub async fn protect<T>(
+        &self,
+        request: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let mut request = Box::pin(request);
+        poll_fn(|task| {
+            if self.confirmed.iter().any(|at| at.lock().elapsed() >= VALID_FOR) {
+                let why = "The condition could not be confirmed in time. Try again.";
+                return Poll::Ready(Err(Error::with(Code::SlowDown, why)));
+            }
+            request.as_mut().poll(task)
+        })
+        .await
     }
 
     /// Call it once the rows show the write, or the origin has refused it. The client does not wait.
@@ -115,7 +143,7 @@ impl PermitRecord {
         call: &Call,
         mut bucket: Bucket,
         keys: &[ObjectKey],
-        is_exclusive: bool,
+        mode: PermitMode,
     ) -> Result<bool, Error> {
         for _ in 0..limits::STALE_CONFIG_ATTEMPTS_MAX {
             bucket = wait_for_cutover(&self.ctx, bucket).await?;
@@ -124,11 +152,8 @@ impl PermitRecord {
                 return Ok(false);
             }
 
-            let grant = PermitChange::Grant {
-                generation: bucket.generation,
-                keys: keys.to_vec(),
-                is_exclusive,
-            };
+            let grant =
+                PermitChange::Grant { generation: bucket.generation, keys: keys.to_vec(), mode };
             match self.commit_when_free(call, grant).await? {
                 Response::Rejected(Rejection::StaleConfig) => {
                     bucket = custody::bucket(&self.ctx, bucket.id).await?;
@@ -147,6 +172,7 @@ impl PermitRecord {
         let mut pause = backoff.first();
 
         while Instant::now() < deadline {
+            *self.confirmed.lock() = Instant::now();
             match self.commit(call.request_id(), grant.clone()).await? {
                 Response::Rejected(Rejection::OperationAborted) => sleep(pause).await,
                 response => return Ok(response),
@@ -162,10 +188,20 @@ impl PermitRecord {
             match timeout(RENEWED_EVERY, &mut released).await {
                 Ok(Ok(())) => break,
                 Ok(Err(_dropped)) => return,
-                Err(_elapsed) => _ = self.change(PermitChange::Renew).await,
+                Err(_elapsed) => self.renew().await,
             }
         }
         _ = self.change(PermitChange::Release).await;
+    }
+
+    async fn renew(&self) {
+        let began = Instant::now();
+        let is_renewed = matches!(self.change(PermitChange::Renew).await, Ok(Response::Done));
+
+        let mut confirmed = self.confirmed.lock();
+        if is_renewed && confirmed.elapsed() < VALID_FOR {
+            *confirmed = began;
+        }
     }
 
     async fn change(&self, change: PermitChange) -> Result<Response, Error> {
@@ -198,4 +234,22 @@ pub async fn wait_for_cutover(ctx: &Context, mut bucket: Bucket) -> Result<Bucke
         bucket = custody::bucket(ctx, bucket.id).await?;
     }
     Ok(bucket)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_does_not_continue_after_its_permit_has_lapsed() {
+        let permit =
+            Permit { confirmed: vec![Arc::new(Mutex::new(Instant::now()))], ..Permit::default() };
+        let request = async |pause| {
+            sleep(pause).await;
+            Ok(())
+        };
+
+        assert!(permit.protect(request(VALID_FOR / 2)).await.is_ok());
+        assert_eq!(permit.protect(request(VALID_FOR)).await.unwrap_err().code(), "SlowDown");
+    }
 }

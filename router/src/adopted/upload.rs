@@ -11,12 +11,13 @@ use http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
 use http::{HeaderMap, HeaderValue, Method, Response};
 use s3s::Body;
 use tokio::time::Instant;
+use vaultaire_proto::command::custody::PermitMode;
 use vaultaire_proto::object::ChecksumAlgorithm;
 use vaultaire_proto::row::Bucket;
 use vaultaire_storage::origin::{AnswerBody, OriginRequest, Payload};
 
 use super::clients::Origin;
-use super::permit::{Permit, PermitMode};
+use super::permit::Permit;
 use super::{owned, request, rights};
 use crate::accesses::AccessKind;
 use crate::body::{store, verify};
@@ -106,15 +107,18 @@ async fn pump(
     }
     rights::confirm(ctx, call, bucket, began).await?;
 
-    if is_long(call)? {
+    if is_long(call)? && !permit.is_held() {
         let keys = [call.object_key()?.clone()];
         *permit = Permit::acquire(ctx, call, bucket, &keys, PermitMode::Shared)
             .await?
             .ok_or_else(owned::changing)?;
     }
 
-    let _ = tx.send_all(&mut stream::iter(last).map(Ok)).await;
-    Ok(())
+    let finish = async {
+        let _ = tx.send_all(&mut stream::iter(last).map(Ok)).await;
+        Ok(())
+    };
+    permit.protect(finish).await
 }
 
 fn trailer(algorithm: ChecksumAlgorithm, value: &[u8]) -> String {

@@ -81,8 +81,11 @@ async fn delete(
     let version = query::version(object.version_id.as_deref())?;
     let condition = condition_of(object)?;
     let actions = actions::of(Operation::DeleteObject, version.is_some());
-    let wanted =
-        Wanted { version: object.version_id.as_deref(), ..Wanted::of(call).with(actions, &key) };
+    let wanted = Wanted {
+        version: object.version_id.as_deref(),
+        if_match: object.e_tag.as_ref().map(|etag| etag.value()),
+        ..Wanted::of(call).with(actions, &key)
+    };
     adopted::keys::check_spelling(ctx, bucket, wanted.with(actions, &sent)).await?;
     access::check(ctx, bucket, wanted).await?;
     if bucket.rules.adoption.is_some() {

@@ -190,3 +190,17 @@ async fn a_user_with_a_home_folder_sees_its_bucket() {
         assert_eq!(refusal.await.unwrap().is_some(), is_refused);
     }
 }
+
+#[tokio::test]
+async fn a_policy_can_demand_an_etag_for_each_entry_of_a_batch() {
+    let world = World::with_photos().await;
+    let deny = statement("Deny", "s3:DeleteObject", "*", r#""Null": {"s3:if-match": "true"}"#);
+    world.set_user_policy(&world.ann, &[statement("Allow", "s3:*", "*", ""), deny]).await;
+
+    for (condition, status) in [("", 200), ("<ETag>9dd4e461268c8034f5c8564e155c67a6</ETag>", 404)] {
+        world.put("/photos/k").body("x").await.expect(200);
+        let batch = format!("<Delete><Object><Key>k</Key>{condition}</Object></Delete>");
+        world.post("/photos?delete").header("if-match", "*").body(batch).await.expect(200);
+        world.head("/photos/k").await.expect(status);
+    }
+}

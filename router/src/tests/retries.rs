@@ -99,7 +99,7 @@ async fn a_retry_without_an_effect_also_stops_its_first_attempt() {
     world.put("/photos/k").body("source").await.expect(200);
     world.put("/photos/copy").body("new").await.expect(200);
 
-    for late in [copy, world.delete("/photos?lifecycle")] {
+    for late in [copy, world.put("/photos/copy"), world.delete("/photos?lifecycle")] {
         attempt(signed_earlier(late), 1).await.refused(503, "SlowDown");
     }
     assert_eq!(world.get("/photos/copy").await.text(), "new");

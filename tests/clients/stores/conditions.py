@@ -93,6 +93,32 @@ def minio_upload_during_deletion(case):
             equal(keys(store.s3, THERE), ["page"], f"the keys after {delete.__name__}")
 
 
+def minio_deletion_during_write(case):
+    """A deletion waits for a conditional upload or restore, which would otherwise bring the key back."""
+    store = servers.minio_server(case)
+    store.s3.create_bucket(Bucket=THERE)
+    store.s3.put_bucket_versioning(Bucket=THERE, VersioningConfiguration={"Status": "Enabled"})
+    first = store.s3.put_object(Bucket=THERE, Key="page", Body=b"first")["VersionId"]
+    witness = stores.Witness(case, store)
+    s3 = stores.front(case, witness.endpoint).s3
+
+    def delete_first(method, _key, _query):
+        if method == "PUT":
+            batch = [{"Key": key} for key in ("a", "b", "page")]
+            deletions.append(pool.submit(s3.delete_objects, Bucket=HERE, Delete={"Objects": batch}))
+            wait(deletions, timeout=1)
+
+    deletions = []
+    witness.before = delete_first
+    source = {"Bucket": HERE, "Key": "page", "VersionId": first}
+    with ThreadPoolExecutor(1) as pool:
+        for write, content in ((s3.put_object, {"Body": b"new"}), (s3.copy_object, {"CopySource": source})):
+            etag = store.s3.put_object(Bucket=THERE, Key="page", Body=b"old")["ETag"]
+            write(Bucket=HERE, Key="page", IfMatch=etag, **content)
+            deletions.pop().result()
+            equal(keys(store.s3, THERE), [], f"the keys after {write.__name__}")
+
+
 def minio_renames(case):
     """The console renames only once the cluster decides conditions, also in a versioned bucket."""
     store = servers.minio_server(case, MINIO_KMS_SECRET_KEY=f"own-key:{base64.b64encode(os.urandom(32)).decode()}")

@@ -4,7 +4,7 @@ use super::golden::Golden;
 use super::samples::{BUCKET, USER, entry};
 use crate::command::changes::BucketChange;
 use crate::command::custody::{
-    CustodyChange, Occasion, OriginalChange, PermitChange, VersionsChange,
+    CustodyChange, Occasion, OriginalChange, PermitChange, PermitMode, VersionsChange,
 };
 use crate::command::{ConfigureBucket, Operation};
 use crate::etag::ETag;
@@ -213,7 +213,11 @@ fn commands_of_level_22() -> Vec<(&'static str, Operation)> {
         ("custody.accept_unverified", custody(CustodyChange::AcceptUnverified(true))),
         (
             "permit.grant",
-            permit(PermitChange::Grant { generation: 2, keys: vec![key()], is_exclusive: false }),
+            permit(PermitChange::Grant {
+                generation: 2,
+                keys: vec![key()],
+                mode: PermitMode::Shared,
+            }),
         ),
         ("permit.expire", permit(PermitChange::Expire(TimeMs(9)))),
     ]

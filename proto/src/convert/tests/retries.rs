@@ -2,7 +2,7 @@
 
 use super::golden::Golden;
 use super::samples::{BUCKET, entry, location, sealed_blob, version_id};
-use crate::command::custody::PermitChange;
+use crate::command::custody::{PermitChange, PermitMode};
 use crate::command::members::MemberChange;
 use crate::command::retries::{Attempt, LatestRetry, RetryScope};
 use crate::command::{CreateUpload, Operation, Preconditions, PutCopy, ReplaceMetadata, Target};
@@ -69,7 +69,7 @@ fn operations() -> [(&'static str, Operation); 10] {
         Operation::CompleteCall { call: RequestId([7; 16]), sealed_response: vec![1, 2] };
 
     let keys = vec![ObjectKey::parse("a/b").unwrap()];
-    let change = PermitChange::Grant { generation: 2, keys, is_exclusive: true };
+    let change = PermitChange::Grant { generation: 2, keys, mode: PermitMode::Exclusive };
     let permit = Operation::ChangePermit { bucket: BUCKET, id: RequestId([3; 16]), change };
 
     [

@@ -1,7 +1,9 @@
 //! The fence of a cutover, and what else a migration decides in `apply`.
 
 use crate::command::changes::BucketChange;
-use crate::command::custody::{CustodyChange, Occasion, OriginalChange, PERMIT_MS, PermitChange};
+use crate::command::custody::{
+    CustodyChange, Occasion, OriginalChange, PERMIT_MS, PermitChange, PermitMode,
+};
 use crate::command::{ConfigureBucket, Operation};
 use crate::etag::ETag;
 use crate::id::{BucketId, RequestId};
@@ -45,7 +47,7 @@ fn permit(number: u8, change: PermitChange) -> Operation {
 }
 
 fn grant(number: u8, generation: u64) -> Operation {
-    permit(number, PermitChange::Grant { generation, keys: vec![key()], is_exclusive: false })
+    permit(number, PermitChange::Grant { generation, keys: vec![key()], mode: PermitMode::Shared })
 }
 
 fn permits(shard: &Shard) -> Vec<WritePermit> {
@@ -240,7 +242,10 @@ fn an_exclusive_permit_shares_no_key_with_another() {
     let mut shard = shard_in(AdoptionMode::Shared);
     let generation = shard.generation;
     let exclusive = |number, key| {
-        permit(number, PermitChange::Grant { generation, keys: vec![key], is_exclusive: true })
+        permit(
+            number,
+            PermitChange::Grant { generation, keys: vec![key], mode: PermitMode::Exclusive },
+        )
     };
     let refused = Response::Rejected(Rejection::OperationAborted);
 
@@ -256,4 +261,25 @@ fn an_exclusive_permit_shares_no_key_with_another() {
 
     shard.done(permit(2, PermitChange::Release));
     shard.done(grant(1, generation));
+}
+
+#[test]
+fn replacements_and_deletions_wait_only_for_each_other() {
+    use PermitMode::{Deletion, Replacement, Shared};
+
+    for (held, other) in [(Replacement, Deletion), (Deletion, Replacement)] {
+        let mut shard = shard_in(AdoptionMode::Shared);
+        let generation = shard.generation;
+        let grant = |number, mode| {
+            permit(number, PermitChange::Grant { generation, keys: vec![key()], mode })
+        };
+
+        for (number, mode) in [(1, held), (2, held), (3, Shared)] {
+            shard.done(grant(number, mode));
+        }
+        assert_eq!(shard.apply(grant(4, other)), Response::Rejected(Rejection::OperationAborted));
+
+        shard.now = shard.now.plus_ms(PERMIT_MS);
+        shard.done(grant(4, other));
+    }
 }
