@@ -193,6 +193,26 @@ def test_a_corrupt_sequence_number_brings_back_no_old_row(site):
     assert_right(node, objects)
 
 
+def test_a_deleted_journal_of_the_tables_brings_back_no_deleted_object(site):
+    first, _, node = site.three_nodes()
+    deleted = node.fill("deleted")
+    node.back_up()
+    node.stop()
+
+    # Tables from another node are in sorted files, which outlast the journal.
+    for folder in [node.data_dir / "tables/rows", *node.folder.glob("disk*/blobs/b")]:
+        shutil.rmtree(folder)
+    node.start()
+    node.stop()
+
+    (node.data_dir / "tables/rows/0.jnl").unlink()
+    node.start()
+    for key in deleted:
+        first.s3.delete_object(Bucket=BUCKET, Key=key)
+    assert_right(node, first.fill("report"))
+    assert len(list(node.data_dir.glob("replaced/*"))) == 2
+
+
 def test_a_refused_start_changes_nothing(site):
     node = site.one_node(disks=1)
     write_history(node, site.folder / "older")

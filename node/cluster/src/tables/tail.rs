@@ -21,6 +21,9 @@ use crate::journal::record::is_zero;
 /// The last bytes of every batch.
 const MAGIC: &[u8] = b"FJL\x03";
 
+/// fjall creates it after its first journal.
+const VERSION_FILE: &str = "version";
+
 const START: u8 = 1;
 const ITEM: u8 = 2;
 const END: u8 = 3;
@@ -40,6 +43,16 @@ impl BadTail {
     /// middle of the history.
     pub fn find(rows: &Path) -> Result<Option<Self>, Error> {
         let mut journals = journals(rows).map_err(|source| Error::file("list", rows, source))?;
+
+        // fjall would begin its sequence numbers again, so that stored rows would hide all newer changes.
+        if journals.is_empty() && rows.join(VERSION_FILE).exists() {
+            let problem = "missing its journal".to_owned();
+            return Err(Error::Damaged {
+                path: rows.to_owned(),
+                problem,
+                advice: recovery_hints::RESTORE,
+            });
+        }
 
         while let Some((_, path)) = journals.pop_first() {
             let bytes = fs::read(&path).map_err(|source| Error::file("read", &path, source))?;
