@@ -167,7 +167,8 @@ impl PermitRecord {
 
     /// Waits while another permit excludes this one.
     async fn commit_when_free(&self, call: &Call, grant: PermitChange) -> Result<Response, Error> {
-        let deadline = commit::deadline();
+        // A write with an unknown outcome keeps its permit until that expires.
+        let deadline = commit::deadline() + Duration::from_millis(PERMIT_MS);
         let backoff = Backoff::new(limits::BACKOFF_FIRST, limits::BACKOFF_MAX);
         let mut pause = backoff.first();
 
