@@ -68,10 +68,11 @@ impl KeyRing {
         }
     }
 
-    /// Whether the cluster was restored without its recovery secret. Only that removes the first key.
+    /// Whether the cluster may have been restored without its recovery secret. Only that removes the first key.
     pub async fn has_lost_keys(&self) -> bool {
         if self.refresh().await.is_err() {
-            return false;
+            // An error is no proof, so the caller must check its key.
+            return true;
         }
         self.known.lock().keys.first_key_value().is_some_and(|(number, _)| *number > 1)
     }
