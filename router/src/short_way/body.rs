@@ -5,8 +5,8 @@ use http::HeaderMap;
 use http::header::CONTENT_LENGTH;
 use http_body::Frame;
 use http_body_util::StreamBody;
+use ring::digest::{Context, SHA256};
 use s3s::Body;
-use sha2::{Digest, Sha256};
 
 use super::HASH_OF_NOTHING;
 use super::signature::digits;
@@ -18,12 +18,12 @@ use crate::traffic;
 /// `size_bytes` is the body's exact length, and not zero. With another hash, an error takes the place of its
 /// last bytes: an origin that it is passed on to must never get all of it.
 pub fn checked(body: Body, size_bytes: u64, signed: [u8; 64]) -> Body {
-    let (mut hash, mut left_bytes) = (Sha256::new(), size_bytes);
+    let (mut hash, mut left_bytes) = (Context::new(&SHA256), size_bytes);
     Body::http_body(StreamBody::new(body.map(move |chunk| {
         let chunk = chunk?;
         hash.update(&chunk);
         left_bytes = left_bytes.saturating_sub(chunk.len() as u64);
-        if left_bytes == 0 && digits(&hash.clone().finalize().into()) != signed {
+        if left_bytes == 0 && digits(hash.clone().finish().as_ref()) != signed {
             return Err(boxed(Error::new(Code::XAmzContentSHA256Mismatch)));
         }
         Ok(Frame::data(chunk))

@@ -5,11 +5,11 @@ use std::borrow::Cow;
 use std::time::UNIX_EPOCH;
 
 use chrono::{DateTime, NaiveDate};
-use hmac::{Hmac, KeyInit, Mac};
 use http::HeaderMap;
 use http::header::{self, AUTHORIZATION, AsHeaderName, HeaderName};
 use http::request::Parts;
-use sha2::{Digest, Sha256};
+use ring::digest::{SHA256, digest};
+use ring::hmac;
 use subtle::ConstantTimeEq;
 
 use crate::gate::authorization::{self, ALGORITHM, Authorization};
@@ -40,7 +40,9 @@ pub struct Claim<'request> {
 }
 
 /// What signs for one secret, on one day and in one region.
-pub struct SigningKey(Hmac<Sha256>);
+///
+/// The fast path uses ring, whose SHA-256 is also vectorized on processors without SHA instructions.
+pub struct SigningKey(hmac::Key);
 
 impl<'request> Claim<'request> {
     /// The request must have passed the gate, which sees to it that all that matters is signed.
@@ -82,7 +84,7 @@ impl<'request> Claim<'request> {
             _ => return None,
         };
         let request_hash =
-            digits(&Sha256::digest(canonical(head, signed_headers, payload)?).into());
+            digits(digest(&SHA256, canonical(head, signed_headers, payload)?.as_bytes()).as_ref());
         is_usual.then_some(Self {
             credential,
             access_key,
@@ -95,20 +97,19 @@ impl<'request> Claim<'request> {
     }
 
     pub fn signing_key(&self, secret: &str) -> SigningKey {
-        let keyed = |key: &[u8]| Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes any key");
-        let derive =
-            |mac: Hmac<Sha256>, step| keyed(&mac.chain_update(step).finalize().into_bytes());
+        let keyed = |key: &[u8]| hmac::Key::new(hmac::HMAC_SHA256, key);
+        let derive = |key: hmac::Key, step: &str| keyed(hmac::sign(&key, step.as_bytes()).as_ref());
         SigningKey(self.scope.split('/').fold(keyed(format!("AWS4{secret}").as_bytes()), derive))
     }
 
     pub fn is_signed_with(&self, key: &SigningKey) -> bool {
-        let mut mac = key.0.clone();
+        let mut mac = hmac::Context::with_key(&key.0);
         for line in [ALGORITHM, &*self.time, self.scope] {
             mac.update(line.as_bytes());
             mac.update(b"\n");
         }
         mac.update(&self.request_hash);
-        digits(&mac.finalize().into_bytes().into()).ct_eq(self.signature.as_bytes()).into()
+        digits(mac.sign().as_ref()).ct_eq(self.signature.as_bytes()).into()
     }
 }
 
@@ -162,8 +163,8 @@ fn seconds(time: &str) -> Option<i64> {
     Some(date.and_hms_opt(hour, minute, second)?.and_utc().timestamp())
 }
 
-pub fn digits(hash: &[u8; 32]) -> [u8; 64] {
+pub fn digits(hash: &[u8]) -> [u8; 64] {
     let mut digits = [0; 64];
-    hex::encode_to_slice(hash, &mut digits).expect("a byte has two digits");
+    hex::encode_to_slice(hash, &mut digits).expect("a SHA-256 has 32 bytes");
     digits
 }
