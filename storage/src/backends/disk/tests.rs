@@ -277,6 +277,11 @@ async fn a_write_is_given_up_if_the_disk_hangs_and_not_if_it_is_slow() {
 
 #[tokio::test]
 async fn a_read_that_hangs_is_given_up_and_no_other_waits_for_a_hung_disk() {
+    let limit = Duration::from_secs(120);
+    tokio::time::timeout(limit, hang_reads_and_writes()).await.expect("a loop did not end");
+}
+
+async fn hang_reads_and_writes() {
     let (folder, mut disk) = fresh().await;
     Arc::get_mut(&mut disk.root).unwrap().write_probe.hangs_after = Duration::from_millis(200);
 
