@@ -70,6 +70,13 @@ groups:
         annotations:
           summary: "Backend {{ $labels.subject }} has failed"
           action: "Repair the backend. If a disk is permanently lost, run `vaultaire backend remove NAME --lost`."
+      - alert: VaultaireDiskFailing
+        expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="disk_failing", cause=""})
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Disk {{ $labels.subject }} does not keep data intact"
+          action: "Replace the disk, as `vaultaire info` describes. If you have fixed the cause, run `vaultaire backend activate NAME`."
       - alert: VaultaireBackendFull
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="backend_full", cause=""})
         for: 5m

@@ -320,6 +320,11 @@ pub enum Operation {
         backend: BackendId,
         kept: bool,
     },
+    /// Records that a disk does not keep data intact, or that an operator trusts it again.
+    SetDiskFailing {
+        backend: BackendId,
+        is_failing: bool,
+    },
     /// Gives a disk to the node that it was moved to, if its former node was removed.
     MoveBackend {
         backend: BackendId,

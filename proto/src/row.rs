@@ -217,6 +217,8 @@ pub struct BucketExtras {
     pub sharing: ShareSettings,
     /// None: `vaultaire migrate` has not imported it.
     pub import: Option<ImportRecord>,
+    /// The users from whom the bucket was transferred. The ACLs of its objects still name them.
+    pub former_owners: Vec<UserId>,
 }
 
 /// A key of the ring that objects are encrypted with. `secrets.key` has sealed it.
@@ -288,6 +290,8 @@ pub struct BackendRow {
     pub keeps_garbage: bool,
     /// None: its node has no list of paths, and counts as one disk.
     pub disk: Option<ListedDisk>,
+    /// Whether repair has found that the disk does not keep data intact.
+    pub is_failing: bool,
 }
 
 impl BackendRow {

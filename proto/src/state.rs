@@ -291,6 +291,9 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
             backend::set_state(context, *backend, *state)
         }
         Operation::PutDisk(put) => backend::put_disk(context, put),
+        Operation::SetDiskFailing { backend, is_failing } => {
+            backend::set_failing(context, *backend, *is_failing)
+        }
         Operation::KeepGarbage { backend, kept } => backend::keep_garbage(context, *backend, *kept),
         Operation::MoveBackend { backend, node } => backend::move_to(context, *backend, *node),
         Operation::SetMaintenance { duration_ms } => {

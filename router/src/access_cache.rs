@@ -21,6 +21,7 @@ pub struct Rules {
     pub policy: Option<Policy>,
     /// None: the owner has full control, and nobody else has access.
     pub acl: Option<Acl>,
+    pub former_owners: Vec<UserId>,
     pub public_access: PublicAccessBlock,
     /// Whether the policy has public statements, which Block Public Access voids for all but the owner.
     pub restricts_policy: bool,

@@ -68,9 +68,50 @@ pub async fn of_new(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<NewOw
         ObjectOwnership::BucketOwnerPreferred if gives_all => bucket.owner,
         _ => call.identity.user.unwrap_or(bucket.owner),
     };
+    let owner = after_transfers(ctx, bucket, owner, None).await?.0;
+
     let acl = of_headers(ctx, &call.headers, owner, bucket.owner).await?;
     refuse_public(ctx, bucket, acl.as_ref()).await?;
+    refuse_former_owners(ctx, bucket, acl.as_ref()).await?;
     Ok(NewOwner { owner, acl })
+}
+
+/// The owner and the ACL of an object, with the bucket's owner in the place of its former owners.
+pub async fn after_transfers(
+    ctx: &Context,
+    bucket: &Bucket,
+    owner: UserId,
+    mut acl: Option<Acl>,
+) -> Result<(UserId, Option<Acl>), Error> {
+    let rules = rules::of(ctx, bucket).await?;
+    let successor = |user| if rules.former_owners.contains(&user) { bucket.owner } else { user };
+
+    for grant in acl.iter_mut().flat_map(|acl| &mut acl.grants) {
+        if let Grantee::User(user) = &mut grant.grantee {
+            *user = successor(*user);
+        }
+    }
+    Ok((successor(owner), acl))
+}
+
+/// Refuses an object ACL with a grant that would have no effect.
+pub async fn refuse_former_owners(
+    ctx: &Context,
+    bucket: &Bucket,
+    acl: Option<&Acl>,
+) -> Result<(), Error> {
+    let Some(acl) = acl else { return Ok(()) };
+    let rules = rules::of(ctx, bucket).await?;
+    let is_granted =
+        |user: &UserId| acl.grants.iter().any(|one| one.grantee == Grantee::User(*user));
+
+    if rules.former_owners.iter().any(is_granted) {
+        return Err(Error::with(
+            Code::InvalidArgument,
+            "Object ACLs cannot grant access to a former owner of the bucket. Use a bucket policy.",
+        ));
+    }
+    Ok(())
 }
 
 /// Refuses lists that would be ignored.

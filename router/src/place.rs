@@ -127,7 +127,7 @@ impl NodeLocation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Health {
     Well,
-    /// It failed a moment ago.
+    /// It failed a moment ago, or does not keep data intact.
     Suspect,
     /// There is little room left on it.
     Low,

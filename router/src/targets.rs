@@ -84,6 +84,8 @@ pub struct BackendSelector {
     away: RwLock<BTreeSet<BackendId>>,
     /// Disks whose copies repair replaces.
     down: RwLock<BTreeSet<BackendId>>,
+    /// Disks that do not keep data intact. They are used only if no other backend can be.
+    failing: RwLock<BTreeSet<BackendId>>,
     /// When backends that are away were last asked whether they are back, and whether one was.
     welcomed: AsyncMutex<Option<(Instant, bool)>>,
     /// Backends that take no writes, and why.
@@ -270,6 +272,14 @@ impl BackendSelector {
             tracing::warn!(%backend, "a disk is still unreachable; its copies are rebuilt on other disks");
         }
         *down = disks;
+    }
+
+    pub fn set_failing(&self, disks: BTreeSet<BackendId>) {
+        *self.failing.write() = disks;
+    }
+
+    pub fn is_failing(&self, backend: BackendId) -> bool {
+        self.failing.read().contains(&backend)
     }
 
     pub fn away(&self) -> BTreeSet<BackendId> {
@@ -496,6 +506,7 @@ impl BackendSelector {
             (true, true) => return Health::Away,
             (true, false) => return Health::Unwritable,
             (false, true) => return Health::Suspect,
+            (false, false) if self.is_failing(backend) => return Health::Suspect,
             (false, false) => {}
         }
         match space {

@@ -38,7 +38,7 @@ pub enum Command {
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// Return a draining backend to service.
+    /// Return a draining or failing backend to service.
     Activate {
         name: String,
         /// Validate the request without changing anything.

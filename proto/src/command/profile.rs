@@ -162,6 +162,7 @@ impl Operation {
             Self::SettleBackend { .. }     => row(1, Control, Harmless),
             Self::SetBackendState { .. }   => row(1, Control, Harmless),
             Self::KeepGarbage { .. }       => row(9, Control, Remembered),
+            Self::SetDiskFailing { .. }    => row(23, Control, Remembered),
             Self::MoveBackend { .. }       => row(10, Control, Harmless),
             Self::KeepForBackups { .. }    => row(10, Control, Harmless),
             Self::LetUnknownGo             => row(10, Control, Remembered),

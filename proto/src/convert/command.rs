@@ -90,6 +90,7 @@ choice!(
         SettleBackend { backend, generation },
         SetBackendState { backend, state },
         KeepGarbage { backend, kept },
+        SetDiskFailing { backend, is_failing },
         MoveBackend { backend, node },
         KeepForBackups { kept_ms },
         BeginGeneration { generation, survivor },

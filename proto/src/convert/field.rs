@@ -158,6 +158,23 @@ impl Field for Vec<ObjectKey> {
     }
 }
 
+impl Field for Vec<UserId> {
+    type Wire = Vec<u64>;
+
+    fn to_field(&self) -> Vec<u64> {
+        self.iter().map(|user| user.0).collect()
+    }
+
+    fn from_field(field: Vec<u64>, _name: &'static str) -> Result<Self, ConversionError> {
+        Ok(field.into_iter().map(UserId).collect())
+    }
+
+    #[cfg(test)]
+    fn values() -> BoxedStrategy<Self> {
+        vec(<UserId as Field>::values(), 0..5).boxed()
+    }
+}
+
 /// A limit, which has 64 bits on every machine.
 impl Field for usize {
     type Wire = u64;

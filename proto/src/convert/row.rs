@@ -35,7 +35,7 @@ record!(
 );
 record!(
     BucketExtras, "extras of a bucket",
-    { cors, tags, policy, public_access, acl, lifecycle, quota, events, archive, replication, encryption, website, switched_off, origin, custody, functions, sharing, import }
+    { cors, tags, policy, public_access, acl, lifecycle, quota, events, archive, replication, encryption, website, switched_off, origin, custody, functions, sharing, import, former_owners }
 );
 record!(
     ImportRecord, "import record", { source, enabled_rules, has_searched_drives, is_complete },
@@ -64,7 +64,7 @@ record!(
     }
 );
 record!(
-    BackendRow => wire::Backend, "backend row", { id, name, kind, generation, state, settled, node, keeps_garbage, disk }
+    BackendRow => wire::Backend, "backend row", { id, name, kind, generation, state, settled, node, keeps_garbage, disk, is_failing }
 );
 record!(ShardBackend, "backend row of a shard", { generation, state, live_blobs, live_bytes });
 record!(User, "user row", { id, name }, renamed { created: created_ms });

@@ -13,6 +13,9 @@ use crate::time::TimeMs;
 /// The keys of this user are site tokens. No remote can have the name, since it contains `+`.
 pub const INVITATION_USER: &str = "remote@+site-token";
 
+/// The description of a site token from below command level 23.
+pub const TOKEN_OF_UNKNOWN_CREATOR: &str = "site token";
+
 /// The local user without keys who owns a restored bucket while its real owner is in doubt.
 pub const REVIEW_USER: &str = "remote@+review";
 

@@ -51,6 +51,7 @@ pub(crate) fn put(
             settled: false,
             node,
             keeps_garbage: false,
+            is_failing: false,
             disk: None,
         },
     };
@@ -174,6 +175,13 @@ pub(crate) fn keep_garbage(context: &mut Context<'_>, id: BackendId, kept: bool)
     Ok(Response::Backend(row))
 }
 
+/// Only placement reads the flag, so shards need not know it.
+pub(crate) fn set_failing(context: &mut Context<'_>, id: BackendId, is_failing: bool) -> Outcome {
+    let row = BackendRow { is_failing, ..get(context, id)? };
+    rows::put(context.tables, key::backend(id), &row);
+    Ok(Response::Backend(row))
+}
+
 /// Records that every shard has applied `generation`. An older one changes nothing.
 pub(crate) fn settle(context: &mut Context<'_>, id: BackendId, generation: u64) -> Outcome {
     let mut row = get(context, id)?;
@@ -222,6 +230,7 @@ pub(crate) fn recover(
         settled: false,
         node,
         keeps_garbage: false,
+        is_failing: false,
         disk: None,
     };
     rows::put(context.tables, key::backend(id), &row);

@@ -3,6 +3,7 @@
 
 use crate::command::NewBucket;
 use crate::command::changes::BucketChange;
+use crate::command::level::EVALUATOR_LEVEL;
 use crate::id::{BucketId, UserId};
 use crate::name::BucketName;
 use crate::object::guards::Grantee;
@@ -232,7 +233,10 @@ pub(super) fn transfer(context: &mut Context<'_>, mut row: Bucket, owner: UserId
     let name = row.name.as_str();
     context.tables.delete(&key::bucket_by_owner(row.owner, name));
     context.tables.put(key::bucket_by_owner(owner, name), row.id.0.to_be_bytes().to_vec());
+
+    let former_owners = former_owners_after_transfer(context.tables, &row, owner);
     change_extras(context, row.id, |extras| {
+        extras.former_owners = former_owners;
         for grant in extras.acl.iter_mut().flat_map(|acl| &mut acl.grants) {
             if grant.grantee == Grantee::User(row.owner) {
                 grant.grantee = Grantee::User(owner);
@@ -243,6 +247,19 @@ pub(super) fn transfer(context: &mut Context<'_>, mut row: Bucket, owner: UserId
     row.owner = owner;
     row.rules.has_quota |= user_rules::of(context.tables, owner).quota != Quota::default();
     Ok(put_changed(context, row))
+}
+
+/// Omits deleted users, whose IDs are never used again, so the list is bounded by the number of users.
+fn former_owners_after_transfer(reader: &dyn Reader, row: &Bucket, owner: UserId) -> Vec<UserId> {
+    // Nodes of an older release store no such list, and all replicas must have the same rows.
+    if cluster_status::get(reader).kinds < EVALUATOR_LEVEL {
+        return Vec::new();
+    }
+
+    let mut users = extras(reader, row.id).former_owners;
+    users.push(row.owner);
+    users.retain(|user| *user != owner && reader.get(&key::user(*user)).is_some());
+    users
 }
 
 /// Changes what a bucket has besides its row. Shards need not know it.

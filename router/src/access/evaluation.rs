@@ -383,7 +383,14 @@ impl<'a> Evaluation<'a> {
             // Whoever may list the bucket learns that there is no such object.
             (Some(Needed::OfObject(_)), None) => of_bucket(Permission::Read),
             (Some(Needed::OfObject(needed)), Some(object)) => {
-                allows(object.attributes.guards.acl.as_ref(), object.owner, needed)
+                let acl = object.attributes.guards.acl.as_ref();
+
+                // A former owner's objects and grants have passed to the bucket's owner.
+                if user.is_some_and(|user| self.rules.former_owners.contains(&user)) {
+                    return !ignores_public
+                        && acl.is_some_and(|acl| acl::allows_all_signers(acl, needed));
+                }
+                allows(acl, object.owner, needed)
             }
         }
     }

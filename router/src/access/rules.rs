@@ -40,6 +40,7 @@ pub async fn of(ctx: &Context, bucket: &Bucket) -> Result<Arc<Rules>, Error> {
     let rules = Arc::new(Rules {
         policy,
         acl: extras.acl,
+        former_owners: extras.former_owners,
         public_access,
         restricts_policy: public_access.restrict_buckets && is_public,
         lifecycle: extras.lifecycle,

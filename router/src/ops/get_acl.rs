@@ -17,7 +17,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let (owner, stored) = match call.key.is_some() {
         true => {
             let version = access::object::named(ctx, &call, &bucket, Manifest::LeaveOut).await?;
-            (version.owner, version.into_version().attributes.guards.acl)
+            let version = version.into_version();
+            acl::after_transfers(ctx, &bucket, version.owner, version.attributes.guards.acl).await?
         }
         false => (bucket.owner, rules::extras(ctx, bucket.id).await?.acl),
     };

@@ -25,7 +25,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let mut is_plain_replica = false;
     if call.key.is_some() {
         let version = access::object::named(ctx, &call, &bucket, Manifest::LeaveOut).await?;
-        owner = version.owner;
+        owner = acl::after_transfers(ctx, &bucket, version.owner, None).await?.0;
         is_plain_replica = version.replication.status == ReplicationStatus::Replica
             && version.attributes.guards.acl.is_none();
     }
@@ -55,6 +55,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         bucket_policy::set_access(ctx, &call, set).await?;
         return Ok(reply::empty(StatusCode::OK));
     }
+
+    acl::refuse_former_owners(ctx, &bucket, list.as_ref()).await?;
     let version = query::version(call.query.get("versionId"))?;
     let command = ObjectCommand::of(&call, &bucket, call.object_key()?);
     commit::on_object(ctx, command, |target| {

@@ -1,5 +1,10 @@
 //! Access control lists, in buckets whose owners let them count.
 
+use vaultaire_proto::Operation;
+use vaultaire_proto::command::changes::BucketChange;
+use vaultaire_proto::command::level::EVALUATOR_LEVEL;
+use vaultaire_proto::settle::settle_bucket;
+
 use crate::test_support::access::statement;
 use crate::test_support::world::{TestRequest, World};
 
@@ -122,6 +127,41 @@ async fn ownership_gives_a_restricted_user_nothing() {
         world.get("/photos/public").by(keys).await.expect(200);
     }
     world.get("/photos/granted").by(&world.bob).await.expect(200);
+}
+
+#[tokio::test]
+async fn a_transfer_takes_objects_and_grants_from_the_former_owner() {
+    let world = world().await;
+    world.apply(Operation::RaiseKinds { kinds: EVALUATOR_LEVEL }).await;
+    world.put("/photos?acl").header("x-amz-acl", "public-read-write").await.expect(200);
+    world.put("/photos/own").body("x").await.expect(200);
+    let handed_over = world.put("/photos/handed-over").by(&world.bob).body("x");
+    handed_over.header("x-amz-acl", "bucket-owner-full-control").await.expect(200);
+
+    let ann = world.key_row(&world.ann).await.user;
+    let bob = world.key_row(&world.bob).await.user;
+    let bucket = world.photos().await.id;
+    let transfer = async |owner| {
+        world.apply(Operation::ChangeBucket { bucket, change: BucketChange::Owner(owner) }).await;
+        settle_bucket(&*world.catalog, world.photos().await).await.unwrap();
+    };
+    transfer(bob).await;
+
+    for uri in ["/photos/own", "/photos/handed-over"] {
+        world.get(uri).await.refused(403, "AccessDenied");
+
+        let acl = format!("{uri}?acl");
+        world.put(&acl).header("x-amz-acl", "public-read").await.refused(403, "AccessDenied");
+        let shown = world.get(&acl).by(&world.bob).await.expect(200);
+        assert!(shown.tags("ID").iter().all(|id| *id == bob.to_string()));
+
+        let grant = world.put(&acl).by(&world.bob).header("x-amz-grant-read", format!("id={ann}"));
+        grant.await.refused(400, "InvalidArgument");
+    }
+
+    transfer(ann).await;
+    world.get("/photos/own").await.expect(200);
+    world.get("/photos/handed-over").by(&world.bob).await.refused(403, "AccessDenied");
 }
 
 #[tokio::test]

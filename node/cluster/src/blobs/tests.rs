@@ -88,6 +88,7 @@ fn backend(id: BackendId, node: NodeId) -> BackendRow {
         state: BackendState::Active,
         settled: true,
         keeps_garbage: false,
+        is_failing: false,
         disk: None,
         node: Some(node),
     }

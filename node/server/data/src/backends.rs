@@ -101,7 +101,8 @@ pub async fn all(
             false => ctx.targets.condition(row.id),
         };
         let absence = ctx.absent.why(row.id).filter(|_| !row.state.is_gone());
-        let problem = absence.or(problem).unwrap_or_default();
+        let failing = health::advice_if_failing(row);
+        let problem = absence.or(failing).or(problem).unwrap_or_default();
         let hold = ctx.brake.hold(row.id, |shard| led.contains(&shard));
         let held_deletions = hold.map(|hold| hold_to_proto(ctx, hold));
         let released = ctx.brake.released_for(row.id);

@@ -13,6 +13,7 @@ mod survivors;
 use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::attribution;
 use vaultaire_cluster::catalog::commands::{Proposer, request_id};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
@@ -95,6 +96,13 @@ async fn change(
     let row = match request.validate_only {
         true => row,
         false => {
+            // First, or repair would drain the disk again.
+            if to == BackendState::Active && row.is_failing {
+                let trust = Operation::SetDiskFailing { backend: row.id, is_failing: false };
+                let step = attribution::for_step("TrustDisk", &request.name);
+                attribution::scope(step, ctx.control.propose("a disk", trust)).await.0?;
+            }
+
             let id = request_id("ChangeBackend", &request.name, &request.request_id);
             let row = set_state(&ctx.proposer, row.id, to, Some(id)).await?;
             rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;

@@ -14,6 +14,8 @@ pub mod rebalance;
 pub mod copy_policies;
 mod damaged;
 mod damaged_packs;
+mod failing_disks;
+mod replacement;
 pub mod damage_records;
 pub mod lost_copies;
 mod lost_garbage;
@@ -154,10 +156,14 @@ impl Repairer {
             }
         }
 
-        if (context.leads)(GroupId::CONTROL)
-            && let Err(error) = remove_lost_backends(context).await
-        {
+        if !(context.leads)(GroupId::CONTROL) {
+            return;
+        }
+        if let Err(error) = remove_lost_backends(context).await {
             tracing::warn!(%error, "lost backends could not be processed; will retry");
+        }
+        if let Err(error) = failing_disks::drain(context).await {
+            tracing::warn!(%error, "a failing disk could not be drained; will retry");
         }
     }
 
@@ -292,6 +298,14 @@ impl BackendConditions {
         }
         conditions
     }
+}
+
+/// Yields no further item after this time.
+fn for_at_most<T>(limit: Duration, items: Vec<T>) -> impl Iterator<Item = T> {
+    let until = Instant::now() + limit;
+    let mut items = items.into_iter();
+
+    std::iter::from_fn(move || items.next().filter(|_| Instant::now() < until))
 }
 
 /// A round over large blobs takes minutes, and a rebuild must not wait for it.

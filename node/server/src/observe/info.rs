@@ -147,14 +147,21 @@ async fn check_metadata(
     };
     let backends = queries::backends(catalog, Consistency::Stale).await?;
 
+    let mut has_copies_on_failing_disk = false;
+    for row in backends.iter().filter(|row| row.is_failing && !row.state.is_gone()) {
+        has_copies_on_failing_disk |=
+            queries::live_data_of(catalog, Consistency::Stale, row.id).await?.0 > 0;
+    }
+
     let evidence = Evidence {
         blobs,
         shards: catalog.cluster().shards.into(),
         new_objects: targets.redundancy_of_new_objects(registry, weakest),
         metadata: metadata_redundancy(ctx, nodes).await?,
-        has_doubtful_backend: backends.iter().any(|row| {
-            (has_failed(row) || row.state.is_gone()) && counted_backends.contains(&row.id.0)
-        }),
+        has_doubtful_backend: has_copies_on_failing_disk
+            || backends.iter().any(|row| {
+                (has_failed(row) || row.state.is_gone()) && counted_backends.contains(&row.id.0)
+            }),
         is_unreconciled: queries::cluster_status(catalog, Consistency::Stale)
             .await?
             .unknown_since

@@ -216,6 +216,7 @@ fn backend() -> BackendRow {
         state: BackendState::Removed,
         settled: true,
         keeps_garbage: false,
+        is_failing: false,
         disk: None,
     }
 }
@@ -255,6 +256,7 @@ fn control_rows(golden: &mut Golden) {
     golden.check("bucket.with_copies", &Bucket { copies, ..bucket() });
     golden.check("bucket.with_policy", &Bucket { has_policy: true, ..bucket() });
     let extras = BucketExtras {
+        former_owners: Vec::new(),
         functions: Vec::new(),
         sharing: ShareSettings::default(),
         import: None,
@@ -275,6 +277,8 @@ fn control_rows(golden: &mut Golden) {
         custody: Default::default(),
     };
     golden.check("bucket_extras", &extras);
+    let transferred = BucketExtras { former_owners: vec![USER], ..BucketExtras::default() };
+    golden.check("bucket_extras.transferred", &transferred);
     golden.check("bucket_extras.with_acl", &BucketExtras { acl: Some(acl()), ..extras.clone() });
     let lifecycle = vec![lifecycle_rule()];
     golden.check("bucket_extras.with_lifecycle", &BucketExtras { lifecycle, ..extras.clone() });
@@ -312,6 +316,7 @@ fn control_rows(golden: &mut Golden) {
     golden.check("node.of_cluster", &NodeRow { address, role, phase, ..node() });
     let (zone, region) = ("a".to_owned(), "eu-north-1".to_owned());
     golden.check("node.of_zone", &NodeRow { zone, region, ..node() });
+    golden.check("backend.failing", &BackendRow { is_failing: true, ..backend() });
     golden.check("backend.keeping", &BackendRow { keeps_garbage: true, ..backend() });
     super::tiers::check_disks(golden, backend());
     golden.check("backend.of_node", &BackendRow { node: Some(NODE), ..backend() });

@@ -50,6 +50,10 @@ fn check_placement(golden: &mut Golden) {
         ("set_placement.packed", set(NewCopies::Packed { bucket: BUCKET, pack: blob.clone() })),
         ("set_placement.found", set(NewCopies::Found { tiers: Vec::new() })),
         ("note_damage", Operation::NoteDamage { copies: vec![location()], is_damaged: true }),
+        (
+            "set_disk_failing",
+            Operation::SetDiskFailing { backend: location().backend, is_failing: true },
+        ),
         ("release_retained", Operation::ReleaseRetained { until: NOW }),
         ("track_retention", Operation::TrackRetention),
         (

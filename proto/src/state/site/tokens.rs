@@ -7,7 +7,7 @@ use crate::command::identity::IdentityChange;
 use crate::command::level::EVALUATOR_LEVEL;
 use crate::row::AccessKey;
 use crate::row::audit::Attribution;
-use crate::site::membership::INVITATION_USER;
+use crate::site::membership::{INVITATION_USER, TOKEN_OF_UNKNOWN_CREATOR};
 use crate::state::context::Context;
 use crate::state::{access_key, cluster_status, key, rows, user, user_rules};
 
@@ -47,7 +47,8 @@ pub(crate) fn revoke_those_of(context: &mut Context<'_>, creator: &str) {
     let Some(holder) = user::by_name(context.tables, INVITATION_USER) else { return };
 
     for row in access_key::of_user(context.tables, holder.id) {
-        if row.description == description(creator) {
+        // This user may have created a token whose creator is unknown.
+        if row.description == description(creator) || row.description == TOKEN_OF_UNKNOWN_CREATOR {
             revoke(context, &row.access_key);
         }
     }

@@ -30,16 +30,36 @@ pub async fn inspect(
     blob: &Blob,
     copy: Location,
 ) -> CopyCondition {
+    let status = read_whole(context, throttle, blob, copy).await;
+    interpret(&context.registry, blob, copy, status).await
+}
+
+/// The first half of [`inspect`].
+pub async fn read_whole(
+    context: &DataContext,
+    throttle: &Throttle,
+    blob: &Blob,
+    copy: Location,
+) -> CopyStatus {
     let recorded = RecordedBlob { size_bytes: blob.size_bytes, crc64nvme: blob.crc64nvme };
     throttle.take(blob.size_bytes).await;
 
     let key = copy.key.backend_key(context.proposer.catalog().cluster().cluster);
     let backends = (&*context.registry, &UnresponsiveBackends::default());
-    let status = check_copy(backends, copy.backend, &key, recorded, true).await;
+    check_copy(backends, copy.backend, &key, recorded, true).await
+}
+
+/// The second half of [`inspect`].
+pub async fn interpret(
+    registry: &Registry,
+    blob: &Blob,
+    copy: Location,
+    status: CopyStatus,
+) -> CopyCondition {
     if status == (CopyStatus::Intact { checked_bytes: 0 }) && blob.size_bytes > 0 {
         return CopyCondition::Archived;
     }
-    judge(&context.registry, copy, status).await
+    judge(registry, copy, status).await
 }
 
 /// Whether a provider charges for reading this copy.

@@ -9,7 +9,7 @@ use vaultaire_cluster::blobs::client::name_with_node;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::row::{ClusterStatus, CopyPolicy, NodePhase};
+use vaultaire_proto::row::{BackendRow, BackendState, ClusterStatus, CopyPolicy, NodePhase};
 use vaultaire_proto::{Catalog, Consistency, NodeId};
 use vaultaire_router::targets::BackendSelector;
 use vaultaire_runtime::grpc::labels::full_backend;
@@ -86,7 +86,32 @@ pub async fn of_cluster(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
         );
         problems.push(Problem::new(Code::DiskWithoutNode, &name, message));
     }
+
+    problems.extend(rows.iter().filter_map(|row| {
+        let name = full_backend(row);
+        let message = format!("disk {name}: {}", advice_if_failing(row)?);
+        Some(Problem::new(Code::DiskFailing, &name, message))
+    }));
     Ok(problems)
+}
+
+pub fn advice_if_failing(row: &BackendRow) -> Option<String> {
+    let name = full_backend(row);
+    let next_step = match row.state {
+        _ if !row.is_failing => return None,
+        BackendState::Lost | BackendState::Removed => return None,
+        BackendState::Active => {
+            "Add a disk to its tier; it is drained as soon as other disks can take its copies"
+                .to_owned()
+        }
+        BackendState::Draining => format!(
+            "Its copies move to other disks; once it is empty, run `vaultaire backend remove {name}` and replace it"
+        ),
+    };
+
+    Some(format!(
+        "it does not keep data intact. {next_step}. If you have fixed the cause, run `vaultaire backend activate {name}`"
+    ))
 }
 
 /// Clouds with data that no node can use. `usable` has the backends that the responding nodes have open.

@@ -113,6 +113,8 @@ impl BackendSync {
         let is_written = |candidate: &Candidate| candidate.takes == Accepts::NewObjects;
         let has_no_target = !candidates.iter().any(is_written);
         self.targets.replace(candidates);
+        self.targets
+            .set_failing(rows.iter().filter(|row| row.is_failing).map(|row| row.id).collect());
         self.targets.name_pools(pools.names);
         self.targets.refuse(has_no_target.then(|| self.write_to.advice(&rows)));
         Ok(())

@@ -89,6 +89,7 @@ mod tests {
             state: BackendState::Active,
             settled: true,
             keeps_garbage: false,
+            is_failing: false,
             disk: None,
             node: (*node > 0).then_some(NodeId(*node)),
         };

@@ -239,6 +239,10 @@ pub async fn commit(
 }
 
 impl PreparedRepair {
+    pub fn new_copy(&self) -> Option<Location> {
+        self.change.moved.new_copies().next()
+    }
+
     async fn report(&self, context: &DataContext) {
         let moved = &self.change.moved;
         let Some(new) = moved.new_copies().next() else {

@@ -107,6 +107,7 @@ impl DamageReview {
         let DataContext { proposer, targets, registry, .. } = repair.context;
         let blobs = repair.reader().blobs_of(copies.clone()).await?;
 
+        let down = targets.down();
         let mut counts = RepairCounts::default();
         let mut released = Vec::new();
         for (copy, blob) in copies.into_iter().zip(blobs) {
@@ -138,7 +139,15 @@ impl DamageReview {
             // A blob that cannot be read counts once, at its first damaged copy.
             let blobs = u64::from(damaged.first() == Some(&copy));
             let has_other_copy = !others.is_empty();
-            if others.iter().any(|other| targets.is_reachable(registry, other.backend)) {
+            let is_readable =
+                others.iter().any(|other| targets.is_reachable(registry, other.backend));
+
+            // The scan counts such a blob, until the rebuild has added a copy in this one's place.
+            if is_readable && down.contains(&copy.backend) {
+                continue;
+            }
+
+            if is_readable {
                 counts.damaged_copies += 1;
             } else if has_other_copy {
                 counts.unavailable += blobs;

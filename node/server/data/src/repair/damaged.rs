@@ -1,7 +1,6 @@
 //! Replaces damaged copies. Reads, `vaultaire verify` and the scrub report them, on whichever node they
-//! run. Each report is checked against the rows and the bytes first. The new copy takes the place of
-//! the damaged one on the same backend, after a good one was read: where every node has a copy already,
-//! there is no other place for it. Without a good copy, the bytes come from the intact blocks of all copies,
+//! run. Each report is checked against the rows and the bytes first, and `replacement` then writes
+//! a new copy. Without a good copy, the bytes come from the intact blocks of all copies,
 //! from another region or from the source of a move. Otherwise all copies stay, and the damage is recorded.
 
 use std::collections::BTreeMap;
@@ -11,28 +10,30 @@ use futures::{StreamExt, stream};
 use tokio::time::Instant;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::object::{Blob, Location};
+use vaultaire_proto::object::Location;
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{BlobState, CopyPolicy};
-use vaultaire_proto::{BackendId, Consistency};
 use vaultaire_router::custody::Custodian;
-use vaultaire_router::place::plan::{BackendStates, Change, Desired, Step};
+use vaultaire_router::place::plan::BackendStates;
 use vaultaire_runtime::health::code::Code;
 use vaultaire_runtime::health::{CLUSTER, Problem};
 use vaultaire_storage::backoff::Backoff;
 
 use crate::backends::blob_check::UnresponsiveBackends;
-use crate::backends::condition::{CopyCondition, inspect, is_in_cloud, is_on_disk, judge};
+use crate::backends::condition::{
+    CopyCondition, interpret, is_in_cloud, is_on_disk, judge, read_whole,
+};
 use crate::data::DataContext;
-use crate::repair::batch::Policies;
-use crate::repair::blob_repair::{self, BlobRepair, Preparation, RepairOutcome};
+use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
 use crate::repair::damaged_packs::PackChecks;
+use crate::repair::failing_disks::{DiskError, DiskErrors};
 use crate::repair::fetch::Fetcher;
 use crate::repair::move_sources::{MoveSources, sources_of};
 use crate::repair::retained::checks;
 use crate::repair::suspects::note_condition;
-use crate::repair::{COPIES_IN_FLIGHT, PAGE, damage_records, originals};
+use crate::repair::{COPIES_IN_FLIGHT, PAGE, damage_records, for_at_most, originals};
 
 /// How long a copy waits that could not be replaced, as when the others do not answer.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
@@ -49,9 +50,8 @@ const UNREADABLE_MIN: u32 = 3;
 /// The most copies that wait for another attempt. Later reports bring back the others.
 const POSTPONED_MAX: usize = 10_000;
 
-/// So many damaged copies on one backend in an hour are rather a fault of the whole backend.
-const SUSPICIOUS_COUNT: u64 = 100;
-const SUSPICIOUS_WITHIN: Duration = Duration::from_secs(3600);
+/// A step begins no further attempt after this time, since each read of a failing disk may time out.
+const STEP_MAX: Duration = Duration::from_secs(10);
 
 /// The reported copies that still have to be looked at.
 #[derive(Debug, Default)]
@@ -65,8 +65,7 @@ pub struct DamagedCopyQueue {
     ignored: BTreeMap<Location, Instant>,
     packs: PackChecks,
     pub move_sources: MoveSources,
-    /// How many copies of a backend were replaced, and since when they are counted.
-    replaced: BTreeMap<BackendId, (Instant, u64)>,
+    errors: DiskErrors,
 }
 
 impl DamagedCopyQueue {
@@ -89,8 +88,9 @@ impl DamagedCopyQueue {
             self.waiting.iter().take(PAGE).map(|(copy, attempts)| (*copy, *attempts)).collect();
         let custodian = &self.custodian.clone();
         let sources = &self.move_sources;
+        let errors = &self.errors;
         let replaced = page.into_iter().map(|(copy, attempts)| async move {
-            let outcome = replace(context, throttle, (fetcher, sources), copy, attempts).await;
+            let outcome = replace(context, throttle, (fetcher, sources), errors, copy, attempts).await;
             if matches!(outcome, Ok(RepairOutcome::Unreadable | RepairOutcome::Failed))
                 && let Some(custodian) = custodian
                 && let Err(error) = originals::revert(context, custodian, copy).await
@@ -106,8 +106,8 @@ impl DamagedCopyQueue {
             (copy, attempts, outcome)
         });
         let runs: Vec<_> = replaced.collect();
-        let outcomes: Vec<_> =
-            stream::iter(runs).buffer_unordered(COPIES_IN_FLIGHT).collect().await;
+        let in_time = stream::iter(for_at_most(STEP_MAX, runs));
+        let outcomes: Vec<_> = in_time.buffer_unordered(COPIES_IN_FLIGHT).collect().await;
 
         let replaced =
             outcomes.iter().filter(|(.., outcome)| *outcome == RepairOutcome::Moved).count();
@@ -121,7 +121,7 @@ impl DamagedCopyQueue {
 
             match outcome {
                 RepairOutcome::Moved => {
-                    self.count(context, copy.backend);
+                    context.metrics.copy_replaced();
                     self.packs.note_replaced(context, copy);
                 }
                 // Usually another copy of the blob was replaced at the same time.
@@ -178,6 +178,7 @@ impl DamagedCopyQueue {
     /// Other copies whose first attempt has failed are reported by `damage_records`, or by their backends.
     fn publish(&self, context: &DataContext) {
         let unattempted = self.waiting.values().filter(|attempts| **attempts == 0).count();
+        let unattempted = unattempted + self.packs.unchecked();
         if unattempted == 0 {
             context.targets.damaged.set_attempted();
         }
@@ -185,20 +186,6 @@ impl DamagedCopyQueue {
         let things = "copies were reported as corrupt, missing or unreadable";
         let problem = Problem::counted(Code::CopiesInRepair, CLUSTER, unattempted as u64, things);
         context.metrics.health.set("damaged-copies", problem);
-    }
-
-    fn count(&mut self, context: &DataContext, backend: BackendId) {
-        context.metrics.copy_replaced();
-        let now = Instant::now();
-        let (since, count) = self.replaced.entry(backend).or_insert((now, 0));
-        if now.duration_since(*since) > SUSPICIOUS_WITHIN {
-            (*since, *count) = (now, 0);
-        }
-        *count = count.saturating_add(1);
-        if *count == SUSPICIOUS_COUNT {
-            tracing::error!(%backend, copies = *count,
-                "many copies on this backend were corrupt or missing within an hour, and were replaced: check the disk, and drain it if it fails");
-        }
     }
 }
 
@@ -236,6 +223,7 @@ async fn replace(
     context: &DataContext,
     throttle: &Throttle,
     (fetcher, sources): (Option<&Fetcher>, &MoveSources),
+    errors: &DiskErrors,
     copy: Location,
     attempts: u32,
 ) -> Result<RepairOutcome, Error> {
@@ -252,7 +240,17 @@ async fn replace(
         Box::pin(record_if_retained(context, throttle, copy, attempts)).await?;
         return Ok(RepairOutcome::NothingToDo);
     };
-    let condition = inspect(context, throttle, &blob, copy).await;
+
+    // The drain replaces the copy from another one, and reading it would only wait for the disk.
+    let is_given_up =
+        context.targets.is_failing(copy.backend) && states.leaving.contains(&copy.backend);
+    if is_given_up && states.remaining(&blob).len() > 1 {
+        return Ok(RepairOutcome::NothingToDo);
+    }
+
+    let status = read_whole(context, throttle, &blob, copy).await;
+    let error = DiskError::of(&status);
+    let condition = interpret(&context.registry, &blob, copy, status).await;
     if matches!(condition, CopyCondition::Unreadable(_))
         && attempts < UNREADABLE_MIN
         && is_on_disk(&context.registry, copy)
@@ -290,6 +288,9 @@ async fn replace(
     let Some(BlobState::Live(owner)) = row.map(|row| row.state) else {
         return Ok(RepairOutcome::NothingToDo);
     };
+    if let Some(error) = error {
+        errors.count(context, copy, blob.size_bytes, error).await?;
+    }
     let repair = BlobRepair { context, throttle, fetcher, shard, copy, owner, states: &states };
 
     let is_settled = |outcome: &Result<_, _>| {
@@ -344,53 +345,4 @@ async fn record_if_retained(
     };
     tracing::warn!(?copy, why, "a copy of data that backups retain is corrupt or missing");
     damage_records::set(proposer, copy, true).await
-}
-
-impl BlobRepair<'_> {
-    /// Puts a new copy in the place of this damaged one, or elsewhere if its backend takes none.
-    async fn replace(&self, blob: &Blob) -> Result<RepairOutcome, Error> {
-        let backend = self.copy.backend;
-
-        // The scan replaces it from another copy, if one is intact.
-        if self.states.leaving.contains(&backend) {
-            return Ok(RepairOutcome::Failed);
-        }
-
-        let in_place = self.replace_on(blob, backend).await;
-        if matches!(in_place, Err(Error::Storage(_)))
-            && let Some(other) = self.other_backend(blob).await?
-        {
-            return self.replace_on(blob, other).await;
-        }
-        in_place
-    }
-
-    async fn replace_on(&self, blob: &Blob, to: BackendId) -> Result<RepairOutcome, Error> {
-        let mut sources = self.states.remaining(blob);
-        sources.retain(|other| *other != self.copy);
-
-        match self.prepare(blob, sources, &Change::new(Some(to), Some(self.copy))).await? {
-            Preparation::Ready(repair) => {
-                blob_repair::commit(self.context, self.shard, vec![repair]).await
-            }
-            Preparation::Ended(outcome) => Ok(outcome),
-        }
-    }
-
-    /// Where the copy would go if its backend were lost. `None` for a blob's only copy, which determines the tier.
-    async fn other_backend(&self, blob: &Blob) -> Result<Option<BackendId>, Error> {
-        let DataContext { targets, registry, .. } = self.context;
-        let copies = Policies::default().of(self.context, self.owner.bucket()).await?;
-
-        let mut states = self.states.clone();
-        states.gone.insert(self.copy.backend);
-        let step = targets.plan(registry, blob, &states, Desired { copies, ..Desired::default() });
-
-        Ok(match step {
-            Step::Change(change) if !states.remaining(blob).is_empty() => {
-                change.add.into_iter().find(|to| *to != self.copy.backend)
-            }
-            Step::Change(_) | Step::Rebalance(_) | Step::Keep | Step::Wait(_) => None,
-        })
-    }
 }

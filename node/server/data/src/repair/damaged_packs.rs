@@ -15,7 +15,7 @@ use vaultaire_proto::row::{BlobRow, BlobState};
 use vaultaire_proto::{BlobKey, Catalog, Consistency};
 use vaultaire_storage::backends::disk::pack;
 
-use crate::backends::blob_check::UnresponsiveBackends;
+use crate::backends::blob_check::{CopyStatus, UnresponsiveBackends};
 use crate::backends::condition::is_on_disk;
 use crate::data::DataContext;
 use crate::repair::PAGE;
@@ -43,6 +43,10 @@ impl PackChecks {
         }
     }
 
+    pub fn unchecked(&self) -> usize {
+        self.unchecked.len()
+    }
+
     /// Checks some packs, and returns their damaged members. Known members are not read again.
     pub async fn step(
         &mut self,
@@ -50,7 +54,19 @@ impl PackChecks {
         throttle: &Throttle,
         is_known: impl Fn(&Location) -> bool,
     ) -> Vec<Location> {
-        let due: Vec<Location> = self.unchecked.values().take(PACKS_PER_STEP).copied().collect();
+        let DataContext { targets, registry, .. } = context;
+
+        // The rebuild or the drain replaces all copies of such a disk.
+        let down = targets.down();
+        self.unchecked.retain(|pack, _| {
+            is_on_disk(registry, *pack)
+                && !down.contains(&pack.backend)
+                && !targets.is_failing(pack.backend)
+        });
+
+        let reachable =
+            self.unchecked.values().filter(|copy| targets.is_reachable(registry, copy.backend));
+        let due = Vec::from_iter(reachable.take(PACKS_PER_STEP).copied());
         let unresponsive = UnresponsiveBackends::default();
         let mut damaged = Vec::new();
 
@@ -91,15 +107,19 @@ async fn damaged_members(
 
         throttle.take(row.size_bytes).await;
         let backends = (&*context.registry, unresponsive);
-        if checks::check(backends, cluster, member, &row, true).await.suggests_damage() {
-            damaged.push(member);
+        match checks::check(backends, cluster, member, &row, true).await {
+            CopyStatus::NoAnswer { why } | CopyStatus::NotAsked { why } => {
+                return Err(Error::Found(why));
+            }
+            status if status.suggests_damage() => damaged.push(member),
+            _ => {}
         }
     }
     Ok(damaged)
 }
 
 /// Equal for all members of one pack.
-fn pack_of(copy: Location) -> Location {
+pub fn pack_of(copy: Location) -> Location {
     match copy.key.form {
         BlobForm::Single => with_number(copy, pack::counts(copy.key.seq).start),
         BlobForm::Pack | BlobForm::Member(_) => copy.stored(),

@@ -30,6 +30,7 @@ use vaultaire_storage::backend::Backend;
 use crate::backends::blob_check::UnresponsiveBackends;
 use crate::backends::failures::WorkerFailures;
 use crate::data::DataContext;
+use crate::repair::for_at_most;
 use crate::repair::retained::checks;
 use crate::repair::scrub::passes::{Pass, PassFile};
 
@@ -37,6 +38,9 @@ pub const PAUSE: Duration = Duration::from_secs(1);
 
 /// Copies per step, so that no disk waits long for another one.
 const PAGE: usize = 256;
+
+/// A page ends early after this time, because the other disks wait for it.
+const PAGE_TIME_MAX: Duration = Duration::from_secs(10);
 
 const COPIES_IN_FLIGHT: usize = 2;
 
@@ -84,10 +88,11 @@ impl Scrubber {
         }
         let leads_control = (context.leads)(GroupId::CONTROL);
 
-        // The other disks must not wait for an unreachable one, which health reports already.
+        // The other disks must not wait for an unreachable or failing one, which health reports already.
         let is_ours = |backend: &Arc<dyn Backend>| match backend.kind().is_of_node() {
             true => {
                 !backend.is_relayed()
+                    && !context.targets.is_failing(backend.id())
                     && context.targets.is_reachable(&context.registry, backend.id())
             }
             false => leads_control,
@@ -229,7 +234,10 @@ async fn read_page(
         matches!(row.state, BlobState::Live(_))
             || retention.is_some_and(|retention| retention.covers(*copy, row))
     });
+    let needed = Vec::from_iter(needed);
+    let locations = Vec::from_iter(needed.iter().map(|(location, _)| *location));
     let checks: Vec<_> = needed
+        .into_iter()
         .map(|(location, row)| {
             let backends = (&*context.registry, &unresponsive);
             async move {
@@ -239,14 +247,22 @@ async fn read_page(
             }
         })
         .collect();
+
+    let in_time = stream::iter(for_at_most(PAGE_TIME_MAX, checks));
+
     let mut page = ScrubbedPage { after, copies: 0, bytes: 0, damaged: 0 };
-    let mut checks = stream::iter(checks).buffer_unordered(COPIES_IN_FLIGHT);
+    let mut checks = in_time.buffer_unordered(COPIES_IN_FLIGHT);
     while let Some((location, size_bytes, status)) = checks.next().await {
         page.copies = page.copies.saturating_add(1);
         page.bytes = page.bytes.saturating_add(size_bytes);
         if status.suggests_damage() && context.targets.damaged.report(location) {
             page.damaged = page.damaged.saturating_add(1);
         }
+    }
+
+    let checked = page.copies as usize;
+    if checked < locations.len() {
+        page.after = Some(locations[..checked].last().copied().unwrap_or(position.1));
     }
     Ok(page)
 }

@@ -6,11 +6,14 @@ use vaultaire_cluster::data_dir::secrets::Credentials;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::identity::IdentityChange;
+use vaultaire_proto::command::level::EVALUATOR_LEVEL;
 use vaultaire_proto::command::level::SITES_LEVEL;
 use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::identity::KeyLimits;
 use vaultaire_proto::site::change::SiteChange;
-use vaultaire_proto::site::membership::{INVITATION_USER, KEY_PREFIX, SiteMember};
+use vaultaire_proto::site::membership::{
+    INVITATION_USER, KEY_PREFIX, SiteMember, TOKEN_OF_UNKNOWN_CREATOR,
+};
 use vaultaire_proto::{BucketName, Operation, UserId};
 use vaultaire_runtime::grpc::details;
 use vaultaire_runtime::grpc::handler::Effect;
@@ -48,13 +51,18 @@ async fn create(
         attribution::scope(step, prepare(ctx, address, request.excluded_buckets)).await;
     let (own, user) = prepared?;
 
+    // If a user has made this call, `apply` names that user instead.
+    let records_creator = ctx.proposer.catalog().supports(EVALUATOR_LEVEL);
+    let description =
+        if records_creator { "site token of the admin token" } else { TOKEN_OF_UNKNOWN_CREATOR };
+
     let expires = ctx.proposer.clock().now().plus_ms(request.lifetime_ms);
     let key = AccessKey {
         access_key: credentials.access_key.clone(),
         user,
         sealed_secret: ctx.sealer.seal(&credentials.access_key, &credentials.secret_key),
         limits: KeyLimits { expires: Some(expires), policy: String::new() },
-        description: "site token".to_owned(),
+        description: description.to_owned(),
         ..AccessKey::default()
     };
     ctx.control.propose("site token", IdentityChange::CreateKey { key }.into()).await?;

@@ -165,6 +165,7 @@ mod tests {
             state,
             settled: true,
             keeps_garbage: false,
+            is_failing: false,
             disk: None,
             node: node.map(NodeId),
         }

@@ -39,10 +39,10 @@ pub fn problems(nodes: &[NodeInfo], mut problems: Vec<Problem>) -> Vec<Problem> 
 fn explains(cause: &Problem, effect: &Problem) -> bool {
     use Code::{
         BackendFailed, BackendFull, BackupOld, BackupsFailing, CheckFailed, ClockWrong,
-        CopiesDamaged, CopiesInRepair, CopiesMissing, CopiesUnreachable, DiskWithoutNode,
-        LogMirrorMissing, NoQuorum, NodeNotReady, NodeUnreachable, ObjectsUnavailable,
-        ObjectsUnreadable, RepairFailing, ReplicationBlocked, ReplicationLags, TimeUnconfirmed,
-        WatermarkBlocked, WritesRefused,
+        CopiesDamaged, CopiesInRepair, CopiesMissing, CopiesUnreachable, DiskFailing,
+        DiskWithoutNode, LogMirrorMissing, NoQuorum, NodeNotReady, NodeUnreachable,
+        ObjectsUnavailable, ObjectsUnreadable, RepairFailing, ReplicationBlocked, ReplicationLags,
+        TimeUnconfirmed, WatermarkBlocked, WritesRefused,
     };
 
     match (cause.code, effect.code) {
@@ -51,10 +51,11 @@ fn explains(cause: &Problem, effect: &Problem) -> bool {
             NodeUnreachable | NodeNotReady | ObjectsUnavailable | WritesRefused | CheckFailed,
         )
         | (
-            NodeUnreachable | BackendFailed | BackendFull,
+            NodeUnreachable | BackendFailed | BackendFull | DiskFailing,
             CopiesMissing | CopiesUnreachable | CopiesInRepair | RepairFailing,
         )
         | (DiskWithoutNode, CopiesUnreachable)
+        | (DiskFailing, CopiesDamaged)
         | (ObjectsUnreadable, RepairFailing)
         | (ObjectsUnreadable | CopiesDamaged, CopiesInRepair)
         | (BackendFailed | BackendFull, LogMirrorMissing)
@@ -66,6 +67,7 @@ fn explains(cause: &Problem, effect: &Problem) -> bool {
 
         (BackendFailed | BackendFull, BackupsFailing | BackupOld)
         | (BackupsFailing, BackupOld)
+        | (DiskFailing, BackendFailed)
         | (NodeNotReady, ClockWrong)
         | (ClockWrong, TimeUnconfirmed)
         | (ReplicationBlocked, ReplicationLags) => cause.subject == effect.subject,

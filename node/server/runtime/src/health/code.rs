@@ -63,6 +63,8 @@ codes! {
         "Bring back failed disks or nodes, add others, or free space. `vaultaire info` shows what uses the space.";
     BackendFailed = "backend_failed", Error,
         "Repair the backend. If a disk is permanently lost, run `vaultaire backend remove NAME --lost`.";
+    DiskFailing = "disk_failing", Error,
+        "Replace the disk, as `vaultaire info` describes. If you have fixed the cause, run `vaultaire backend activate NAME`.";
     BackendFull = "backend_full", Error,
         "Add a disk to its tier, or free space. `vaultaire info` shows what uses the space.";
     DiskWithoutNode = "disk_without_node", Warning,

@@ -10,7 +10,7 @@ use crate::row::AccessKey;
 use crate::row::audit::Attribution;
 use crate::site::change::{SiteChange, SiteQuery};
 use crate::site::field;
-use crate::site::membership::{INVITATION_USER, SiteMember};
+use crate::site::membership::{INVITATION_USER, SiteMember, TOKEN_OF_UNKNOWN_CREATOR};
 use crate::state::user_rules;
 use crate::time::TimeMs;
 
@@ -42,6 +42,7 @@ fn a_token_ends_at_all_sites_when_any_site_disables_or_deletes_its_creator() {
         // The other site has not received the token when it revokes the user's access.
         create_token(&mut sites[0], "olga", "REVOKED");
         create_token(&mut sites[0], "omar", "KEPT");
+        create_token(&mut sites[at], "unknown", "EARLIER");
 
         let user = sites[at].user("olga").unwrap();
         sites[at].accepts(match is_deleted {
@@ -51,6 +52,7 @@ fn a_token_ends_at_all_sites_when_any_site_disables_or_deletes_its_creator() {
         exchange(&mut sites);
 
         assert!(sites.iter().all(|site| !site.can_sign("REVOKED") && site.can_sign("KEPT")));
+        assert!(sites.iter().all(|site| !site.can_sign("EARLIER")));
     }
 }
 
@@ -59,6 +61,7 @@ fn create_token(site: &mut Site, creator: &str, access_key: &str) {
         access_key: access_key.into(),
         user: site.user(INVITATION_USER).unwrap(),
         sealed_secret: vec![1],
+        description: TOKEN_OF_UNKNOWN_CREATOR.into(),
         ..AccessKey::default()
     };
     let attribution = Attribution { user: site.user(creator), ..Attribution::default() };

@@ -23,6 +23,7 @@ fn row(id: u32, name: &str, path: &str) -> BackendRow {
         settled: true,
         node: Some(NODE),
         keeps_garbage: false,
+        is_failing: false,
         disk: Some(ListedDisk { tier: "hot".to_owned(), path: path.to_owned(), device: id }),
     }
 }
