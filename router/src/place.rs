@@ -139,6 +139,8 @@ pub enum Health {
     Away,
     /// It is not open on this node.
     Absent,
+    /// It can be read, but repair replaces its copies. Only plans for existing blobs see this.
+    Failing,
     /// It has been unreachable for so long that repair replaces its copies.
     Down,
 }
@@ -152,7 +154,7 @@ impl Health {
     fn serves(self) -> bool {
         match self {
             Self::Well | Self::Low | Self::Full | Self::Unwritable => true,
-            Self::Suspect | Self::Away | Self::Absent | Self::Down => false,
+            Self::Suspect | Self::Away | Self::Absent | Self::Failing | Self::Down => false,
         }
     }
 
@@ -160,7 +162,12 @@ impl Health {
     fn takes_copies(self) -> bool {
         match self {
             Self::Well | Self::Suspect | Self::Low => true,
-            Self::Full | Self::Unwritable | Self::Away | Self::Absent | Self::Down => false,
+            Self::Full
+            | Self::Unwritable
+            | Self::Away
+            | Self::Absent
+            | Self::Failing
+            | Self::Down => false,
         }
     }
 
@@ -168,7 +175,7 @@ impl Health {
     /// easily, since an object with fewer copies is less safe.
     fn is_out(self) -> bool {
         match self {
-            Self::Unwritable | Self::Away | Self::Down => true,
+            Self::Unwritable | Self::Away | Self::Failing | Self::Down => true,
             Self::Well | Self::Suspect | Self::Low | Self::Full | Self::Absent => false,
         }
     }

@@ -213,10 +213,21 @@ impl BackendSelector {
 
     fn with_topology<T>(&self, registry: &Registry, decide: impl FnOnce(Topology<'_>) -> T) -> T {
         let tiers = self.tiers();
+        let candidates = self.candidates.read();
+
+        // A failing disk is rebuilt as an unreachable one is. A drain still reads it.
+        let is_in_service =
+            |id| candidates.iter().any(|one| one.backend == id && one.takes != Accepts::Nothing);
+        let health = |id| match self.health(registry, id, 0) {
+            Health::Down => Health::Down,
+            _ if self.is_failing(id) && is_in_service(id) => Health::Failing,
+            health => health,
+        };
+
         decide(Topology {
-            candidates: &self.candidates.read(),
+            candidates: &candidates,
             tiers: &tiers,
-            health: &|id| self.health(registry, id, 0),
+            health: &health,
             seed: self.turn.fetch_add(1, Ordering::Relaxed),
         })
     }
@@ -280,6 +291,13 @@ impl BackendSelector {
 
     pub fn is_failing(&self, backend: BackendId) -> bool {
         self.failing.read().contains(&backend)
+    }
+
+    /// The disks whose copies repair re-creates elsewhere.
+    pub fn rebuilt(&self) -> BTreeSet<BackendId> {
+        let mut disks = self.down();
+        disks.extend(self.failing.read().iter());
+        disks
     }
 
     pub fn away(&self) -> BTreeSet<BackendId> {

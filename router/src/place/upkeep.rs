@@ -129,10 +129,11 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
         }
     }
 
-    /// Adds a copy in place of one that is, or should be, on a disk that is down. That disk keeps its copy.
+    /// Adds a copy in place of one that is, or should be, on a disk that is down or failing. That disk keeps its copy.
     fn rebuild(&self) -> Option<UpkeepStep> {
-        let is_up = |one: &Candidate| (self.health)(one.backend) != Health::Down;
-        if self.own.iter().all(is_up) || !self.all().any(|one| is_up(&one)) {
+        let is_up = |one: &Candidate| (self.health)(one.backend) < Health::Failing;
+        let has_source = self.all().any(|one| (self.health)(one.backend) != Health::Down);
+        if self.own.iter().all(is_up) || !has_source {
             return None;
         }
 

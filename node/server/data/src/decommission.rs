@@ -96,7 +96,6 @@ async fn change(
     let row = match request.validate_only {
         true => row,
         false => {
-            // First, or repair would drain the disk again.
             if to == BackendState::Active && row.is_failing {
                 let trust = Operation::SetDiskFailing { backend: row.id, is_failing: false };
                 let step = attribution::for_step("TrustDisk", &request.name);

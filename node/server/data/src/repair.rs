@@ -156,14 +156,10 @@ impl Repairer {
             }
         }
 
-        if !(context.leads)(GroupId::CONTROL) {
-            return;
-        }
-        if let Err(error) = remove_lost_backends(context).await {
+        if (context.leads)(GroupId::CONTROL)
+            && let Err(error) = remove_lost_backends(context).await
+        {
             tracing::warn!(%error, "lost backends could not be processed; will retry");
-        }
-        if let Err(error) = failing_disks::drain(context).await {
-            tracing::warn!(%error, "a failing disk could not be drained; will retry");
         }
     }
 
@@ -289,7 +285,8 @@ impl ShardProgress {
 impl BackendConditions {
     fn of(context: &DataContext, rows: &[(BackendId, ShardBackend)]) -> Self {
         let DataContext { targets, registry, .. } = context;
-        let mut conditions = Self { out: targets.out(), failed: targets.down(), ..Self::default() };
+        let mut conditions =
+            Self { out: targets.out(), failed: targets.rebuilt(), ..Self::default() };
 
         for (id, row) in rows {
             conditions.states.insert(*id, (row.state, targets.is_reachable(registry, *id)));
@@ -310,9 +307,9 @@ fn for_at_most<T>(limit: Duration, items: Vec<T>) -> impl Iterator<Item = T> {
 
 /// A round over large blobs takes minutes, and a rebuild must not wait for it.
 async fn another_disk_is_down(context: &DataContext) {
-    let down = context.targets.down();
+    let down = context.targets.rebuilt();
 
-    while context.targets.down().is_subset(&down) {
+    while context.targets.rebuilt().is_subset(&down) {
         tokio::time::sleep(PAUSE).await;
     }
 }

@@ -9,7 +9,7 @@ use vaultaire_cluster::blobs::client::name_with_node;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::row::{BackendRow, BackendState, ClusterStatus, CopyPolicy, NodePhase};
+use vaultaire_proto::row::{BackendRow, ClusterStatus, CopyPolicy, NodePhase};
 use vaultaire_proto::{Catalog, Consistency, NodeId};
 use vaultaire_router::targets::BackendSelector;
 use vaultaire_runtime::grpc::labels::full_backend;
@@ -97,20 +97,11 @@ pub async fn of_cluster(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
 
 pub fn advice_if_failing(row: &BackendRow) -> Option<String> {
     let name = full_backend(row);
-    let next_step = match row.state {
-        _ if !row.is_failing => return None,
-        BackendState::Lost | BackendState::Removed => return None,
-        BackendState::Active => {
-            "Add a disk to its tier; it is drained as soon as other disks can take its copies"
-                .to_owned()
-        }
-        BackendState::Draining => format!(
-            "Its copies move to other disks; once it is empty, run `vaultaire backend remove {name}` and replace it"
-        ),
-    };
 
-    Some(format!(
-        "it does not keep data intact. {next_step}. If you have fixed the cause, run `vaultaire backend activate {name}`"
+    (row.is_failing && !row.state.is_gone()).then(|| format!(
+        "it does not keep data intact, and repair re-creates its copies on other disks where they have room. \
+         Run `vaultaire backend remove {name} --lost`, and mount an empty disk in its place before you restart its node. \
+         If you have fixed the cause, run `vaultaire backend activate {name}` instead"
     ))
 }
 

@@ -229,6 +229,7 @@ pub async fn ensure_lost(
         format!("responds, so it is not lost: move its data with `vaultaire backend drain {name}`")
     };
     let mut doubt = match (answering.contains(&row.id), can_judge_silence(ctx, row)) {
+        _ if row.is_failing => None,
         (true, _) => Some(answers()),
         (false, false) => Some(
             "is not configured on this node, or not found yet, so this node cannot tell whether \
@@ -251,7 +252,7 @@ pub async fn ensure_lost(
     only.add_sources(&sources);
 
     // Its node may have been restarted during the scan.
-    if doubt.is_none() && losses::answering(ctx).await.contains(&row.id) {
+    if doubt.is_none() && !row.is_failing && losses::answering(ctx).await.contains(&row.id) {
         doubt = Some(answers());
     }
     if let Some(warning) = retained_losses::warning(ctx, &[row.id], &answering).await? {
@@ -265,7 +266,11 @@ pub async fn ensure_lost(
     if is_allowed {
         return Ok(());
     }
-    let seen = doubt.unwrap_or_else(|| "does not answer".to_owned());
+    let state = match row.is_failing {
+        true => format!("is failing, and `vaultaire backend drain {name}` may still save its data"),
+        false => "does not answer".to_owned(),
+    };
+    let seen = doubt.unwrap_or(state);
     let lost = match only.blobs {
         0 => "use --accept-loss 0 to remove it anyway".to_owned(),
         blobs => format!(

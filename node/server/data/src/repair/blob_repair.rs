@@ -80,7 +80,11 @@ impl BlobRepair<'_> {
             Execution { blob, source, change, proof, reads_back: false, is_billed: false };
 
         match Box::pin(execution.prepare()).await {
-            Ok(change) => Ok(Preparation::Ready(self.prepared(change))),
+            Ok(change) => {
+                let repair = self.prepared(change);
+                self.sample(blob, &repair).await?;
+                Ok(Preparation::Ready(repair))
+            }
             Err(PrepareError::NoSource { .. }) => {
                 Box::pin(self.reconstruct(blob, readable, change)).await
             }

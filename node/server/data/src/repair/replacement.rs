@@ -1,6 +1,8 @@
 //! Writes the copy that replaces a damaged one. It goes to the same backend if that still works: where
 //! every node has a copy already, there is no other place for it.
 
+use std::time::Duration;
+
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::BackendId;
 use vaultaire_proto::object::{Blob, Location};
@@ -10,11 +12,15 @@ use vaultaire_storage::error::Error as StorageError;
 use crate::backends::condition::{CopyCondition, inspect, is_on_disk};
 use crate::data::DataContext;
 use crate::repair::batch::Policies;
-use crate::repair::blob_repair::{self, BlobRepair, Preparation, RepairOutcome};
+use crate::repair::blob_repair::{self, BlobRepair, Preparation, PreparedRepair, RepairOutcome};
 use crate::repair::failing_disks;
 
 /// One failed read of a new copy may be a passing fault.
 const READ_BACK_ATTEMPTS: usize = 3;
+
+/// Samples slow a rebuild by at most this rate for each disk.
+const SAMPLED_BYTES_PER_SECOND: u64 = 4 << 20;
+const SAMPLE_PAUSE_MIN: Duration = Duration::from_secs(1);
 
 impl BlobRepair<'_> {
     /// Puts a new copy in the place of this damaged one, or elsewhere if its backend fails.
@@ -26,10 +32,13 @@ impl BlobRepair<'_> {
             return Ok(RepairOutcome::Failed);
         }
 
-        if self.context.targets.is_failing(backend)
-            && let Some(other) = self.other_backend(blob).await?
-        {
-            return self.replace_on(blob, other).await;
+        if self.context.targets.is_failing(backend) {
+            if let Some(other) = self.other_backend(blob).await? {
+                return self.replace_on(blob, other).await;
+            }
+            if self.is_surplus(blob).await? {
+                return self.remove(blob).await;
+            }
         }
 
         let in_place = self.replace_on(blob, backend).await;
@@ -59,6 +68,46 @@ impl BlobRepair<'_> {
         blob_repair::commit(self.context, self.shard, vec![repair]).await
     }
 
+    /// Whether the rebuild has replaced this copy already.
+    async fn is_surplus(&self, blob: &Blob) -> Result<bool, Error> {
+        let DataContext { targets, registry, .. } = self.context;
+        let wanted = Policies::default().of(self.context, self.owner.bucket()).await?.count;
+
+        let mut others = self.states.remaining(blob);
+        others.retain(|one| {
+            !targets.is_failing(one.backend) && targets.is_reachable(registry, one.backend)
+        });
+        Ok(others.len() >= wanted as usize)
+    }
+
+    async fn remove(&self, blob: &Blob) -> Result<RepairOutcome, Error> {
+        let mut others = self.states.remaining(blob);
+        others.retain(|other| *other != self.copy);
+
+        match self.prepare(blob, others, &Change::new(None, Some(self.copy))).await? {
+            Preparation::Ready(repair) => {
+                blob_repair::commit(self.context, self.shard, vec![repair]).await
+            }
+            Preparation::Ended(outcome) => Ok(outcome),
+        }
+    }
+
+    /// Reads back some of the copies of a rebuild or a drain, so that a disk which corrupts writes is found
+    /// before they count.
+    pub(super) async fn sample(&self, blob: &Blob, repair: &PreparedRepair) -> Result<(), Error> {
+        let DataContext { targets, registry, .. } = self.context;
+        let Some(new) = repair.new_copy().filter(|new| is_on_disk(registry, *new)) else {
+            return Ok(());
+        };
+
+        let pause =
+            SAMPLE_PAUSE_MIN.max(Duration::from_secs(blob.size_bytes / SAMPLED_BYTES_PER_SECOND));
+        if targets.damaged.takes_sample(new.backend, pause) {
+            Box::pin(self.read_back(blob, new)).await?;
+        }
+        Ok(())
+    }
+
     /// A disk that has damaged one copy may do the same to its replacement.
     async fn read_back(&self, blob: &Blob, new: Location) -> Result<(), Error> {
         let mut reason = String::new();
@@ -67,6 +116,9 @@ impl BlobRepair<'_> {
             match inspect(self.context, self.throttle, blob, new).await {
                 CopyCondition::Good | CopyCondition::Archived => return Ok(()),
                 CopyCondition::Unknown(why) => return Err(Error::Found(why)),
+                CopyCondition::Unreadable(why) if failing_disks::is_of_host(&why) => {
+                    return Err(Error::Found(why));
+                }
                 CopyCondition::Damaged(why) | CopyCondition::Unreadable(why) => reason = why,
             }
         }

@@ -106,7 +106,7 @@ impl<'step> RetainedRepair<'step> {
 
         let reader =
             RetainedReader::open(&repair.context.proposer, repair.shard, retention).await?;
-        Ok(Some(Self { repair, reader, down: repair.context.targets.down() }))
+        Ok(Some(Self { repair, reader, down: repair.context.targets.rebuilt() }))
     }
 
     fn intact<'blob>(&self, blob: &'blob RetainedBlob) -> Vec<&'blob RetainedCopy> {

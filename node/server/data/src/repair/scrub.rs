@@ -24,6 +24,7 @@ use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BlobRow, BlobState};
 use vaultaire_proto::{BackendId, BackendKey, BlobKey, Consistency, GroupId};
+use vaultaire_runtime::health::Problem;
 use vaultaire_runtime::health::code::Code;
 use vaultaire_storage::backend::Backend;
 
@@ -46,6 +47,7 @@ const COPIES_IN_FLIGHT: usize = 2;
 
 /// A disk is read at this rate, or faster if a pass would take longer than [`PASS_MAX`].
 const BYTES_PER_SECOND_MIN: u64 = 8 << 20;
+const RECHECK_BYTES_PER_SECOND: u64 = 64 << 20;
 const PASS_MAX: Duration = Duration::from_secs(28 * 24 * 60 * 60);
 
 /// What a small copy counts as, since a disk has to look for it.
@@ -83,9 +85,14 @@ impl Scrubber {
 
     /// Looks at one page of each backend that is due.
     pub async fn step(&mut self, context: &DataContext) {
-        if self.every.is_zero() {
-            return;
+        let now = context.proposer.clock().now();
+        for disk in context.targets.own_disks() {
+            if context.targets.is_failing(disk) {
+                self.file.require_recheck(disk, now);
+            }
         }
+        self.report_rechecks(context);
+
         let leads_control = (context.leads)(GroupId::CONTROL);
 
         // The other disks must not wait for an unreachable or failing one, which health reports already.
@@ -97,9 +104,12 @@ impl Scrubber {
             }
             false => leads_control,
         };
-        let now = context.proposer.clock().now();
         let mut due = Vec::new();
         for backend in context.registry.all().into_iter().filter(is_ours) {
+            if self.every.is_zero() && !self.file.is_rechecking(backend.id()) {
+                continue;
+            }
+
             let pass = self.file.pass(backend.id(), now, self.every);
             if let Some(pass) = pass {
                 let throttle = self.throttle(context, backend.id(), &pass).await;
@@ -134,6 +144,22 @@ impl Scrubber {
         }
     }
 
+    fn report_rechecks(&self, context: &DataContext) {
+        let is_rechecked =
+            |disk: &BackendId| self.file.is_rechecking(*disk) && !context.targets.is_failing(*disk);
+        let disks = context.targets.own_disks().into_iter().filter(is_rechecked);
+        let disks = disks.filter_map(|disk| context.registry.get(disk).ok());
+
+        let problems = disks.map(|disk| {
+            let message = format!(
+                "disk {} has been failing, and all its copies are being checked",
+                disk.name()
+            );
+            Problem::with_next_step(Code::CopiesInRepair, disk.name(), &message)
+        });
+        context.metrics.health.set("rechecks", Vec::from_iter(problems));
+    }
+
     /// The rate at which a backend is read. It is found once for each pass.
     async fn throttle(
         &mut self,
@@ -150,7 +176,9 @@ impl Scrubber {
         let live = queries::live_data_of(catalog, Consistency::Stale, backend).await;
         let (copies, bytes) = live.unwrap_or_default();
         let bytes = bytes.max(copies.saturating_mul(COPY_BYTES_MIN));
-        let rate = (bytes / PASS_MAX.as_secs()).max(BYTES_PER_SECOND_MIN);
+        let rate_min =
+            if pass.is_recheck { RECHECK_BYTES_PER_SECOND } else { BYTES_PER_SECOND_MIN };
+        let rate = (bytes / PASS_MAX.as_secs()).max(rate_min);
         let throttle = Arc::new(Throttle::new(rate));
         self.throttles.insert(backend, Arc::clone(&throttle));
         throttle

@@ -45,22 +45,12 @@ impl Pool {
 
     /// Creates the pool; the first backend has these faults.
     async fn with_faults(faults: Faults) -> Self {
-        Self::with_names(faults, ["memory-2", "memory-3"]).await
-    }
-
-    /// The names are those of the backends of nodes 2 and 3. The first backend is called `memory`.
-    async fn with_names(faults: Faults, names: [&str; 2]) -> Self {
         let garbage = GcSettings { drain_ms: 0, ..GcSettings::default() };
         let world = TestCluster::with_faults(garbage, faults).await;
         let mut backends = vec![world.backend.clone()];
-        if names.contains(&"memory") {
-            let (name, kind) = ("memory".to_owned(), "memory".to_owned());
-            let node = Some(NodeId(1));
-            let put = Operation::PutBackend { name, kind, state: BackendState::Active, node };
-            world.context.proposer.commit(GroupId::CONTROL, put).await.unwrap();
-        }
-        for (node, name) in (2..).zip(names) {
-            backends.push(add_memory(&world, name, Some(NodeId(node))).await);
+        for node in [2, 3] {
+            let name = format!("memory-{node}");
+            backends.push(add_memory(&world, &name, Some(NodeId(node))).await);
         }
         let repairer = Repairer::new(Arc::new(Throttle::new(u64::MAX)));
         let pool = Self { world, backends, old: 0, repairer };

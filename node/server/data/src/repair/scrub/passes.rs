@@ -28,6 +28,9 @@ pub struct Pass {
     pub copies: u64,
     pub bytes: u64,
     pub damaged: u64,
+    /// The disk has been failing, so none of its copies counts as intact until the pass has ended.
+    #[serde(default)]
+    pub is_recheck: bool,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -99,11 +102,27 @@ impl PassFile {
         Some(pass.clone())
     }
 
+    /// Makes a whole pass due, for the time when a failing disk is trusted again.
+    pub fn require_recheck(&mut self, backend: BackendId, now: TimeMs) {
+        let is_due = |pass: &Pass| pass.is_recheck && pass.ended_ms.is_none() && pass.is_at_start();
+
+        if !self.saved.backends.get(&backend.0).is_some_and(is_due) {
+            self.set(backend, Pass { is_recheck: true, ..Pass::begin(now) });
+            self.save_at = Instant::now();
+            self.save_if_due();
+        }
+    }
+
+    pub fn is_rechecking(&self, backend: BackendId) -> bool {
+        let pass = self.saved.backends.get(&backend.0);
+        pass.is_some_and(|pass| pass.is_recheck && pass.ended_ms.is_none())
+    }
+
     pub fn set(&mut self, backend: BackendId, pass: Pass) {
         self.saved.backends.insert(backend.0, pass);
     }
 
-    /// Writes the file now and then. Nothing but repeated reads depends on it.
+    /// Writes the file now and then.
     pub fn save_if_due(&mut self) {
         let Some(path) = self.path.as_ref().filter(|_| Instant::now() >= self.save_at) else {
             return;
