@@ -84,13 +84,9 @@ impl LocalClient {
         }
     }
 
-    /// For the cluster's own work. It crosses no network, so policies that demand TLS let it pass.
+    /// For the cluster's own work.
     pub fn of_cluster(service: S3Service) -> Self {
-        Self::new(
-            service,
-            ClientConnection { tls_version: Some("1.3"), ip: None },
-            &HeaderMap::new(),
-        )
+        Self::new(service, OF_CLUSTER, &HeaderMap::new())
     }
 
     pub fn acting_as(self, identity: Identity) -> Self {
@@ -412,23 +408,34 @@ impl LocalClient {
     /// A request that only tells who asks, and from where.
     fn call(&self) -> Call {
         Call {
-            id: String::new(),
-            operation: Operation::ListBuckets,
-            bucket: None,
-            key: None,
-            query: Query::default(),
             headers: self.of_sender.clone(),
-            body: Body::empty(),
-            trailers: None,
-            identity: self.identity.clone(),
-            row: None,
-            address: ClientAddress { connection: self.connection, ..ClientAddress::default() },
-            inherits_tags: false,
-            copy_headers: None,
-            object_facts: None,
-            copied_source: None,
-            authorized_generation: None,
+            ..bare_call(self.identity.clone(), self.connection)
         }
+    }
+}
+
+/// The cluster's own work crosses no network, so policies that demand TLS let it pass.
+pub(crate) const OF_CLUSTER: ClientConnection =
+    ClientConnection { tls_version: Some("1.3"), ip: None };
+
+pub(crate) fn bare_call(identity: Identity, connection: ClientConnection) -> Call {
+    Call {
+        id: String::new(),
+        operation: Operation::ListBuckets,
+        bucket: None,
+        key: None,
+        query: Query::default(),
+        headers: HeaderMap::new(),
+        body: Body::empty(),
+        trailers: None,
+        identity,
+        row: None,
+        address: ClientAddress { connection, ..ClientAddress::default() },
+        inherits_tags: false,
+        copy_headers: None,
+        object_facts: None,
+        copied_source: None,
+        authorized_generation: None,
     }
 }
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 use vaultaire_proto::catalog::{ListPage, ListedVersion};
-use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::Encryption;
+use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{BucketId, CatalogError, ObjectKey, TimeMs};
+use vaultaire_proto::{BucketId, BucketName, CatalogError, ObjectKey, TimeMs};
 use vaultaire_storage::backend::ByteStream;
 
 use crate::body::outgoing;
@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::headers;
 use crate::lookup::{self, Manifest};
-use crate::regions::mending;
+use crate::regions::{mending, owner_rights};
 
 #[derive(Clone, Debug)]
 pub struct ObjectReader(Arc<Context>);
@@ -40,6 +40,17 @@ impl ObjectReader {
     /// Whether bytes are lost here that other regions count on.
     pub async fn is_mending(&self) -> Result<bool, CatalogError> {
         mending::is_mending(&self.0).await
+    }
+
+    /// The permission that a bucket's owner lacks to replicate an entry into another bucket.
+    pub async fn missing_right(
+        &self,
+        source: &Bucket,
+        destination: &BucketName,
+        key: &ObjectKey,
+        entry: Option<&VersionEntry>,
+    ) -> Result<Option<String>, Error> {
+        Box::pin(owner_rights::missing(&self.0, source, destination, key, entry)).await
     }
 
     /// Opens an object. Nothing in an archive is restored for that.

@@ -138,10 +138,11 @@ async fn transfer(client: Client, output: Output, name: &str, owner: &str) -> Re
 
     let answer = client.call(admin::GetUserRequest { user: format!("{USERS}{owner}") }).await?;
     let warning = owner_warning(owner, &answer.user.unwrap_or_default());
-    output.print(&json!({ "name": name, "owner": owner, "warning": warning }), || {
-        let warning = warning.iter().map(|warning| format!("\nwarning: {warning}"));
-        format!("{owner} owns bucket {name}{}", warning.collect::<String>())
-    })
+    let warnings = warning.iter().map(|warning| format!("\nwarning: {warning}"));
+    let text = format!("{owner} owns bucket {name}{}", warnings.collect::<String>());
+
+    let result = json!({ "name": name, "owner": owner, "warning": warning });
+    crate::site::revocation::print(&client, output, result, text).await
 }
 
 /// Why the new owner of a bucket cannot use it.

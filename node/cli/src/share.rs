@@ -114,6 +114,9 @@ async fn settings(
     mut conditions: Conditions,
     output: Output,
 ) -> Result<(), Error> {
+    // The settings of the cluster do not replicate.
+    let is_revocation_for_sites = args.disable && args.bucket.is_some();
+
     let bucket = args.bucket.map(|name| format!("{BUCKETS}{name}")).unwrap_or_default();
     let read = admin::GetShareSettingsRequest { bucket: bucket.clone() };
     let mut current = client.call(read.clone()).await?;
@@ -140,15 +143,18 @@ async fn settings(
         "lifetime_max_ms": lifetime_max_ms,
         "revision": current.revision.to_string(),
     });
-    output.print(&value, || {
-        let status = match (is_disabled, current.settings.unwrap_or_default().is_disabled) {
-            (false, _) => "enabled",
-            (true, true) => "disabled",
-            (true, false) => "disabled for the whole cluster",
-        };
-        let lifetime = humantime::format_duration(Duration::from_millis(lifetime_max_ms));
-        format!("share links       {status}\nmaximum lifetime  {lifetime}")
-    })
+    let status = match (is_disabled, current.settings.unwrap_or_default().is_disabled) {
+        (false, _) => "enabled",
+        (true, true) => "disabled",
+        (true, false) => "disabled for the whole cluster",
+    };
+    let lifetime = humantime::format_duration(Duration::from_millis(lifetime_max_ms));
+    let text = format!("share links       {status}\nmaximum lifetime  {lifetime}");
+
+    if is_revocation_for_sites {
+        return crate::site::revocation::print(client, output, value, text).await;
+    }
+    output.print(&value, || text)
 }
 
 fn to_json(share: &admin::Share) -> serde_json::Value {

@@ -280,9 +280,14 @@ impl<'a> Evaluation<'a> {
         }
 
         let by_ownership = identity.user == Some(self.bucket.owner) && !identity.is_restricted();
+
+        // Otherwise a guest with `s3:*` could remove the Deny statements that limit it.
+        let ignores_bucket_policy =
+            self.wanted.manages_policy() && identity.user != Some(self.bucket.owner);
+
         for action in self.wanted.with_headers() {
             let grants = self.grants(action, &resource)?;
-            let by_policy = grants.by_user || grants.by_bucket;
+            let by_policy = grants.by_user || grants.by_bucket && !ignores_bucket_policy;
             if !by_ownership && !by_policy && !self.acl_allows(action, object) {
                 return Err(if grants.is_blocked {
                     Refusal::PublicAccessBlocked

@@ -3,6 +3,7 @@
 //! `arn:aws:iam::000000000000:role/NAME`. A destination may name another one, as the region of its ARN.
 
 mod operators;
+mod permission;
 
 use std::collections::BTreeSet;
 
@@ -42,6 +43,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             keep_unchanged(&mut new.rules, &former.rules);
             operators::keep(&mut new, operators::rules(ctx, &former).await?)?;
             check_limits(&new.rules)?;
+            permission::check(ctx, &call, &bucket, (&former.rules, &new.rules)).await?;
             if bucket.versioning != Versioning::Enabled {
                 return Err(Rejection::Unversioned.into());
             }

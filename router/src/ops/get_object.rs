@@ -8,7 +8,7 @@ use http::{HeaderMap, StatusCode};
 use vaultaire_proto::object::parts::PartSelection;
 use vaultaire_proto::object::{Body as VersionBody, Version};
 use vaultaire_proto::planted::{self, PlantedFault};
-use vaultaire_proto::row::Versioning;
+use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::{BucketId, ObjectKey};
 
 use crate::access::{Existing, Wanted};
@@ -122,6 +122,10 @@ pub async fn answer(
             Box::pin(object_lock::hide_unpermitted(ctx, call, &bucket, existing, &mut answer))
                 .await?;
         }
+        // The console must know of tags that it cannot read, or it would drop them in a move.
+        if !version.attributes.tags.is_empty() && !call.identity.is_local {
+            Box::pin(hide_unpermitted_tag_count(ctx, call, &bucket, &version, &mut answer)).await?;
+        }
         archive::describe(answer.headers_mut(), &version, ctx.clock.now());
         regions::describe(answer.headers_mut(), &version);
         if !call.query.has("versionId") {
@@ -211,6 +215,23 @@ async fn plan(
     let offset =
         parts::load(ctx, bucket, key, version, PartSelection::of_range(&plan.range)).await?;
     Ok(offset.map(|body_offset| ReadPlan { body_offset, ..plan }))
+}
+
+/// As at S3, the number of tags needs the permission to read them.
+async fn hide_unpermitted_tag_count(
+    ctx: &Context,
+    call: &Call,
+    bucket: &Bucket,
+    version: &Version,
+    answer: &mut Reply,
+) -> Result<(), Error> {
+    let actions = access::actions::of(Operation::GetObjectTagging, call.query.has("versionId"));
+    let wanted = access::Wanted { actions, ..access::Wanted::of(call) }.on_version(Some(version));
+
+    if access::refusal(ctx, bucket, wanted).await?.is_some() {
+        answer.headers_mut().remove("x-amz-tagging-count");
+    }
+    Ok(())
 }
 
 /// Adds the headers to a 304 that a cache may have to update (RFC 9110).

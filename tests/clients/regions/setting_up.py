@@ -331,3 +331,32 @@ def tls(case):
         here.wait("photos")
         same_object(here, there, here.name, content, "photos")
     same_lists(eu, us, written, "photos")
+
+
+def rule_with_owner_rights(case):
+    """A client's rule into another bucket sends only what the owner may read here and write there."""
+    eu, us = case.pair(versioned=False)
+    ann = {}
+    for region, bucket in ((eu, "source"), (us, "copy")):
+        region.cli("user", "create", "ann", "--unrestricted")
+        key = region.cli("access-key", "create", "--name", "ann")
+        ann[region] = client(Endpoint(region.endpoint.url, key["access_key"], key["secret_key"]))
+        ann[region].create_bucket(Bucket=bucket)
+        ann[region].put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    ann[eu].put_bucket_replication(Bucket="source", ReplicationConfiguration=rules(bucket="copy"))
+
+    statements = [
+        {"Effect": "Allow", "Action": "s3:*", "Resource": "*"},
+        {"Effect": "Deny", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::source/secret"},
+        {"Effect": "Deny", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::copy/payroll"},
+    ]
+    policy = json.dumps({"Version": "2012-10-17", "Statement": statements})
+    eu.cli("user", "policy", "ann", "--file", eu.file("policy.json", policy))
+    for key in ("secret", "payroll", "public"):
+        ann[eu].put_object(Bucket="source", Key=key, Body=b"x")
+
+    def copied():
+        return [one["Key"] for one in ann[us].list_objects_v2(Bucket="copy").get("Contents", [])]
+
+    eventually(lambda: eu.sending("source")["parked"] == 2 and copied(), "the refusals")
+    equal(copied(), ["public"], "the copies")

@@ -3,6 +3,7 @@
 
 pub mod foreign;
 mod number;
+mod permission;
 mod removal;
 
 use std::sync::Arc;
@@ -105,6 +106,11 @@ impl Transfer {
             if parcel.row.removal.is_some() {
                 outcomes[place] = Outcome::Wanted;
             } else if let Some(entry) = self.find(&parcel.row, false).await? {
+                if let Err(outcome) = self.check_owner(&parcel.row.key, Some(&entry)).await {
+                    outcomes[place] = outcome;
+                    continue;
+                }
+
                 places.push(place);
                 replicas.push(self.replica(parcel, entry).await?);
             }
@@ -129,6 +135,9 @@ impl Transfer {
 
     async fn send(&self, parcel: &Parcel) -> Result<Outcome, Outcome> {
         if let Some(removal) = parcel.row.removal {
+            if removal.is_of_marker() {
+                self.check_owner(&parcel.row.key, None).await?;
+            }
             return self.send_removal(&parcel.row, removal).await;
         }
 
@@ -151,7 +160,11 @@ impl Transfer {
             self.restore(&parcel.row).await?;
             return Ok(Outcome::Refused("it is being restored from its archive".to_owned()));
         }
-        let replica = self.replica(parcel, VersionEntry::Object(version.clone())).await?;
+
+        let entry = VersionEntry::Object(version.clone());
+        self.check_owner(&parcel.row.key, Some(&entry)).await?;
+
+        let replica = self.replica(parcel, entry).await?;
         match &replica.entry {
             VersionEntry::Object(Version { body: Body::Parts(parts), .. }) => {
                 self.send_parts(&replica, &version, parts).await?;
