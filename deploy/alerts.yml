@@ -292,6 +292,27 @@ groups:
         annotations:
           summary: "The lifecycle rules of a bucket that sites share need confirmation: {{ $labels.subject }}"
           action: "At that site, run `vaultaire lifecycle preview BUCKET`, then `vaultaire lifecycle confirm BUCKET`."
+      - alert: VaultaireSitesDiffer
+        expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="sites_differ", cause=""})
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "Two sites have different versions, and repair has not corrected that: {{ $labels.subject }}"
+          action: "Find the cause with `vaultaire site status`. If one site has lost old versions, run `vaultaire bucket replicate BUCKET --to SITE --existing` at the other."
+      - alert: VaultaireSitesNotMirrored
+        expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="sites_not_mirrored", cause=""})
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Deletions by version ID and expirations do not replicate between the sites: {{ $labels.subject }}"
+          action: "Upgrade all sites. Then run `vaultaire site mirror --dry-run`, and repeat it without that flag."
+      - alert: VaultaireDeletedBucketKept
+        expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="deleted_bucket_kept", cause=""})
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A bucket that another site has deleted still has versions at this site: {{ $labels.subject }}"
+          action: "List them with `vaultaire site deleted`, then run `vaultaire site recover` or `vaultaire site purge`."
       - alert: VaultaireWritesBlocked
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="writes_blocked", cause=""})
         for: 15m

@@ -162,6 +162,8 @@ pub enum Query {
     MarkNotes,
     /// The last switchover of the site, and those of buckets.
     Switchovers,
+    /// The deleted buckets that may still have versions to recover.
+    DeletedBuckets,
     /// All roles, or the one of a name.
     Roles { name: Option<String> },
     /// The inventories of one bucket, or all.
@@ -267,6 +269,8 @@ pub enum Query {
         after: Option<(ObjectKey, VersionId)>,
         limit: usize,
     },
+    /// How many of its versions a client has deleted in another region.
+    ErasedElsewhere { shard: GroupId, bucket: BucketId },
     /// How much of an owned bucket is at its origin.
     OriginTotals { shard: GroupId, bucket: BucketId },
     /// Its deviations, from a key on.
@@ -446,6 +450,7 @@ pub enum Answer {
     Tombstone(Option<Tombstone>),
     Tombstones(Vec<Tombstone>),
     Revision(u64),
+    Count(u64),
     ChangeRecords(Vec<ChangeRecord>),
     Sites(SiteView),
     SsoBindings(Vec<SsoBinding>),
@@ -499,6 +504,7 @@ impl Query {
             | Self::Remotes
             | Self::MarkNotes
             | Self::Switchovers
+            | Self::DeletedBuckets
             | Self::Roles { .. }
             | Self::Inventories { .. }
             | Self::Shares { .. }
@@ -536,6 +542,7 @@ impl Query {
             | Self::Taken { shard }
             | Self::TombstoneOf { shard, .. }
             | Self::Tombstones { shard, .. }
+            | Self::ErasedElsewhere { shard, .. }
             | Self::OriginTotals { shard, .. }
             | Self::Deviations { shard, .. }
             | Self::Remnants { shard, .. }

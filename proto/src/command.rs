@@ -325,6 +325,17 @@ pub enum Operation {
         backend: BackendId,
         is_failing: bool,
     },
+    ChangeMirror(replication::ChangeMirror),
+    /// Gives a name and an owner to a deleted bucket that still has versions.
+    RestoreBucket {
+        bucket: BucketId,
+        name: BucketName,
+        owner: UserId,
+    },
+    /// Ends the recovery of a deleted bucket that has no versions left.
+    ForgetDeletedBucket {
+        bucket: BucketId,
+    },
     /// Gives a disk to the node that it was moved to, if its former node was removed.
     MoveBackend {
         backend: BackendId,
@@ -1008,7 +1019,8 @@ pub const SLOTS: u64 = 1024;
 
 /// The shard that owns an object: `xxh3(bucket, key) % 1024`, then round-robin over the shards.
 pub fn shard_of(bucket: BucketId, key: &ObjectKey, shards: u16) -> GroupId {
-    let slot = xxhash_rust::xxh3::xxh3_64_with_seed(key.as_str().as_bytes(), bucket.0) % SLOTS;
+    let seed = bucket.original().0;
+    let slot = xxhash_rust::xxh3::xxh3_64_with_seed(key.as_str().as_bytes(), seed) % SLOTS;
     let shards = u64::from(shards.max(1));
     let shard = slot.checked_rem(shards).unwrap_or(0);
     GroupId(u16::try_from(shard).map_or(1, |index| index.saturating_add(1)))

@@ -15,6 +15,7 @@ use crate::command::VersionSelector;
 use crate::etag::ETag;
 use crate::id::form::{BlobForm, Extent};
 use crate::id::{BackendId, BlobKey, UserId, VersionId};
+use crate::row::mirror::MirrorState;
 use crate::time::TimeMs;
 
 /// Checksum algorithms that S3 clients may choose.
@@ -322,6 +323,7 @@ pub struct DeleteMarker {
     pub owner: UserId,
     pub modified: TimeMs,
     pub replication: ReplicationStatus,
+    pub mirror: MirrorState,
 }
 
 impl DeleteMarker {

@@ -1,5 +1,5 @@
 //! What one region asks of another, and the answers. Regions are upgraded one by one, so fields are only
-//! ever added. No request removes a data version or shortens active COMPLIANCE retention.
+//! ever added. No request shortens active COMPLIANCE retention, and only a joined site can remove data.
 
 use crate::catalog::{ListPage, ListedVersion};
 use crate::id::{BucketId, ClusterId, GroupId, UserId, VersionId};
@@ -8,6 +8,7 @@ use crate::object::guards::{Encryption, Guards};
 use crate::object::replication::ReplicationState;
 use crate::object::{Attributes, Blob, Body, DeleteMarker, Part, Version, VersionEntry};
 use crate::row::link::Taken;
+use crate::row::mirror::MirroredRemoval;
 use crate::row::replication::Receipt;
 use crate::row::tombstone::{Removal, Revival};
 use crate::time::TimeMs;
@@ -229,6 +230,8 @@ pub struct FarRemoval {
     pub removal: Removal,
     /// The sender's bucket.
     pub bucket: BucketId,
+    /// Only between sites that mirror the bucket.
+    pub mirrored: Option<MirroredRemoval>,
 }
 
 /// What has become of an offered version.

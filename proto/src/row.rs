@@ -16,6 +16,7 @@ pub mod import;
 pub mod inventory;
 pub mod lifecycle;
 pub mod link;
+pub mod mirror;
 pub mod move_source;
 pub mod named_key;
 pub mod origin;

@@ -104,7 +104,8 @@ async fn push_replication(catalog: &dyn Catalog, bucket: &Bucket) -> Result<(), 
     let mut rules: Vec<_> =
         rules.into_iter().map(|rule| ReplicationRule { xml: String::new(), ..rule }).collect();
     rules.sort_by_key(|rule| std::cmp::Reverse(rule.priority));
-    let replication = ShardReplication { generation: bucket.generation, rules };
+    let is_mirrored = bucket.rules.is_mirrored && rules.iter().any(ReplicationRule::is_of_site);
+    let replication = ShardReplication { generation: bucket.generation, rules, is_mirrored };
     configure_shards(catalog, || Operation::ConfigureReplication {
         bucket: bucket.id,
         replication: replication.clone(),

@@ -6,6 +6,7 @@
 //! The merge is commutative, associative and idempotent, so entries may arrive late, twice, or through
 //! a third site. Object versions travel by ordinary replication rules, which `state::site` maintains.
 
+pub mod digest;
 pub mod entry;
 pub mod field;
 pub mod problem;

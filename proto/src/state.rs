@@ -39,9 +39,11 @@ pub mod lock;
 pub mod manifest;
 pub mod member;
 mod metadata;
+pub mod mirror;
 pub mod move_source;
 pub mod object;
 pub mod order;
+pub mod deleted_bucket;
 pub mod deletion_guard;
 pub mod origin;
 pub mod custody;
@@ -225,6 +227,10 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::ForgetOrigin { bucket } => origin::forget(context, *bucket),
         Operation::ChangeCustody { bucket, change } => custody::change(context, *bucket, change),
         Operation::DeleteBucket { bucket } => bucket::delete(context, *bucket),
+        Operation::RestoreBucket { bucket, name, owner } => {
+            deleted_bucket::restore(context, *bucket, name, *owner)
+        }
+        Operation::ForgetDeletedBucket { bucket } => Ok(deleted_bucket::forget(context, *bucket)),
         Operation::SettleBucket { bucket, generation, empty } => {
             bucket::settle(context, *bucket, *generation, *empty)
         }
@@ -431,6 +437,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         }
         Operation::PutReplica(put) => replica::put(context, put),
         Operation::RemoveReplica(remove) => removal::receive(context, remove),
+        Operation::ChangeMirror(change) => mirror::change(context, change),
         Operation::RejoinRemote { remote } => Ok(rejoin::rejoin(context, remote)),
         Operation::BeginReplica(begin) => replica::begin(context, begin),
         Operation::ReplicasSent(sent) => Ok(link::sent(context, sent)),

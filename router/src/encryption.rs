@@ -102,7 +102,7 @@ pub async fn of_bucket(ctx: &Context, bucket: &Bucket) -> Result<Option<NewEncry
         return with_named(ctx, id).await.map(Some);
     }
 
-    if bucket.rules.encrypts || ctx.keys.is_default().await? {
+    if bucket.rules.encrypts || bucket.rules.encrypts_for_sites || ctx.keys.is_default().await? {
         return with_ring(ctx).await.map(Some);
     }
 

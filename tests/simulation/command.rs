@@ -52,9 +52,8 @@ struct Arguments {
     /// Three joined sites, with partitions, lifecycle rules, quotas, restores and replaced sites.
     #[arg(long, group = "replication", conflicts_with_all = ["custody", "unattended", "disaster", "clients", "in_parts", "operators"])]
     sites: bool,
-    /// With --regions: undeletes, locks, lifecycle rules, edited rules and lost regions. With --sites:
-    /// the changes that stay local to a site.
-    #[arg(long, requires = "replication")]
+    /// With --regions: undeletes, locks, lifecycle rules, edited rules and lost regions.
+    #[arg(long, requires = "regions")]
     changes: bool,
     /// A cluster that owns the bucket of a store, at which others write too.
     #[arg(long, conflicts_with_all = ["regions", "disaster", "clients", "in_parts", "operators"])]

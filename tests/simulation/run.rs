@@ -47,7 +47,7 @@ pub struct Plan {
     pub regions: bool,
     /// Whether these regions also undelete, lock and expire versions, and lose their data.
     pub changes: bool,
-    /// Three joined sites, instead. With `changes`, clients also make the changes that stay local.
+    /// Three joined sites, instead.
     pub sites: bool,
     /// A cluster that owns the bucket of a store, instead.
     pub custody: bool,

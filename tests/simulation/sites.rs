@@ -38,8 +38,6 @@ struct Script {
     /// All sites share it.
     clock: Arc<WallClock>,
     days_passed: u64,
-    /// Whether clients also make the changes that stay local to a site.
-    has_local_changes: bool,
     dice: Dice,
     trace: Trace,
     journal: Journal,
@@ -104,7 +102,6 @@ impl Script {
             network,
             clock,
             days_passed: 0,
-            has_local_changes: plan.changes,
             dice: dice.fork("script"),
             trace: Trace::new(plan.keep),
             journal: Journal::default(),

@@ -406,14 +406,6 @@ fn a_run_of_sites_repeats_bit_by_bit() {
     assert_eq!(run(1, plan).sum, run(1, plan).sum, "a second run took another course");
 }
 
-/// Sites do not replicate the deletion of a data version, as the manual says.
-#[test]
-fn the_changes_that_stay_local_are_found_as_differences_between_sites() {
-    let plan = Plan { sites: true, changes: true, chaos: CHAOS, ..Plan::default() };
-    let failures = first_failure(1..1 + SITE_SEEDS, plan).unwrap().failures;
-    assert!(failures[0].contains("at eu, and"), "{failures:?}");
-}
-
 const CUSTODY_SEEDS: u64 = 8;
 
 fn custody_plan() -> Plan {

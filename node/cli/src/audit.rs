@@ -30,7 +30,7 @@ pub struct Args {
     target: Target,
 }
 
-fn since_ms(text: &str) -> Result<u64, &'static str> {
+pub(crate) fn since_ms(text: &str) -> Result<u64, &'static str> {
     parse_since(text, Utc::now()).ok_or("expected a duration such as 24h, a date such as 2026-12-01, or a time such as 2026-12-01T08:00:00Z")
 }
 

@@ -2,6 +2,8 @@
 //! others join with it.
 
 mod join;
+mod mirror;
+mod recovery;
 mod status;
 mod switchover;
 pub(crate) mod revocation;
@@ -32,8 +34,19 @@ pub enum Command {
     Join(JoinArgs),
     /// Show all sites, the replication lag in each direction, and conflicts.
     Status,
-    /// Exclude a bucket from site replication, or replicate its optional settings.
+    /// Exclude a bucket from site replication, or keep some of its settings local.
     Bucket(BucketArgs),
+    /// Replicate all deletions between sites that an earlier release has joined.
+    ///
+    /// Versions that a client has deleted at one site are then deleted at the others too. Run it with
+    /// --dry-run first.
+    Mirror(mirror::Args),
+    /// List the deleted buckets and versions that this site can recover.
+    Deleted(recovery::ListArgs),
+    /// Recover deleted versions, or a deleted bucket. They return at all sites.
+    Recover(recovery::RecoverArgs),
+    /// Permanently destroy versions or a bucket that this site keeps for recovery.
+    Purge(recovery::PurgeArgs),
     /// Move the clients of all shared buckets to another site, without data loss.
     ///
     /// This site then refuses writes and fails /readyz/home, until a failback or --cancel. The
@@ -123,7 +136,8 @@ pub struct BucketArgs {
     /// Include the bucket although one site has deleted objects that are current at another.
     #[arg(long, requires = "include")]
     accept_deletions: bool,
-    /// Replicate expiration rules. `on` replaces those of the other sites with this site's.
+    /// Replicate expiration rules and all deletions. `on` replaces the rules of the other sites with
+    /// this site's.
     #[arg(long, group = "change")]
     expiration: Option<Switch>,
     /// Replicate the default retention. `on` replaces that of the other sites with this site's.
@@ -144,6 +158,10 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         Command::Join(args) => join::join(&client, args, output).await,
         Command::Status => status::show(&client, output).await,
         Command::Bucket(args) => set_bucket(&client, args, output).await,
+        Command::Mirror(args) => mirror::run(&client, args, output).await,
+        Command::Deleted(args) => recovery::list(&client, args, output).await,
+        Command::Recover(args) => recovery::recover(&client, args, output).await,
+        Command::Purge(args) => recovery::purge(&client, args, output).await,
         Command::Switchover(args) => switchover::switch_over(&client, args, output).await,
         Command::Failback(args) => switchover::fail_back(&client, args, output).await,
         Command::Leave { force } => {

@@ -176,6 +176,8 @@ typed_queries! {
     remotes() -> Remotes(Vec<Remote>) = Query::Remotes;
     /// The last notes of all regions that send here, by sender and shard.
     mark_notes() -> MarkNotes(Vec<MarkNote>) = Query::MarkNotes;
+    deleted_buckets() -> Buckets(Vec<Bucket>) = Query::DeletedBuckets;
+    erased_elsewhere(shard: GroupId, bucket: BucketId) -> Count(u64) = Query::ErasedElsewhere { shard, bucket };
     switchovers() -> Switchovers(Vec<Switchover>) = Query::Switchovers;
     /// All roles, or the one of a name.
     roles(name: Option<String>) -> Roles(Vec<Role>) = Query::Roles { name };

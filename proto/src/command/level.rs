@@ -87,11 +87,11 @@ pub const AUDIT_DETAILS_LEVEL: u32 = 23;
 /// recreated role gets a new ID.
 pub const EVALUATOR_LEVEL: u32 = 23;
 
-/// From this level on, no quota refuses the replicas of a joined site.
-pub const SITE_QUOTA_LEVEL: u32 = 23;
-
 /// From this level on, switchovers are stored, and can cover a whole site.
 pub const SWITCHOVER_LEVEL: u32 = 23;
+
+/// From this level on, sites mirror their buckets, and no quota refuses their replicas.
+pub const MIRROR_LEVEL: u32 = 23;
 
 /// The kinds that every release can apply.
 pub const COMMAND_LEVEL_MIN: u32 = 1;

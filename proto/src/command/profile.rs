@@ -11,7 +11,8 @@ use super::custody::{
 use super::identity::IdentityChange;
 use super::members::MemberChange;
 use super::replication::{
-    BeginReplica, LinkChange, LinkNews, PutReplica, RemoveReplica, ReplicaBytes, ReplicasSent,
+    BeginReplica, ChangeMirror, LinkChange, LinkNews, PutReplica, RemoveReplica, ReplicaBytes,
+    ReplicasSent,
 };
 use super::{
     CompleteUpload, CreateUpload, DeleteMode, DeleteVersion, Expire, NewBucket, Operation, PutPart,
@@ -27,8 +28,9 @@ use crate::row::events::{EventRule, Webhook};
 use crate::row::function::FunctionInput;
 use crate::row::history::SourceVersion;
 use crate::row::lifecycle::LifecycleRule;
+use crate::row::mirror::MirrorState;
 use crate::row::named_key::NamedKey;
-use crate::row::replication::{Remote, ReplicationRule};
+use crate::row::replication::{Remote, ReplicationRule, ShardReplication};
 use crate::row::role::Role;
 use crate::row::share::ShareStanding;
 use crate::row::tombstone::Revival;
@@ -129,7 +131,7 @@ impl Operation {
             Self::CreateAccessKey { .. }   => row(1, Control, Remembered),
             Self::DeleteAccessKey { .. }   => row(1, Control, Remembered),
             Self::ChangeIdentity(request)  => profile_of_identity(&request.change),
-            Self::ChangeSites(change)      => row(22, Control, repeat_of_sites(change))
+            Self::ChangeSites(change)      => row(level_of_sites(change), Control, repeat_of_sites(change))
                 .with_bytes(change.variable_bytes()),
             Self::ChangeSwitchover { change, .. } => row(23, Control, Remembered)
                 .with_bytes(change.variable_bytes()),
@@ -307,7 +309,7 @@ impl Operation {
             Self::CompleteUpload(complete) => row(1, ShardOf(&complete.target), Remembered)
                 .with_bytes(complete.parts.len() * LISTED_PART_BYTES),
             Self::AbortUpload { target, .. } => row(1, ShardOf(target), Remembered),
-            Self::ConfigureReplication { replication, .. } => row(if replication.has_disabled_rules() { 22 } else { 13 }, Shards, Harmless)
+            Self::ConfigureReplication { replication, .. } => row(level_of_replication(replication), Shards, Harmless)
                 .with_bytes(replication.rules.iter().map(ReplicationRule::text_bytes).sum()),
             Self::PutReplica(put)          => profile_of_replica(put),
             Self::BeginReplica(begin)      => row(level_of_upload(&begin.upload).max(13), ShardOf(&begin.upload.target), Harmless)
@@ -316,8 +318,12 @@ impl Operation {
             Self::ReplicasSent(sent)       => row(level_of_news(sent), Shards, Harmless)
                 .with_bytes(sent.links.iter().map(news_bytes).sum()),
             Self::ReserveLinkNumber { .. } => row(21, Shards, Remembered),
-            Self::RemoveReplica(remove)    => row(22, ShardOf(&remove.target), Harmless)
+            Self::RemoveReplica(remove)    => row(if remove.mirrored.is_some() || remove.is_final { 23 } else { 22 }, ShardOf(&remove.target), Harmless)
                 .with_bytes(remove.target.key.as_str().len()),
+            Self::ChangeMirror(change)     => row(23, ShardOf(&change.target), Remembered)
+                .with_bytes(change.target.key.as_str().len()),
+            Self::RestoreBucket { .. }     => row(23, Control, Remembered),
+            Self::ForgetDeletedBucket { .. } => row(23, Control, Remembered),
             Self::RejoinRemote { .. }      => row(22, Shards, Harmless),
             Self::ChangeLink { change: LinkChange::BeginRestoringPass | LinkChange::BeginRecentPass, .. } => row(22, Shards, Harmless),
             // A late repeat would clear what was counted since.
@@ -394,6 +400,7 @@ impl Operation {
         | Self::CompleteUpload(CompleteUpload { target, .. })
         | Self::PutReplica(PutReplica { target, .. })
         | Self::RemoveReplica(RemoveReplica { target, .. })
+        | Self::ChangeMirror(ChangeMirror { target, .. })
         | Self::BeginReplica(BeginReplica { upload: CreateUpload { target, .. }, .. })
         | Self::AbortUpload { target, .. } = &mut self
         {
@@ -427,6 +434,20 @@ impl<'a> CommandProfile<'a> {
 }
 
 /// The worker's commands converge when repeated. A late repeat of an operator's must not undo a newer one.
+fn level_of_sites(change: &SiteChange) -> u32 {
+    if matches!(change, SiteChange::Mirror | SiteChange::NoteAgreement { .. }) { 23 } else { 22 }
+}
+
+fn level_of_replication(replication: &ShardReplication) -> u32 {
+    if replication.is_mirrored {
+        23
+    } else if replication.has_disabled_rules() {
+        22
+    } else {
+        13
+    }
+}
+
 fn repeat_of_sites(change: &SiteChange) -> RepeatRule<'static> {
     let is_of_worker = matches!(
         change,
@@ -435,6 +456,7 @@ fn repeat_of_sites(change: &SiteChange) -> RepeatRule<'static> {
             | SiteChange::AcceptKey { .. }
             | SiteChange::Publish { .. }
             | SiteChange::NoteProgress { .. }
+            | SiteChange::NoteAgreement { .. }
     );
     if is_of_worker { Harmless } else { Remembered }
 }
@@ -515,7 +537,8 @@ fn profile_of_replica(put: &PutReplica) -> CommandProfile<'_> {
         || put.revival != Revival::Never
         || !put.erased_in.is_empty();
     let level_min = if has_new_fields { 22 } else { 13 };
-    let level_min = if put.ignores_quota { 23 } else { level_min };
+    let is_of_site = put.ignores_quota || put.entry.mirror() != MirrorState::default();
+    let level_min = if is_of_site { 23 } else { level_min };
     let profile =
         row(level.max(level_min), ShardOf(&put.target), ByDigest(&put.digest)).with_bytes(bytes);
     match &put.bytes {

@@ -5,6 +5,7 @@ use crate::id::{BucketId, GroupId, LinkId, UploadId, UserId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::{Blob, VersionEntry};
 use crate::row::link::{Contact, Lane, Taken};
+use crate::row::mirror::MirroredRemoval;
 use crate::row::tombstone::{Removal, Revival};
 
 /// The most deliveries in one command.
@@ -35,7 +36,7 @@ pub struct PutReplica {
     pub ignores_quota: bool,
 }
 
-/// Applies a removal in another region. It removes a delete marker, and never data.
+/// Applies a removal in another region. Unless it is mirrored, it removes no data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemoveReplica {
     pub target: Target,
@@ -47,6 +48,29 @@ pub struct RemoveReplica {
     /// Of a delete marker that replaces a purged one.
     pub owner: UserId,
     pub taken: Option<Taken>,
+    /// From level 23 on.
+    pub mirrored: Option<MirroredRemoval>,
+    /// Whether the version is not kept for recovery, because this site's own rules would expire it too.
+    pub is_final: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChangeMirror {
+    pub target: Target,
+    pub change: MirrorChange,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MirrorChange {
+    /// Queues the version or its deletion for a site whose copy differs.
+    Offer { version: VersionId, null: bool, link: LinkId },
+    /// Returns a version from the recovery area to the bucket, at all sites.
+    Recover { version: VersionId, null: bool },
+    /// Destroys a version in a recovery area once its time has passed. `is_forced`: at once, and also one
+    /// that a deleted bucket still has.
+    Destroy { version: VersionId, null: bool, is_forced: bool },
+    /// Aborts an upload in a deleted bucket.
+    DiscardUpload { upload: UploadId },
 }
 
 /// Where the bytes of a replica are.

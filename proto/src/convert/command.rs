@@ -43,7 +43,7 @@ choice!(
         Reported, RequestRestore, FinishRestore, EndRestore, AdoptCopy, PutRemote, NoteMarks,
         PutReplica, BeginReplica, ReplicasSent, PutNamedKey, NoteChange, PutShare, PutInventory,
         PackBlobs, RelinkCopy, ChangeIdentity, RemoveReplica, ChangeSites, PutDisk, MoveCopy,
-        SetWatermark, ReplaceMetadata, SetPlacement,
+        SetWatermark, ReplaceMetadata, SetPlacement, ChangeMirror,
     ],
     records {
         ChangeBucket { bucket, change },
@@ -91,6 +91,8 @@ choice!(
         SetBackendState { backend, state },
         KeepGarbage { backend, kept },
         SetDiskFailing { backend, is_failing },
+        RestoreBucket { bucket, name, owner },
+        ForgetDeletedBucket { bucket },
         MoveBackend { backend, node },
         KeepForBackups { kept_ms },
         BeginGeneration { generation, survivor },

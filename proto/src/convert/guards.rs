@@ -51,7 +51,7 @@ record!(
     BucketRules, "rules of a bucket",
     {
         encrypts, compresses, ownership, lock, lifecycle, has_quota, has_reports, has_replication,
-        adoption, packing, has_site_replicas, keys,
+        adoption, packing, has_site_replicas, keys, is_mirrored, encrypts_for_sites,
     },
     renamed {
         handed_over_until: handed_over_until_ms,

@@ -51,7 +51,7 @@ record!(
     },
     renamed { modified: modified_ms }
 );
-record!(DeleteMarker, "delete marker", { id, null, alias, owner, replication }, renamed { modified: modified_ms });
+record!(DeleteMarker, "delete marker", { id, null, alias, owner, replication, mirror }, renamed { modified: modified_ms });
 
 choice!(
     VersionEntry => EntryOneof in wire, "version entry",

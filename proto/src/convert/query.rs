@@ -28,7 +28,7 @@ choice!(
     Query => QueryOneof in query, "query",
     units [
         Cluster, Backends, Nodes, ClusterStatus, Tiers, Tierings, KeyRing, UserGroups, Webhooks,
-        Remotes, MarkNotes, Switchovers,
+        Remotes, MarkNotes, Switchovers, DeletedBuckets,
     ],
     messages [List, ListVersions, ListUploads, Revision, Sites],
     values {
@@ -72,6 +72,7 @@ choice!(
         PendingEvents { shard, webhook, limit },
         Links { shard, bucket },
         Taken { shard },
+        ErasedElsewhere { shard, bucket },
         TombstoneOf { shard, bucket, key, version },
         Tombstones { shard, bucket, after, limit },
         OriginTotals { shard, bucket },
@@ -137,6 +138,7 @@ choice!(
         Unsent in OfUnsent { rows },
         Places in OfPlaces { rows },
         Taken in OfTaken { rows },
+        Count in OfCount { count },
         Tombstone in OfTombstone { row },
         Tombstones in OfTombstones { rows },
         OriginTotals in OfOriginTotals { row },

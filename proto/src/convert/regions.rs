@@ -2,7 +2,8 @@
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::command::replication::{
-    BeginReplica, Delivery, LinkNews, PutReplica, RemoveReplica, ReplicaBytes, ReplicasSent,
+    BeginReplica, ChangeMirror, Delivery, LinkNews, MirrorChange, PutReplica, RemoveReplica,
+    ReplicaBytes, ReplicasSent,
 };
 use crate::id::VersionId;
 use crate::name::ObjectKey;
@@ -16,20 +17,27 @@ use crate::row::link::{
     Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerBrake, Pass, Presence, Taken, Unsent,
     UnsentPlace, UnsentPlaces,
 };
+use crate::row::mirror::{MirrorState, MirroredRemoval};
 use crate::row::replication::{
     Mark, MarkNote, Receipt, Remote, Replication, ReplicationRule, ShardReplication, SharedBucket,
 };
 use crate::row::tombstone::{RemovedElsewhere, Tombstone};
 use crate::wire::v1 as wire;
+use crate::wire::v1::change_mirror::{self, Change as MirrorOneof};
 use crate::wire::v1::put_replica::Bytes as BytesOneof;
 use crate::wire::v1::region_answer::Answer as AnswerOneof;
 use crate::wire::v1::region_call::Request as RequestOneof;
 use crate::wire::v1::{put_replica, region_answer, region_call};
 
 record!(
-    ReplicationState, "replication of a version", { status, tags_changed, manifest, locks },
+    ReplicationState, "replication of a version", { status, tags_changed, manifest, locks, mirror },
     absent Some(Self::default())
 );
+record!(
+    MirrorState, "mirroring of a version", { revivals }, renamed { deleted_at: deleted_at_ms },
+    absent Some(Self::default())
+);
+record!(MirroredRemoval, "mirrored removal", { revivals, is_by_rule, hold_changed, retention_changed });
 record!(LockHistory, "lock history", { retention_changed, hold_changed, local_retention, shared_retention });
 
 impl Field for Option<Box<LockHistory>> {
@@ -60,7 +68,7 @@ record!(
         sends_existing, restores_archives, sends_replica_changes, xml, key_id, skips_kms,
     }
 );
-record!(ShardReplication, "replication rules of a shard", { generation, rules });
+record!(ShardReplication, "replication rules of a shard", { generation, rules, is_mirrored });
 record!(SharedBucket, "shared bucket", { had_versions, crossed }, renamed { latest: latest_ms });
 record!(Receipt, "receipt", { history, round }, absent Some(Self::default()));
 record!(Mark, "mark", { bucket, except }, renamed { until: until_ms });
@@ -102,7 +110,7 @@ record!(
     absent Some(Self::default())
 );
 record!(
-    Tombstone, "tombstone", { key, version, null, removal },
+    Tombstone, "tombstone", { key, version, null, removal, mirrored },
     renamed { expires_at: expires_at_ms, purge_until: purge_until_ms }
 );
 record!(RemovedElsewhere, "removals in other regions", { buckets, erased_in });
@@ -120,7 +128,18 @@ tuple! {
 }
 
 record!(PutReplica, "put of a replica", { target, entry, bytes, tier, is_new, digest, taken, revival, has_lock_history, keeps_locks, erased_in, ignores_quota });
-record!(RemoveReplica, "removal of a replica", { target, version, null, removal, sender, owner, taken });
+record!(RemoveReplica, "removal of a replica", { target, version, null, removal, sender, owner, taken, mirrored, is_final });
+record!(ChangeMirror, "change of a mirrored bucket", { target, change });
+choice!(
+    MirrorChange => MirrorOneof in change_mirror, "change of a mirrored version",
+    records {
+        Offer { version, null, link },
+        Recover { version, null },
+        Destroy { version, null, is_forced },
+        DiscardUpload { upload },
+    },
+);
+embedded!(MirrorChange);
 choice!(
     ReplicaBytes => BytesOneof in put_replica, "bytes of a replica",
     units [Absent],
@@ -176,7 +195,7 @@ record!(ShardReceipt, "receipt of a shard", { shard, receipt });
 record!(FarLag, "lag of a bucket", { bucket, lag_ms, is_refilling, problem, failed_ms });
 record!(FarBucket, "bucket of a region", { name, owner, site_epoch });
 record!(Replica, "replica", { key, entry, number, storage_class, is_new, source, key_id, revival, has_lock_history, erased_in });
-record!(FarRemoval, "removal in a region", { key, row, null, removal, bucket });
+record!(FarRemoval, "removal in a region", { key, row, null, removal, bucket, mirrored });
 record!(TierPrice, "price of a tier", { tier, gibibyte_month, object_month, billed_bytes_min, put });
 record!(Verdict, "verdict", { is_wanted, refusal });
 record!(

@@ -2,10 +2,12 @@
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::site::call::{
-    BucketObstacle, BucketSurvey, DatedVersion, Deletion, DeletionPosition, SharedBucketLock,
-    SiteAnswer, SiteCall, SiteCondition, SiteDirection, SiteObstacles, SiteRequest,
+    BucketObstacle, BucketSurvey, DatedVersion, Deletion, DeletionPosition, MirrorSurvey,
+    SharedBucketLock, SiteAnswer, SiteCall, SiteCondition, SiteDirection, SiteObstacles,
+    SiteRequest,
 };
 use crate::site::change::{SiteChange, SiteQuery};
+use crate::site::digest::{Agreement, SharedName, VersionDigest, VersionRange};
 use crate::site::entry::{
     FieldDigest, LocalState, Register, SiteEntry, Stamp, StampedValue, Subject,
 };
@@ -55,7 +57,12 @@ record!(
     SiteMember, "site",
     { name, cluster, url, authority, access_key, is_pending, token, public_key }
 );
-record!(PeerProgress, "progress of a site", { access_key, pulled, acknowledged });
+record!(PeerProgress, "progress of a site", { access_key, pulled, acknowledged, agreement });
+record!(
+    Agreement, "agreement with a site", { differences, bucket, key },
+    renamed { agreed_at: agreed_at_ms },
+    absent Some(Self::default())
+);
 record!(
     SiteMembership, "site membership",
     { name, access_key, phase, sequence, peers, is_restored, sealed_private_key, is_filling, removed_keys, removed_by },
@@ -65,7 +72,7 @@ record!(SiteView, "view of sites", { membership, entries });
 
 choice!(
     SiteChange => ChangeOneof in site_change, "change of sites",
-    units [EndFilling],
+    units [EndFilling, Mirror],
     records {
         Begin { member, sealed_private_key, known, excluded, is_empty },
         Admit { member, sealed_secret },
@@ -84,6 +91,7 @@ choice!(
         SetOption { bucket, field, is_on },
         Restate { subject, fields },
         NoteRemoval { access_key, by },
+        NoteAgreement { access_key, agreement },
     },
 );
 wrapped!(SiteChange in wire::SiteChange, change);
@@ -103,7 +111,7 @@ wrapped!(SiteQuery in wire::SiteQuery, query);
 record!(SiteCall, "call of a site", { level, request });
 choice!(
     SiteRequest => RequestOneof in site_call, "request of a site",
-    units [Status, GetCondition],
+    units [Status, GetCondition, PlanMirroring],
     records {
         Describe { after },
         Check { member },
@@ -116,6 +124,9 @@ choice!(
         Deletions { bucket, from, to },
         Current { bucket, keys },
         AcceptWrites { switchover },
+        Digest { range },
+        ListSlots { range, slots },
+        Recheck { bucket, versions, repairs },
     },
 );
 embedded!(SiteRequest);
@@ -132,6 +143,9 @@ choice!(
         Deleted { deletions, next },
         Current { objects, has_objects },
         Condition { condition },
+        Planned { buckets },
+        Digested { until, sums },
+        Versions { versions },
     },
 );
 wrapped!(SiteAnswer in wire::SiteAnswer, answer);
@@ -139,6 +153,10 @@ record!(
     SiteCondition, "condition of a site",
     { obstacle, blocking_switchover, unapplied_change, encrypts_all, buckets }
 );
+record!(SharedName, "name of a shared bucket", { name, lineage });
+record!(VersionRange, "range of versions", { bucket, after, until }, renamed { cutoff: cutoff_ms });
+record!(VersionDigest, "digest of a version", { key, id, null, hash });
+record!(MirrorSurvey, "survey for mirroring", { name, expiration, retention, erased_elsewhere });
 record!(SharedBucketLock, "lock of a shared bucket", { name, retention });
 record!(BucketObstacle, "obstacle of a bucket", { bucket, reason, is_warning });
 record!(SiteObstacles, "obstacles of a site", { buckets, key_names });
@@ -153,6 +171,6 @@ record!(
     SiteDirection, "direction between sites",
     {
         to, pending_changes, change_lag_ms, pending_versions, version_lag_ms, blocked_versions,
-        copying_buckets, note, has_unsent_buckets,
+        copying_buckets, note, has_unsent_buckets, agreement,
     }
 );

@@ -8,6 +8,7 @@ mod identity;
 mod imports;
 mod inventory;
 mod blocks;
+mod mirror;
 mod move_sources;
 mod compression;
 mod origins;

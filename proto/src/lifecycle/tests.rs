@@ -68,6 +68,7 @@ fn marker(key: &str, index: u64, modified: TimeMs, latest: bool) -> ListedVersio
         owner: UserId(1),
         modified,
         replication: Default::default(),
+        mirror: Default::default(),
     };
     line(key, VersionEntry::DeleteMarker(marker), latest)
 }

@@ -5,6 +5,7 @@ use crate::object::Version;
 use crate::object::guards::Encryption;
 use crate::object::lock_history::{LockHistory, is_stronger};
 use crate::rejection::Rejection;
+use crate::row::mirror::MirrorState;
 use crate::time::TimeMs;
 
 /// Whether a version goes to other regions, or has come from one.
@@ -19,7 +20,7 @@ pub enum ReplicationStatus {
     /// A destination refuses it, or its rule was removed while it waited.
     Failed,
     Replica,
-    /// A delete marker of a lifecycle rule, which never travels: each region has rules of its own.
+    /// A delete marker of a lifecycle rule, which travels only between sites that mirror the bucket.
     Local,
 }
 
@@ -32,6 +33,7 @@ pub struct ReplicationState {
     pub manifest: Option<VersionId>,
     /// Boxed, because few versions have one and every read copies the version.
     pub locks: Option<Box<LockHistory>>,
+    pub mirror: MirrorState,
 }
 
 impl Version {
@@ -61,6 +63,9 @@ impl Version {
         now: TimeMs,
     ) -> Result<Option<Self>, Rejection> {
         let mut merged = self.clone();
+        let revivals = &mut merged.replication.mirror.revivals;
+        *revivals = other.replication.mirror.revivals.max(*revivals);
+
         if other.replication.tags_changed > self.replication.tags_changed {
             merged.replication.tags_changed = other.replication.tags_changed;
             merged.attributes.tags.clone_from(&other.attributes.tags);

@@ -9,6 +9,7 @@ use crate::object::{Version, VersionEntry};
 use crate::row::ClusterStatus;
 use crate::row::endpoint::EndpointOptions;
 use crate::row::lifecycle::LifecycleFilter;
+use crate::site::membership::RULE_PREFIX;
 use crate::time::TimeMs;
 
 /// Another cluster, which buckets may replicate to.
@@ -90,6 +91,11 @@ impl ReplicationRule {
         LinkId(xxhash_rust::xxh3::xxh3_64(name.as_bytes()))
     }
 
+    /// Whether site replication maintains the rule.
+    pub fn is_of_site(&self) -> bool {
+        self.id.starts_with(RULE_PREFIX)
+    }
+
     /// Whether it is about an object. A delete marker has no tags.
     pub fn selects(&self, key: &ObjectKey, tags: &[(String, String)]) -> bool {
         self.is_enabled && self.matches(key, tags)
@@ -131,6 +137,8 @@ impl ReplicationRule {
 pub struct ShardReplication {
     pub generation: u64,
     pub rules: Vec<ReplicationRule>,
+    /// From level 23 on: see `BucketRules::is_mirrored`.
+    pub is_mirrored: bool,
 }
 
 impl ShardReplication {

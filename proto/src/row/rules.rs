@@ -30,6 +30,10 @@ pub struct BucketRules {
     /// Whether it replicates or has replicated between sites, so that user IDs in its keys and tags may be
     /// those of another site.
     pub has_site_replicas: bool,
+    /// Whether deletions by version ID, expirations and its own deletion replicate between sites.
+    pub is_mirrored: bool,
+    /// Whether some site encrypts all new objects, so that this one has to as well.
+    pub encrypts_for_sites: bool,
     /// Until then clients cannot write, since they are to go on in another region.
     pub handed_over_until: Option<TimeMs>,
     /// The same, by a switchover of the whole site.

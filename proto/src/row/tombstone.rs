@@ -3,6 +3,8 @@
 
 use crate::id::{BucketId, ClusterId, VersionId};
 use crate::name::ObjectKey;
+use crate::object::VersionEntry;
+use crate::row::mirror::MirroredRemoval;
 use crate::time::TimeMs;
 
 /// A tombstone stays at least this long, and until every link has delivered its removal. A region
@@ -56,11 +58,20 @@ pub struct Tombstone {
     /// Until then, erasing the versions behind an undeleted marker makes the removal a purge. 0: the marker
     /// never hid the object in both regions.
     pub purge_until: TimeMs,
+    /// Set in a mirrored bucket. Sites then go by this, and only other regions by `removal`.
+    pub mirrored: Option<MirroredRemoval>,
 }
 
 impl Tombstone {
-    /// Whether a replica of this version is dropped.
-    pub fn blocks(&self, revival: Revival) -> bool {
+    /// Whether this replica of the version is dropped.
+    pub fn blocks(&self, replica: &VersionEntry, revival: Revival) -> bool {
+        if replica.mirror().revivals > self.revivals() {
+            return false;
+        }
+        if self.mirrored.is_some() {
+            return revival != Revival::Always || matches!(replica, VersionEntry::DeleteMarker(_));
+        }
+
         match self.removal {
             Removal::Undeleted | Removal::Purged => true,
             // A resynchronization must not deliver the versions behind a marker without the marker.
@@ -68,6 +79,15 @@ impl Tombstone {
             Removal::Erased => revival != Revival::Always,
             Removal::Expired => revival == Revival::Never,
         }
+    }
+
+    /// Whether it is of a delete marker that is added again if an older version arrives.
+    pub fn may_return(&self) -> bool {
+        self.removal == Removal::Cleared && self.mirrored.is_none()
+    }
+
+    pub fn revivals(&self) -> u32 {
+        self.mirrored.map_or(0, |removal| removal.revivals)
     }
 }
 

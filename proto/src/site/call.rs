@@ -4,6 +4,7 @@
 use crate::id::{ClusterId, GroupId, VersionId};
 use crate::name::ObjectKey;
 use crate::row::rules::DefaultRetention;
+use crate::site::digest::{Agreement, Position, SharedName, VersionDigest, VersionRange};
 use crate::site::entry::{SiteEntry, Subject};
 use crate::site::membership::SiteMember;
 use crate::time::TimeMs;
@@ -15,8 +16,8 @@ pub struct SiteCall {
     pub request: SiteRequest,
 }
 
-/// The first three are signed with a site token, the last three with either, and the others with the key
-/// of a site.
+/// The first three are signed with a site token, `List`, `Deletions` and `Current` with either, and the
+/// others with the key of a site.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SiteRequest {
     /// A page of all entries.
@@ -74,6 +75,23 @@ pub enum SiteRequest {
         bucket: String,
         keys: Vec<ObjectKey>,
     },
+    /// What would mirroring change in the site's buckets?
+    PlanMirroring,
+    /// The sums of a range. The site chooses where the range ends.
+    Digest {
+        range: VersionRange,
+    },
+    /// The versions in some slots of a range.
+    ListSlots {
+        range: VersionRange,
+        slots: Vec<u32>,
+    },
+    /// The present hashes of some versions. `repairs`: the site also sends them, or their deletions.
+    Recheck {
+        bucket: SharedName,
+        versions: Vec<VersionDigest>,
+        repairs: bool,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,6 +143,27 @@ pub enum SiteAnswer {
     Condition {
         condition: SiteCondition,
     },
+    Planned {
+        buckets: Vec<MirrorSurvey>,
+    },
+    Digested {
+        until: Option<Position>,
+        sums: Vec<u64>,
+    },
+    Versions {
+        versions: Vec<VersionDigest>,
+    },
+}
+
+/// What mirroring would change in one site's copy of a bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MirrorSurvey {
+    pub name: String,
+    /// The values that these settings would have in the bucket's entry.
+    pub expiration: Vec<u8>,
+    pub retention: Vec<u8>,
+    /// The versions that a client has deleted in another region.
+    pub erased_elsewhere: u64,
 }
 
 /// The state of a site that decides how it serves clients, and that no replication queue shows.
@@ -227,4 +266,5 @@ pub struct SiteDirection {
     pub note: String,
     /// Some bucket has no rule for the destination, so its versions are not counted.
     pub has_unsent_buckets: bool,
+    pub agreement: Agreement,
 }

@@ -1,6 +1,7 @@
 //! The command and the queries of site replication, in the control group.
 
 use crate::row::replication::Remote;
+use crate::site::digest::Agreement;
 use crate::site::entry::{SiteEntry, Subject};
 use crate::site::membership::{JoinPhase, SiteMember};
 
@@ -88,6 +89,12 @@ pub enum SiteChange {
         subject: Subject,
         fields: Vec<String>,
     },
+    /// From now on, all sites mirror the buckets that share their expiration rules.
+    Mirror,
+    NoteAgreement {
+        access_key: String,
+        agreement: Agreement,
+    },
 }
 
 /// A page ends early if it grows large, so only an empty page is the last.
@@ -132,7 +139,9 @@ impl SiteChange {
             Self::Publish { subjects } => subjects.iter().map(|subject| subject.name.len()).sum(),
             Self::Merge { entry } => value_bytes(entry),
             Self::Restate { fields, .. } => fields.iter().map(String::len).sum(),
+            Self::NoteAgreement { agreement, .. } => agreement.key.len(),
             Self::EndFilling
+            | Self::Mirror
             | Self::NoteRemoval { .. }
             | Self::Remove { .. }
             | Self::Withdraw { .. }

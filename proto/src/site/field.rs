@@ -13,6 +13,10 @@ use crate::site::entry::Register;
 use crate::site::policy;
 
 pub const MEMBER: &str = "member";
+/// The site mirrors its buckets if all others do. Sites that an earlier release has joined lack the flag.
+pub const MIRRORS: &str = "mirrors";
+/// The site encrypts all new objects.
+pub const ENCRYPTS_ALL: &str = "encrypts all";
 /// A [`SiteSecret`].
 pub const SECRET: &str = "secret";
 pub const POLICY: &str = "policy";

@@ -6,6 +6,7 @@ use crate::convert::Stored;
 use crate::id::ClusterId;
 use crate::region;
 use crate::row::role;
+use crate::site::digest::Agreement;
 use crate::site::entry::{SiteEntry, SubjectKind};
 use crate::site::field::{self, SiteSecret};
 use crate::time::TimeMs;
@@ -94,6 +95,7 @@ pub struct PeerProgress {
     pub pulled: u64,
     /// In this site's sequence.
     pub acknowledged: u64,
+    pub agreement: Agreement,
 }
 
 /// The answer to every query about sites.
@@ -130,6 +132,14 @@ impl SiteEntry {
     pub fn secret(&self) -> Option<SiteSecret> {
         SiteSecret::decode(&self.value(field::SECRET)).ok()
     }
+}
+
+/// Whether all sites have agreed to mirror their buckets. `entries` are those of the sites.
+pub fn is_mirroring(entries: &[SiteEntry]) -> bool {
+    let is_joined = |entry: &&SiteEntry| entry.member().is_some_and(|site| !site.is_pending);
+    let mut joined = entries.iter().filter(is_joined).peekable();
+
+    joined.peek().is_some() && joined.all(|entry| entry.is_set(field::MIRRORS))
 }
 
 /// Whether each site has its own user of this name: another region signs as it, or a role acts as it.

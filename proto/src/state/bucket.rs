@@ -25,10 +25,12 @@ use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
 use crate::state::{
-    cluster_status, generation, import, inventory, named_key, origin, rows, site, switchover,
-    user_rules,
+    cluster_status, deleted_bucket, generation, import, inventory, named_key, origin, rows, site,
+    switchover, user_rules,
 };
 use crate::tables::{Reader, scan};
+
+const FORMER_OWNERS_KEPT: usize = 100;
 
 /// The bucket that has this name now.
 pub fn by_name(reader: &(impl Reader + ?Sized), name: &BucketName) -> Option<Bucket> {
@@ -85,11 +87,15 @@ pub(super) fn add(context: &mut Context<'_>, new: &NewBucket) -> Result<Bucket, 
     if extras != BucketExtras::default() {
         rows::put(context.tables, key::bucket_extras(row.id), &extras);
     }
-    context.tables.put(key::bucket_by_name(name.as_str()), row.id.0.to_be_bytes().to_vec());
-    let by_owner = key::bucket_by_owner(owner, name.as_str());
-    context.tables.put(by_owner, row.id.0.to_be_bytes().to_vec());
+    add_to_indexes(context, &row);
     put_unsettled(context, row.clone());
     Ok(row)
+}
+
+pub(super) fn add_to_indexes(context: &mut Context<'_>, row: &Bucket) {
+    let id = row.id.0.to_be_bytes();
+    context.tables.put(key::bucket_by_name(row.name.as_str()), id.to_vec());
+    context.tables.put(key::bucket_by_owner(row.owner, row.name.as_str()), id.to_vec());
 }
 
 /// Changes what a bucket prescribes. As in [`set_access`], requests that saw the former rules are
@@ -244,12 +250,16 @@ pub(super) fn transfer(context: &mut Context<'_>, mut row: Bucket, owner: UserId
         }
     });
 
+    if row.owner != owner && cluster_status::get(context.tables).kinds >= EVALUATOR_LEVEL {
+        inventory::disable_for_others(context, row.id, owner);
+    }
+
     row.owner = owner;
     row.rules.has_quota |= user_rules::of(context.tables, owner).quota != Quota::default();
     Ok(put_changed(context, row))
 }
 
-/// Omits deleted users, whose IDs are never used again, so the list is bounded by the number of users.
+/// A long list omits deleted users, who have no access anyway, so the number of users bounds it.
 fn former_owners_after_transfer(reader: &dyn Reader, row: &Bucket, owner: UserId) -> Vec<UserId> {
     // Nodes of an older release store no such list, and all replicas must have the same rows.
     if cluster_status::get(reader).kinds < EVALUATOR_LEVEL {
@@ -258,7 +268,10 @@ fn former_owners_after_transfer(reader: &dyn Reader, row: &Bucket, owner: UserId
 
     let mut users = extras(reader, row.id).former_owners;
     users.push(row.owner);
-    users.retain(|user| *user != owner && reader.get(&key::user(*user)).is_some());
+    users.retain(|user| *user != owner);
+    if users.len() > FORMER_OWNERS_KEPT {
+        users.retain(|user| reader.get(&key::user(*user)).is_some());
+    }
     users
 }
 
@@ -449,14 +462,7 @@ pub(crate) fn settle(
         return Ok(Response::Bucket(row));
     }
     Ok(match row.phase {
-        BucketPhase::Deleting if empty => {
-            note_deletion_of_policy(context, &row);
-            context.tables.delete(&key::bucket_by_name(row.name.as_str()));
-            context.tables.delete(&key::bucket_by_owner(row.owner, row.name.as_str()));
-            import::delete_other_extras(context, id);
-            inventory::delete_all(context, id);
-            put_changed(context, Bucket { phase: BucketPhase::Deleted, ..row })
-        }
+        BucketPhase::Deleting if empty => end_deletion(context, row),
         BucketPhase::Deleting => put_changed(context, Bucket { phase: BucketPhase::Open, ..row }),
         BucketPhase::Open | BucketPhase::Deleted => {
             let row = Bucket { settled: true, ..row };
@@ -465,6 +471,18 @@ pub(crate) fn settle(
             Response::Bucket(row)
         }
     })
+}
+
+/// Frees the name. Any versions stay under the bucket's ID, where no client reaches them.
+pub(super) fn end_deletion(context: &mut Context<'_>, row: Bucket) -> Response {
+    note_deletion_of_policy(context, &row);
+    deleted_bucket::remember(context, &row);
+
+    context.tables.delete(&key::bucket_by_name(row.name.as_str()));
+    context.tables.delete(&key::bucket_by_owner(row.owner, row.name.as_str()));
+    import::delete_other_extras(context, row.id);
+    inventory::delete_all(context, row.id);
+    put_changed(context, Bucket { phase: BucketPhase::Deleted, ..row })
 }
 
 /// An import must not give the policy to a new bucket with this name. This is a change of status and

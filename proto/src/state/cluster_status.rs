@@ -1,13 +1,13 @@
 //! Facts and switches of the whole cluster, in the control group.
 
-use crate::command::level::{EVALUATOR_LEVEL, IDENTITY_LEVEL};
+use crate::command::level::{EVALUATOR_LEVEL, IDENTITY_LEVEL, MIRROR_LEVEL};
 use crate::id::BucketId;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::ClusterStatus;
 use crate::row::time_gap::TimeGap;
 use crate::state::context::{Context, Outcome};
-use crate::state::{dedupe, key, remote, rows, sso};
+use crate::state::{dedupe, key, remote, rows, site, sso};
 use crate::tables::Reader;
 use crate::time::TimeMs;
 
@@ -29,6 +29,7 @@ pub(crate) fn raise_kinds(context: &mut Context<'_>, kinds: u32) -> Response {
     }
 
     let enables_identities = status.kinds < IDENTITY_LEVEL && kinds >= IDENTITY_LEVEL;
+    let enables_mirroring = status.kinds < MIRROR_LEVEL && kinds >= MIRROR_LEVEL;
     let is_restored = status.unknown_since.is_some();
     let response = put(context, ClusterStatus { kinds: status.kinds.max(kinds), ..status });
 
@@ -38,6 +39,9 @@ pub(crate) fn raise_kinds(context: &mut Context<'_>, kinds: u32) -> Response {
     // The backup of an older release is restored at its own level.
     if enables_identities && is_restored {
         remote::mark_paused_as_restored(context);
+    }
+    if enables_mirroring {
+        site::mirroring::refresh(context);
     }
     response
 }

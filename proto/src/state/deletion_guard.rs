@@ -8,7 +8,7 @@
 use std::ops::Bound;
 
 use crate::command::VersionSelector;
-use crate::id::VersionId;
+use crate::id::{BucketId, LinkId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::VersionEntry;
 use crate::object::replication::ReplicationStatus;
@@ -33,7 +33,7 @@ const UNLIMITED: u64 = u64::MAX;
 
 /// The lane for a change that deletes a key at the destination. Call it before a marker gets its row.
 pub(crate) fn admit(context: &mut Context<'_>, link: &mut Link, key: &ObjectKey) -> Lane {
-    admit_if(context, link, key, |context, link| {
+    admit_if(context, link, key, key::guarded_key, |context, link| {
         existed_at(context, link, key, start_of_hour(link))
     })
 }
@@ -46,12 +46,25 @@ pub(crate) fn holds_repeated(
     key: &ObjectKey,
     is_unsent: bool,
 ) -> bool {
-    let lane = admit_if(context, link, key, |context, link| {
+    let lane = admit_if(context, link, key, key::guarded_key, |context, link| {
         let earlier = TimeMs(context.now.0.saturating_sub(LOOKBACK_MS));
         existed_at(context, link, key, earlier)
             || is_unsent && existed_at(context, link, key, start_of_hour(link))
     });
     lane == Lane::Held
+}
+
+/// The lane for the deletion of a data version in a mirrored bucket. It counts apart from the key's delete
+/// marker, because no later write makes up for it.
+pub(crate) fn admit_erasure(
+    context: &mut Context<'_>,
+    link: &mut Link,
+    key: &ObjectKey,
+    version: VersionId,
+) -> Lane {
+    admit_if(context, link, key, key::guarded_erasure, |context, link| {
+        version.time().is_none_or(|time| time <= start_of_hour(link) || time > context.now)
+    })
 }
 
 fn start_of_hour(link: &Link) -> TimeMs {
@@ -62,6 +75,7 @@ fn admit_if(
     context: &mut Context<'_>,
     link: &mut Link,
     key: &ObjectKey,
+    row_key_of: fn(BucketId, LinkId, TimeMs, &ObjectKey) -> Vec<u8>,
     counts: impl FnOnce(&Context<'_>, &Link) -> bool,
 ) -> Lane {
     if link.brake.ends_at <= context.now {
@@ -78,7 +92,7 @@ fn admit_if(
         return spend(link);
     }
 
-    let row_key = key::guarded_key(link.bucket, link.id, link.brake.ends_at, key);
+    let row_key = row_key_of(link.bucket, link.id, link.brake.ends_at, key);
     let is_free = link.brake.left == UNLIMITED
         || context.tables.get(&row_key).is_some()
         || !counts(context, link);

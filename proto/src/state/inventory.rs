@@ -1,6 +1,6 @@
 //! Inventory configurations, in the control group. They go with their bucket.
 
-use crate::id::BucketId;
+use crate::id::{BucketId, UserId};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::inventory::{Inventory, NightlyRun};
@@ -62,6 +62,16 @@ pub(crate) fn delete(context: &mut Context<'_>, bucket: Option<BucketId>, id: &s
     context.tables.get(&row_key).ok_or(Rejection::NoSuchInventory)?;
     context.tables.delete(&row_key);
     Ok(Response::Done)
+}
+
+/// After a transfer, the former owner's inventories must not keep listing the bucket for other users.
+pub(super) fn disable_for_others(context: &mut Context<'_>, bucket: BucketId, owner: UserId) {
+    for row in of(context.tables, Some(bucket)) {
+        if row.destination.owner != owner {
+            let row_key = key::inventory(row.bucket, &row.id);
+            rows::put(context.tables, row_key, &Inventory { is_enabled: false, ..row });
+        }
+    }
 }
 
 pub(super) fn delete_all(context: &mut Context<'_>, bucket: BucketId) {

@@ -174,6 +174,8 @@ pub enum Prefix {
     RemovedElsewhere = 0x53,
     /// (bucket, link, end of the hour, key): a deleted key that the mass-deletion guard has counted.
     GuardedKey = 0x70,
+    /// The same for a key of which a mirrored bucket has lost data versions.
+    GuardedErasure = 0x71,
     /// (bucket, id) -> a write that a node forwards to the bucket's origin.
     WritePermit = 0x7b,
     /// (bucket, mode, id) -> a second row for each permit that is not shared, so that other writes need to scan only these.
@@ -461,6 +463,16 @@ pub fn removed_ahead(bucket: BucketId, key: &ObjectKey) -> Vec<u8> {
 pub fn guarded_key(bucket: BucketId, link: LinkId, ends_at: TimeMs, key: &ObjectKey) -> Vec<u8> {
     let numbers = [bucket.0, link.0, ends_at.0].map(u64::to_be_bytes);
     joined(Prefix::GuardedKey, &[numbers.as_flattened(), key.as_str().as_bytes()])
+}
+
+pub fn guarded_erasure(
+    bucket: BucketId,
+    link: LinkId,
+    ends_at: TimeMs,
+    key: &ObjectKey,
+) -> Vec<u8> {
+    let numbers = [bucket.0, link.0, ends_at.0].map(u64::to_be_bytes);
+    joined(Prefix::GuardedErasure, &[numbers.as_flattened(), key.as_str().as_bytes()])
 }
 
 pub fn origin_totals(bucket: BucketId) -> Vec<u8> {

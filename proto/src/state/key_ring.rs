@@ -6,7 +6,7 @@ use crate::response::Response;
 use crate::row::{ClusterStatus, RingKey};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
-use crate::state::{cluster_status, rows};
+use crate::state::{cluster_status, rows, site};
 use crate::tables::Reader;
 
 /// All keys, oldest first.
@@ -33,7 +33,10 @@ pub(crate) fn note_export(context: &mut Context<'_>, number: u32) -> Response {
     let newest = all(context.tables).last().map_or(0, |row| row.number);
     let status = cluster_status::get(context.tables);
     let exported_ring_key = status.exported_ring_key.max(number.min(newest));
-    cluster_status::put(context, ClusterStatus { exported_ring_key, ..status })
+    let response = cluster_status::put(context, ClusterStatus { exported_ring_key, ..status });
+
+    site::mirroring::refresh(context);
+    response
 }
 
 #[cfg(test)]

@@ -6,12 +6,13 @@ use crate::object::replication::{ReplicationState, ReplicationStatus};
 use crate::object::{Body, DeleteMarker, Version, VersionEntry, access};
 use crate::rejection::Rejection;
 use crate::response::{DeleteOutcome, PutOutcome, Response};
+use crate::row::mirror::MirrorState;
 use crate::row::{BlobOwner, ShardBucket, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
 use crate::state::{
-    blob, deviation, key, lock, order, original, quota, removal, rows, unsent, version,
+    blob, deviation, key, lock, mirror, order, original, quota, removal, rows, unsent, version,
 };
 
 /// Makes bytes that are already on their backends the current version.
@@ -164,11 +165,15 @@ fn add_marker(context: &mut Context<'_>, delete: &DeleteVersion, row: &ShardBuck
         (order::next_id(context, row, &delete.target), row.versioning != Versioning::Enabled);
     let replication = ReplicationStatus::Unasked;
     let (owner, modified) = (delete.owner, context.now);
-    let marker = DeleteMarker { id, null, alias: None, owner, modified, replication };
+    let mirror = MirrorState::default();
+    let marker = DeleteMarker { id, null, alias: None, owner, modified, replication, mirror };
     let mut entry = VersionEntry::DeleteMarker(marker);
     if row.shared.is_some() {
         let status = unsent::queue_written(context, *bucket, key, &entry);
         entry = entry.with_replication(status);
+    }
+    if entry.replication() == ReplicationStatus::Local {
+        entry = mirror::queue_expiry_marker(context, &delete.target, entry);
     }
     if null {
         replace_null(context, &delete.target, &entry);
@@ -197,6 +202,8 @@ fn delete_one(context: &mut Context<'_>, target: &Target, selector: VersionSelec
     };
 
     removal::remove(context, target, &entry);
+    mirror::removal::queue(context, target, &entry);
+
     let marker = matches!(entry, VersionEntry::DeleteMarker(_));
     Response::Deleted(DeleteOutcome { version: Some(entry.id()), null: entry.null(), marker })
 }
@@ -209,9 +216,7 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
     version::remove_entry(context, *bucket, key, entry);
 
     if was_head || matches!(entry, VersionEntry::DeleteMarker(_)) {
-        let newest = version::newest(context.tables, *bucket, key);
-        let head = newest.and_then(VersionEntry::object);
-        version::set_head(context, *bucket, key, head.as_ref());
+        version::reset_head(context, *bucket, key);
     }
     events::report(context, *bucket, key, Happening::Removed, entry);
 }

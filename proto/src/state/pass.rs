@@ -13,7 +13,9 @@ use crate::site::membership::RULE_PREFIX;
 use crate::state::context::Context;
 use crate::state::query::merge::Listing;
 use crate::state::unsent::{self, Wanted};
-use crate::state::{deletion_guard, key, removal, rows, skipped, tombstone, upgrade, version};
+use crate::state::{
+    deletion_guard, key, mirror, removal, rows, skipped, tombstone, upgrade, version,
+};
 use crate::time::TimeMs;
 
 /// Versions that one command looks at.
@@ -21,7 +23,7 @@ const PAGE: usize = 250;
 /// A pass pauses while so many of its versions wait.
 pub const AHEAD_MAX: u64 = 10_000;
 /// A younger version still has its tombstone wherever it was removed, with two days left for the transfer.
-const RECENT_MS: u64 = RETENTION_MS - 2 * 24 * 60 * 60 * 1000;
+pub(super) const RECENT_MS: u64 = RETENTION_MS - 2 * 24 * 60 * 60 * 1000;
 
 /// Starts at the first key. A refill that has not ended stays one, also if its last versions are parked.
 pub(crate) fn begin(link: &mut Link) {
@@ -101,6 +103,7 @@ fn queue_versions(
     };
     let page = list.page(context.tables);
     let far = destination_of(context, link);
+    let is_mirrored = is_mirror_link(context, link, rules);
     for item in page.items {
         let ListItem::Entry(ListedVersion { key, entry, .. }) = item else { continue };
         pass.seen_bytes = pass.seen_bytes.saturating_add(entry.size_bytes());
@@ -114,8 +117,11 @@ fn queue_versions(
         let is_old = pass.omits_old && context.now.since_ms(entry.modified()) > RECENT_MS;
         let is_unsent =
             matches!(entry.replication(), ReplicationStatus::Unasked | ReplicationStatus::Failed);
+        let is_shared_expiry = is_mirrored && entry.replication() == ReplicationStatus::Local;
         let is_withheld = is_old && is_unsent || removed_in.is_some() && !pass.restores_removed;
-        if let Some(rule) = rule.filter(|rule| wants(rule, &entry) && !is_withheld) {
+        if let Some(rule) =
+            rule.filter(|rule| (is_shared_expiry || wants(rule, &entry)) && !is_withheld)
+        {
             // Otherwise a new rule would send the deletions that the guard held under the last one.
             let may_be_unsent = is_unsent || pass.sends_skipped;
             let is_held = !pass.is_refill
@@ -181,9 +187,11 @@ fn queue_tombstones(
 ) -> bool {
     let page = tombstone::page(context.tables, link.bucket, pass.after.as_ref(), PAGE);
     let is_foreign = unsent::is_foreign(context.tables, &link.remote);
+    let is_mirrored = is_mirror_link(context, link, rules);
     for row in &page {
         let rule = rules.iter().find(|rule| rule.selects(&row.key, &[]));
         let is_wanted = |rule: &&ReplicationRule| match row.removal {
+            _ if is_mirrored && row.mirrored.is_some() => true,
             // Only a region that has the version can tell whether it had expired there too.
             Removal::Purged => row.version != row.version.of_expiry(),
             Removal::Undeleted => true,
@@ -205,6 +213,10 @@ fn queue_tombstones(
         pass.after = Some((row.key.clone(), row.version));
     }
     page.len() == PAGE
+}
+
+fn is_mirror_link(context: &Context<'_>, link: &Link, rules: &[ReplicationRule]) -> bool {
+    is_of_sites(rules) && mirror::is_on(context.tables, link.bucket)
 }
 
 /// No tenant can remove or narrow the rule of a site, so its link has missed no deletion that was replicated.

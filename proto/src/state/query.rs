@@ -17,9 +17,10 @@ use crate::row::{AccessKey, Bucket, Upload, UploadPart, User};
 use crate::state::key::Prefix;
 use crate::state::query::merge::{ListMerge, Listing};
 use crate::state::{
-    audit, backend, bucket, cluster_status, copy, damage, deviation, events, inventory, key,
-    key_ring, link, member, move_source, named_key, remote, restore, revision, role, rows, share,
-    sso, switchover, tier, tiering, tombstone, underway, unsent, user, user_rules, version,
+    audit, backend, bucket, cluster_status, copy, damage, deleted_bucket, deviation, events,
+    inventory, key, key_ring, link, member, move_source, named_key, remote, restore, revision,
+    role, rows, share, sso, switchover, tier, tiering, tombstone, underway, unsent, user,
+    user_rules, version,
 };
 use crate::tables::{Reader, scan};
 
@@ -29,7 +30,8 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
     match query {
         Query::Cluster => Answer::Cluster(crate::state::cluster(reader)),
         Query::Bucket(name) => Answer::Bucket(bucket::by_name(reader, name)),
-        Query::BucketById(id) => Answer::Bucket(rows::get(reader, &key::bucket(*id))),
+        Query::BucketById(id) => Answer::Bucket(deleted_bucket::row_or_area(reader, *id)),
+        Query::DeletedBuckets => Answer::Buckets(deleted_bucket::recoverable(reader)),
         Query::BucketExtras(id) => Answer::BucketExtras(bucket::extras(reader, *id)),
         Query::ImportedFrom { source } => Answer::BucketExtras(super::import::find(reader, source)),
         Query::Buckets { owner, after, prefix, limit } => {
@@ -157,6 +159,9 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         }
         Query::Tombstones { bucket, after, limit, .. } => {
             Answer::Tombstones(tombstone::page(reader, *bucket, after.as_ref(), *limit))
+        }
+        Query::ErasedElsewhere { bucket, .. } => {
+            Answer::Count(tombstone::count_erased_elsewhere(reader, *bucket))
         }
         Query::Taken { .. } => Answer::Taken(rows::all(reader, &key::all(Prefix::Taken))),
         Query::OriginTotals { bucket, .. } => {

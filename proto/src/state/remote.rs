@@ -1,12 +1,14 @@
 //! Other regions in the control group: those that buckets replicate to, and the notes of those that send here.
 
+use crate::command::level::MIRROR_LEVEL;
+use crate::region::USER_PREFIX;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::BucketExtras;
 use crate::row::replication::{MarkNote, Receipt, Remote, SILENCE_MIN_MS};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
-use crate::state::{revision, rows, site};
+use crate::state::{access_key, cluster_status, revision, rows, site, user};
 use crate::tables::Reader;
 use crate::time::TimeMs;
 
@@ -84,6 +86,10 @@ pub(crate) fn note_marks(context: &mut Context<'_>, note: &MarkNote) -> Outcome 
     if note.sender.is_empty() || note.sender.contains('\0') {
         return Err(Rejection::Malformed);
     }
+    if has_lost_access(context.tables, &note.sender) {
+        return Err(Rejection::NoSuchRemote);
+    }
+
     let row_key = key::mark_note(&note.sender, note.shard);
     let former = rows::get::<MarkNote>(context.tables, &row_key);
     let (lost_at, put_back_at) = match &former {
@@ -123,6 +129,14 @@ pub(crate) fn note_marks(context: &mut Context<'_>, note: &MarkNote) -> Outcome 
     };
     rows::put(context.tables, row_key, &row);
     Ok(Response::Noted { receipt: row.receipt })
+}
+
+/// A note may have been in progress when its site was removed, and must not bring back that site's marks.
+fn has_lost_access(reader: &dyn Reader, sender: &str) -> bool {
+    let user = user::by_name(reader, &format!("{USER_PREFIX}{sender}"));
+
+    cluster_status::get(reader).kinds >= MIRROR_LEVEL
+        && user.is_some_and(|user| access_key::of_user(reader, user.id).is_empty())
 }
 
 /// The last interruption of a sender's notes, if the next note arrives now.

@@ -6,6 +6,8 @@
 //!
 //! The removal of a delete marker that uncovers nothing stays local. Its tombstone only delivers the
 //! marker to a region that lacks it.
+//!
+//! Between sites that mirror a bucket, the simpler rules of `mirror/removal.rs` apply instead.
 
 use std::ops::Bound;
 
@@ -18,6 +20,7 @@ use crate::object::{DeleteMarker, Version, VersionEntry};
 use crate::response::Response;
 use crate::row::ShardBucket;
 use crate::row::link::{Lane, Link, Unsent, UnsentPlace};
+use crate::row::mirror::MirrorState;
 use crate::row::replication::ReplicationRule;
 use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone};
 use crate::state::context::{Context, Outcome};
@@ -25,7 +28,7 @@ use crate::state::events::Cause;
 use crate::state::key::{self, Prefix};
 use crate::state::unsent::{self, Wanted};
 use crate::state::{
-    deletion_guard, object, pass, replica, rows, skipped, tombstone, upgrade, version,
+    deletion_guard, mirror, object, pass, replica, rows, skipped, tombstone, upgrade, version,
 };
 use crate::tables::{Reader, prefix_end};
 use crate::time::TimeMs;
@@ -57,7 +60,13 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
         .filter_map(|place| Some((place, rows::get(context.tables, &key::unsent(*bucket, place))?)))
         .collect();
 
-    object::remove(context, target, entry);
+    // Every site keeps a client's deletion, so that any of them can recover all that was deleted.
+    if mirror::is_on(context.tables, *bucket) && !matches!(context.cause, Some(Cause::Lifecycle)) {
+        mirror::recovery::set_aside(context, target, entry);
+    } else {
+        object::remove(context, target, entry);
+    }
+
     let removal = classify(context, target, entry);
     let row = new_tombstone(context, key, (entry.id(), entry.null()), removal);
     if removal == Removal::Cleared {
@@ -88,7 +97,7 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
 pub(crate) fn remove_absent(context: &mut Context<'_>, target: &Target, id: VersionId) {
     let Target { bucket, key, .. } = target;
     let row = tombstone::find(context.tables, *bucket, key, id);
-    let Some(row) = row.filter(|row| row.removal == Removal::Cleared) else { return };
+    let Some(row) = row.filter(Tombstone::may_return) else { return };
 
     let older = tombstone::of_key(context.tables, *bucket, key, Some(id), SEARCH_MAX);
     let is_recent = id.time().is_some_and(|at| context.now.since_ms(at) < LONE_MARKER_MS);
@@ -255,7 +264,7 @@ fn complete_purge(context: &mut Context<'_>, target: &Target) {
     record(context, *bucket, &purge, &[]);
 }
 
-fn new_tombstone(
+pub(super) fn new_tombstone(
     context: &Context<'_>,
     key: &ObjectKey,
     (version, null): (VersionId, bool),
@@ -268,6 +277,7 @@ fn new_tombstone(
         removal,
         expires_at: context.now.plus_ms(RETENTION_MS),
         purge_until: TimeMs(0),
+        mirrored: None,
     }
 }
 
@@ -429,6 +439,16 @@ pub(crate) fn allow_revival(
 pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica) -> Outcome {
     replica::versioned(context, &remove.target)?;
 
+    match remove.mirrored {
+        Some(sent) => mirror::removal::receive(context, remove, sent),
+        None => receive_from_region(context, remove),
+    }
+
+    replica::note_taken(context, remove.target.bucket, remove.taken);
+    Ok(Response::Replicated { index: context.version_id().index, is_newest: false })
+}
+
+fn receive_from_region(context: &mut Context<'_>, remove: &RemoveReplica) {
     let Target { bucket, key, .. } = &remove.target;
     let selector = VersionSelector::of(remove.version, remove.null);
     let found = version::find(context.tables, *bucket, key, selector);
@@ -468,9 +488,6 @@ pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica) -> Outc
         // No request of another region removes data, or an entry that was never replicated.
         (Some(_), _) | (None, false) => {}
     }
-
-    replica::note_taken(context, *bucket, remove.taken);
-    Ok(Response::Replicated { index: context.version_id().index, is_newest: false })
 }
 
 /// Adds the marker, or remembers it for a version that a third region is still to send.
@@ -496,7 +513,7 @@ pub(crate) fn restore_cleared_marker(
 ) {
     let Target { bucket, key, .. } = target;
     let removed = tombstone::of_key(context.tables, *bucket, key, None, SEARCH_MAX);
-    let cleared = removed.into_iter().find(|row| row.removal == Removal::Cleared && !row.null);
+    let cleared = removed.into_iter().find(|row| row.may_return() && !row.null);
     let Some(id) = cleared.map(|row| row.version).filter(|id| *id > arriving.id) else { return };
     if version::find(context.tables, *bucket, key, VersionSelector::Id(id)).is_some() {
         return;
@@ -585,8 +602,7 @@ fn queue_for_services(context: &mut Context<'_>, bucket: BucketId, row: &Tombsto
 fn add_marker(context: &mut Context<'_>, remove: &RemoveReplica, id: VersionId) {
     let Target { bucket, key, .. } = &remove.target;
     let is_known = version::find(context.tables, *bucket, key, VersionSelector::Id(id)).is_some()
-        || tombstone::find(context.tables, *bucket, key, id)
-            .is_some_and(|row| row.removal != Removal::Cleared);
+        || tombstone::find(context.tables, *bucket, key, id).is_some_and(|row| !row.may_return());
     if !is_known {
         sort_in_marker(context, &remove.target, id, remove.owner);
     }
@@ -600,6 +616,7 @@ fn sort_in_marker(context: &mut Context<'_>, target: &Target, id: VersionId, own
         owner,
         modified: id.time().unwrap_or(context.now),
         replication: ReplicationStatus::Replica,
+        mirror: MirrorState::default(),
     };
     replica::sort_in(context, target, &VersionEntry::DeleteMarker(marker));
 }

@@ -16,8 +16,8 @@ use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
 use crate::state::{
-    alias, blob, key, order, quota, removal, rows, tombstone, transition, unsent, upgrade, upload,
-    version,
+    alias, blob, key, mirror, order, quota, removal, rows, tombstone, transition, unsent, upgrade,
+    upload, version,
 };
 
 pub(crate) fn put(context: &mut Context<'_>, put: &PutReplica) -> Outcome {
@@ -55,7 +55,7 @@ pub(crate) fn note_taken(context: &mut Context<'_>, bucket: BucketId, taken: Opt
 fn is_removed(context: &Context<'_>, put: &PutReplica) -> bool {
     let Target { bucket, key, .. } = &put.target;
     let row = tombstone::find(context.tables, *bucket, key, put.entry.id());
-    row.is_some_and(|row| row.blocks(put.revival))
+    row.is_some_and(|row| row.blocks(&put.entry, put.revival))
 }
 
 pub(crate) fn begin(context: &mut Context<'_>, begin: &BeginReplica) -> Outcome {
@@ -115,6 +115,7 @@ fn merge(
     known: VersionEntry,
 ) -> Result<(), Rejection> {
     let (VersionEntry::Object(own), VersionEntry::Object(other)) = (&known, &put.entry) else {
+        mirror::merge_marker(context, &put.target, &known, &put.entry);
         discard_bytes(context, put);
         return Ok(());
     };
@@ -161,7 +162,20 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
         }
         marker @ VersionEntry::DeleteMarker(_) => marker.clone(),
     };
-    let entry = entry.with_replication(ReplicationStatus::Replica);
+    let is_mirrored = mirror::is_on(context.tables, *bucket);
+    let is_expiry = is_mirrored
+        && matches!(entry, VersionEntry::DeleteMarker(_))
+        && entry.replication() == ReplicationStatus::Local;
+    let mut entry =
+        if is_expiry { entry } else { entry.with_replication(ReplicationStatus::Replica) };
+
+    // An operator has overridden the deletion, which the other sites must not repeat.
+    let overridden = tombstone::find(context.tables, *bucket, key, entry.id())
+        .filter(|row| row.mirrored.is_some() && row.revivals() >= entry.mirror().revivals);
+    if let Some(row) = &overridden {
+        entry = entry.with_revivals(row.revivals().saturating_add(1));
+    }
+    mirror::recovery::discard(context, *bucket, key, &entry);
 
     if upgrade::is_complete(context.tables) || put.revival != Revival::Never {
         // This replica has overridden any tombstone that it has.
@@ -180,6 +194,9 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
     }
 
     let newer = sort_in(context, &put.target, &entry);
+    if overridden.is_some() {
+        mirror::queue_for_sites(context, &put.target, &entry);
+    }
     if put.is_new
         && newer.as_ref().is_some_and(|own| own.replication() == ReplicationStatus::Completed)
     {

@@ -1,6 +1,6 @@
 //! Shared links, in the control group. Every visit reads the row, so a link ends at once on all nodes.
 
-use crate::id::UserId;
+use crate::id::{BucketId, UserId};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::ClusterStatus;
@@ -54,6 +54,14 @@ pub(crate) fn delete(context: &mut Context<'_>, user: UserId, id: &str) -> Outco
 pub(crate) fn delete_all(context: &mut Context<'_>, user: UserId) {
     for row in of(context.tables, user, None) {
         context.tables.delete(&key::share(user, &row.id));
+    }
+}
+
+pub(crate) fn delete_of_bucket(context: &mut Context<'_>, bucket: BucketId) {
+    let all: Vec<Share> = rows::all(context.tables, &key::all(key::Prefix::Share));
+
+    for row in all.into_iter().filter(|row| row.bucket == bucket) {
+        context.tables.delete(&key::share(row.user, &row.id));
     }
 }
 

@@ -17,6 +17,7 @@ mod buckets;
 mod endings;
 pub(crate) mod rules;
 mod members;
+pub(crate) mod mirroring;
 pub(crate) mod tokens;
 pub mod query;
 
@@ -85,6 +86,10 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> Outcome 
         SiteChange::NoteProgress { access_key, pulled, acknowledged } => {
             members::note_progress(context, membership?, access_key, *pulled, *acknowledged);
         }
+        SiteChange::NoteAgreement { access_key, agreement } => {
+            members::note_agreement(context, membership?, access_key, agreement);
+        }
+        SiteChange::Mirror => mirroring::turn_on(context),
         SiteChange::Exclude { bucket } => buckets::exclude(context, bucket),
         SiteChange::NoteCompared { bucket, epoch } => {
             buckets::note_compared(context, bucket, *epoch);

@@ -8,7 +8,7 @@ use crate::name::ObjectKey;
 use crate::row::tombstone::{RETENTION_MS, Removal, RemovedElsewhere, Tombstone};
 use crate::state::key::{self, Prefix};
 use crate::state::{link, rows, unsent, version};
-use crate::tables::{Reader, Tables, prefix_end};
+use crate::tables::{Reader, Tables, prefix_end, scan};
 use crate::time::TimeMs;
 
 /// An undelivered tombstone is checked again after this time.
@@ -45,7 +45,8 @@ pub(crate) fn postpone_expiry(tables: &mut dyn Tables, row_key: &[u8], now: Time
     let Some(bucket) = key::bucket_of_tombstone(row_key) else { return false };
     let Some(row) = rows::get::<Tombstone>(tables, row_key) else { return false };
     let is_undelivered = unsent::waits(tables, bucket, &row.key, row.version)
-        || row.removal != Removal::Expired && awaits_pass(tables, bucket);
+        || (row.removal != Removal::Expired || row.mirrored.is_some())
+            && awaits_pass(tables, bucket);
 
     let postponement_ms = if is_undelivered {
         POSTPONEMENT_MS
@@ -133,6 +134,13 @@ pub(crate) fn erased_in(
     let row: Option<RemovedElsewhere> =
         rows::get(reader, &key::removed_elsewhere(bucket, key, version));
     row.unwrap_or_default().erased_in
+}
+
+pub(crate) fn count_erased_elsewhere(reader: &dyn Reader, bucket: BucketId) -> u64 {
+    let prefix = key::rows_of_bucket(Prefix::RemovedElsewhere, bucket);
+    let all = scan(reader, &prefix).map(|(row_key, value)| rows::decode(&row_key, &value));
+
+    all.filter(|row: &RemovedElsewhere| !row.erased_in.is_empty()).count() as u64
 }
 
 /// Records how the bucket `far` has removed its copy. None: it is offered the version again.

@@ -76,6 +76,10 @@ pub(crate) fn queue_arrived(
     key: &ObjectKey,
     entry: &VersionEntry,
 ) {
+    if entry.replication() == ReplicationStatus::Local {
+        return;
+    }
+
     let rules = rules(context.tables, bucket);
     for rule in deciding(&rules, |rule| rule.selects(key, entry.tags())) {
         if is_foreign(context.tables, &rule.remote) {

@@ -238,6 +238,19 @@ pub(crate) fn remove_entry(
     key: &ObjectKey,
     entry: &VersionEntry,
 ) {
+    unlink_entry(context, bucket, key, entry);
+    if let VersionEntry::Object(version) = entry {
+        release(context, bucket, version);
+    }
+}
+
+/// Deletes a version row and all that refers to it. The caller decides on its bytes and their counters.
+pub(crate) fn unlink_entry(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    entry: &VersionEntry,
+) {
     context.tables.delete(&row_key(bucket, key, entry));
     alias::remove(context.tables, bucket, key, entry);
     original::import::note_removed(context, bucket, key, entry);
@@ -246,9 +259,12 @@ pub(crate) fn remove_entry(
         unsent::forget(context, bucket, key, entry.id());
         context.tables.delete(&key::removed_elsewhere(bucket, key, entry.id()));
     }
-    if let VersionEntry::Object(version) = entry {
-        release(context, bucket, version);
-    }
+}
+
+/// Makes the newest version row of a key its head, or leaves the key without one.
+pub(crate) fn reset_head(context: &mut Context<'_>, bucket: BucketId, key: &ObjectKey) {
+    let head = newest(context.tables, bucket, key).and_then(VersionEntry::object);
+    set_head(context, bucket, key, head.as_ref());
 }
 
 /// Releases a version's bytes, ends its transition and its restore, and subtracts its size from the

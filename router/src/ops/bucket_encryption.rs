@@ -67,7 +67,10 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             (Some(read(xml::required(ctx, &mut call).await?)?), StatusCode::OK)
         }
         Operation::DeleteBucketEncryption => (None, StatusCode::NO_CONTENT),
-        _ if former.is_some() || ctx.keys.is_default().await? => {
+        _ if former.is_some()
+            || bucket.rules.encrypts_for_sites
+            || ctx.keys.is_default().await? =>
+        {
             return Ok(shown(&former.unwrap_or_default()));
         }
         _ => {

@@ -1,6 +1,8 @@
 //! DeleteBucket: the control group marks the bucket, each shard reports whether it is empty there,
 //! and only then is it deleted. As at S3, uploads in progress are aborted and do not keep it.
 
+pub mod sites;
+
 use http::StatusCode;
 use vaultaire_proto::catalog::{ListItem, ListUploads, ListVersions};
 use vaultaire_proto::row::{Bucket, BucketPhase};
@@ -30,6 +32,10 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     // that began after the request may belong to a new bucket of the same name.
     let numbered = call.request_id().scope.attempt();
     let mut keep_from = numbered.map(|attempt| attempt.signed_at.plus_ms(SIGNING_PRECISION_MS));
+
+    if bucket.rules.is_mirrored && !has_versions(ctx, &bucket).await? {
+        Box::pin(sites::wait_until_complete(&*ctx.catalog, &*ctx.clock, &bucket)).await?;
+    }
 
     for _ in 0..ATTEMPTS_MAX {
         // Most deletions that must fail do so here, without blocking writes to the bucket.

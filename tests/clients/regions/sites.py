@@ -131,7 +131,7 @@ def three_sites(case):
 
     plan = us.cli("site", "join", token, *address(us), "--dry-run")
     equal([(one["from"], one["to"], one["objects"]) for one in plan["transfers"]], [("eu", "us", 13)], "the transfers")
-    check(not plan["has_joined"] and "versioning" in plan["notes"][0], plan)
+    check(not plan["has_joined"] and "versioning" in plan["notes"][-1], plan)
     equal(
         (us.cli("site", "status")["name"], eu.remotes(), len(eu.cli("site", "status")["sites"])),
         (None, [], 1),
@@ -362,10 +362,11 @@ def sites_with_rules(case):
 
 
 def site_buckets(case):
-    """Expiration and retention need an opt-in, a bucket can opt out, and no deletion destroys another site's data."""
+    """Expiration and retention can stay local, a bucket can opt out, and its deletions then stay local too."""
     eu, us = sites = joined(case, "eu", "us")
     for name in ("locked", "empty", "kept", "private"):
         eu.s3.create_bucket(Bucket=name, ObjectLockEnabledForBucket=name == "locked")
+        eu.cli("site", "bucket", name, "--expiration", "off", "--retention", "off")
     retention = {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}
     eu.s3.put_object_lock_configuration(
         Bucket="locked", ObjectLockConfiguration={"ObjectLockEnabled": "Enabled", "Rule": retention}
@@ -428,6 +429,7 @@ def site_buckets(case):
     eventually(lambda: site_lag_s(us, "us") == 0, "the end of the lag")
 
     # A kept bucket has its former policy, so it takes no object of a new bucket with its name.
+    eu.cli("site", "bucket", "kept", "--expiration", "off")
     settled(*sites)
     eu.s3.delete_object(Bucket="kept", Key=key, VersionId=version)
     eu.s3.delete_bucket(Bucket="kept")
@@ -445,6 +447,7 @@ def recreated_bucket(case):
     """Objects of a new bucket do not reach its namesake at a site that has not heard of the deletion."""
     eu, us = sites = joined(case, "eu", "us")
     eu.s3.create_bucket(Bucket="reused")
+    eu.cli("site", "bucket", "reused", "--expiration", "off")
     key, version = put(eu, "old", b"x", "reused")
     settled(*sites)
 

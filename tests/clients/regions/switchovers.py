@@ -137,6 +137,7 @@ def refused_switchover(case):
     eu.refuses(*switchover, saying=["both sites to be running"])
     us.line.heal()
 
+    eu.cli("site", "bucket", BUCKET, "--expiration", "off", "--retention", "off")
     _, bad = put(eu, "erased", b"bad")
     settled(*sites)
     eu.s3.delete_object(Bucket=BUCKET, Key="erased", VersionId=bad)

@@ -49,7 +49,31 @@ async fn pending_changes_arrive_and_new_ones_follow() {
 
         assert_replicates(&main, &other, "from-main").await;
         assert_replicates(&other, &main, "from-other").await;
+        assert_mirrors_only_after_the_command(&main, &other).await;
     }
+}
+
+async fn assert_mirrors_only_after_the_command(main: &Site, other: &Site) {
+    let key = "from-main";
+    let written =
+        main.client.head_object().bucket(BUCKET).key(key).send().await.expect("a version");
+    let erase = main.client.delete_object().bucket(BUCKET).key(key);
+    erase.set_version_id(written.version_id).send().await.expect("a deletion");
+    wait_until_sent(main, BUCKET);
+
+    let plan = main.run_cli(&["site", "mirror", "--dry-run"]);
+    let of_bucket = rows(&plan["buckets"]).iter().find(|one| one["bucket"] == BUCKET);
+    assert!(of_bucket.is_some_and(|one| one["deleted_versions"].as_u64() >= Some(1)), "{plan}");
+    assert!(main.run_cli(&["site", "status"]).to_string().contains("vaultaire site mirror"));
+    assert!(other.keys(BUCKET).await.contains(&key.to_owned()));
+
+    main.run_cli(&["site", "mirror"]);
+    wait_until("the earlier deletion", || {
+        let deleted = other.run_cli(&["site", "deleted", BUCKET]);
+        let mut versions = deleted["versions"].as_array().into_iter().flatten();
+        versions.any(|version| version["key"] == key)
+    });
+    assert!(!other.keys(BUCKET).await.contains(&key.to_owned()));
 }
 
 fn assert_bucket_settings(site: &Site) {

@@ -162,7 +162,7 @@ impl Site {
     pub fn founded(own: usize, regions: usize) -> Self {
         let Self { place, mut tables, epoch, .. } = Self::without_rules(own, regions);
         let rules = others(place).map(rule).collect();
-        let replication = ShardReplication { generation: 1, rules };
+        let replication = ShardReplication { generation: 1, rules, is_mirrored: false };
         let configure = Operation::ConfigureReplication { bucket: BUCKET, replication };
         let contacts = others(place).map(|to| sent(to, (0, BUCKET), Vec::new()));
 
@@ -347,7 +347,7 @@ impl Site {
                     ..rule(to)
                 };
                 let rules = others(self.place).map(rule).collect();
-                let replication = ShardReplication { generation, rules };
+                let replication = ShardReplication { generation, rules, is_mirrored: false };
                 Operation::ConfigureReplication { bucket: BUCKET, replication }
             }
             &Change::ContinuePass { to } => {
@@ -365,6 +365,8 @@ impl Site {
                     sender: far_bucket_id(cluster(*from), self.heard_of(*from).1),
                     owner: OWNER,
                     taken: None,
+                    mirrored: None,
+                    is_final: false,
                 })
             }
             Change::Take { message, row } => {

@@ -25,10 +25,6 @@ const CONVERGES_WITHIN: Duration = Duration::from_secs(90);
 /// Longer than the pause of the lifecycle worker.
 const POLL: Duration = Duration::from_secs(8);
 
-/// Each site expires versions by itself, so one may be ahead. A deleted key loses its data, its noncurrent
-/// delete markers and its last marker on three different days.
-const EXPIRATION_RUNS: u32 = 3;
-
 const BUCKET_SETTINGS: [&str; 5] =
     ["versioning=", "object-lock=", "policy=", "tagging=", "lifecycle="];
 
@@ -55,16 +51,12 @@ impl Script {
         self.wait_for_clean_status().await?;
         self.check_journal().await?;
 
-        // Expiration could remove a difference between noncurrent versions.
-        if self.days_passed == 0 {
-            self.wait_for_agreement().await?;
-        }
-
-        for _ in 0..EXPIRATION_RUNS {
-            self.pass_days().await;
-            sleep(POLL * 2).await;
-        }
         self.wait_for_agreement().await?;
+
+        // Each site applies the expiration rules by itself.
+        self.pass_days().await;
+        self.wait_for_agreement().await?;
+        self.wait_for_clean_status().await?;
         self.check_journal().await
     }
 
@@ -144,7 +136,11 @@ impl Script {
         }
 
         let behind = status.directions.into_iter().find(|one| {
-            one.pending_changes + one.pending_versions + one.blocked_versions + one.copying_buckets
+            one.pending_changes
+                + one.pending_versions
+                + one.blocked_versions
+                + one.copying_buckets
+                + one.differences
                 > 0
         });
         behind.map(|direction| format!("{direction:?}"))
@@ -157,7 +153,7 @@ impl Script {
         }
 
         let mut view = View::new();
-        for (key, entry) in self.settled_versions(at).await {
+        for (key, entry) in self.versions(at, BUCKET).await {
             let path = format!("/{BUCKET}/{key}");
             let version = format!("versionId={}", entry.id());
 
@@ -179,21 +175,6 @@ impl Script {
             view.insert(format!("GET {path}?{query}"), normalized(&query, body));
         }
         view
-    }
-
-    /// A delete marker without data expires at once, at whichever site applies its rules first. So it
-    /// counts only after all sites have applied them.
-    async fn settled_versions(&self, at: usize) -> Vec<(String, VersionEntry)> {
-        let mut versions = self.versions(at, BUCKET).await;
-        if self.days_passed > 0 {
-            return versions;
-        }
-
-        let data = versions.iter().filter(|(_, entry)| matches!(entry, VersionEntry::Object(_)));
-        let keys_with_data: BTreeSet<String> = data.map(|(key, _)| key.clone()).collect();
-
-        versions.retain(|(key, _)| keys_with_data.contains(key));
-        versions
     }
 
     pub(super) async fn bucket(&self, at: usize, name: &str) -> Option<Bucket> {

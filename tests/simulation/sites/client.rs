@@ -27,9 +27,8 @@ impl Script {
         self.steps += 1;
         let key = format!("k{}", self.steps / STEPS_PER_KEY + self.dice.below(2));
         let bucket = *self.dice.pick(&[BUCKET, SCRATCH]);
-        let kinds = if self.has_local_changes { 46 } else { 40 };
 
-        match self.dice.below(kinds) {
+        match self.dice.below(46) {
             0..14 => self.write(at, &key).await,
             14..19 => self.delete(at, &key).await,
             19..22 => self.undelete(at, &key).await,

@@ -48,15 +48,6 @@ impl Script {
             self.join(at, 0).await;
         }
 
-        if !self.has_local_changes {
-            let request = admin::SetSiteBucketRequest {
-                bucket: BUCKET.to_owned(),
-                replicates_expiration: Some(true),
-                ..Default::default()
-            };
-            self.call(0, request).await;
-        }
-
         sleep(COMMAND_PAUSE).await;
         self.sites.iter_mut().for_each(|site| site.back_up());
     }
@@ -64,9 +55,8 @@ impl Script {
     /// Returns the name of the disturbance.
     pub(super) async fn disturb(&mut self, at: usize) -> &'static str {
         let other = (at + 1 + self.dice.below(2) as usize) % NAMES.len();
-        let kinds = if self.has_local_changes { 42 } else { 40 };
 
-        let name = match self.dice.below(kinds) {
+        let name = match self.dice.below(42) {
             0..3 => {
                 (0..NAMES.len()).for_each(|other| self.network.cut(at, other));
                 "site cut off"

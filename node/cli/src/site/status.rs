@@ -5,7 +5,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
 
 use crate::client::Client;
-use crate::output::{Output, table};
+use crate::output::{Output, table, time};
 
 pub async fn show(client: &Client, output: Output) -> Result<(), Error> {
     let status = client.call(admin::GetSiteStatusRequest {}).await?;
@@ -33,10 +33,13 @@ fn to_json(status: &admin::GetSiteStatusResponse) -> Value {
             "blocked_versions": lag.blocked_versions,
             "copying_buckets": lag.copying_buckets,
             "note": lag.note,
+            "agreed_at_ms": lag.agreed_at_ms,
+            "differences": lag.differences,
         })
     };
     json!({
         "name": Some(&status.name).filter(|name| !name.is_empty()),
+        "is_mirroring": status.is_mirroring,
         "sites": status.sites.iter().map(site).collect::<Vec<_>>(),
         "directions": status.directions.iter().map(direction).collect::<Vec<_>>(),
         "buckets": status.buckets.iter().map(bucket_json).collect::<Vec<_>>(),
@@ -58,11 +61,24 @@ fn in_words(status: &admin::GetSiteStatusResponse) -> String {
     };
     let mut parts = vec![table(&["SITE", "URL", "STATE"], status.sites.iter().map(site))];
     if !status.directions.is_empty() {
-        let header = ["FROM", "TO", "SETTINGS LAG", "PENDING", "OBJECT LAG", "PENDING", "NOTE"];
+        let header = [
+            "FROM",
+            "TO",
+            "SETTINGS LAG",
+            "PENDING",
+            "OBJECT LAG",
+            "PENDING",
+            "LAST AGREED",
+            "NOTE",
+        ];
         parts.push(table(&header, status.directions.iter().map(direction_row)));
     }
 
-    let mut lines: Vec<String> = status.buckets.iter().map(bucket_line).collect();
+    let is_default = |bucket: &&admin::SiteBucket| {
+        status.is_mirroring && bucket.replicates_expiration && bucket.replicates_retention
+    };
+    let notable = status.buckets.iter().filter(|bucket| !is_default(bucket));
+    let mut lines: Vec<String> = notable.map(bucket_line).collect();
     for site in &status.sites {
         lines.extend(site.notes.iter().map(|note| format!("at {}: {note}", site.name)));
     }
@@ -79,6 +95,9 @@ fn direction_row(lag: &admin::SiteLag) -> Vec<String> {
     if lag.blocked_versions > 0 {
         notes.push(format!("{} version(s) failed, blocked or skipped", lag.blocked_versions));
     }
+    if lag.differences > 0 {
+        notes.push(format!("{} version(s) differ", lag.differences));
+    }
     if !lag.note.is_empty() {
         notes.push(lag.note.clone());
     }
@@ -90,6 +109,7 @@ fn direction_row(lag: &admin::SiteLag) -> Vec<String> {
         lag.pending_changes.to_string(),
         seconds(lag.version_lag_ms),
         lag.pending_versions.to_string(),
+        lag.agreed_at_ms.map_or_else(|| "-".to_owned(), time),
         notes.join("; "),
     ]
 }
@@ -112,8 +132,12 @@ pub fn bucket_line(bucket: &admin::SiteBucket) -> String {
         _ if bucket.is_absent => "is no longer excluded, and replicates from any site that has it",
         (true, true) => "replicates with its expiration rules and its default retention",
         (true, false) => "replicates with its expiration rules",
-        (false, true) => "replicates with its default retention",
-        (false, false) => "replicates; its expiration rules and its default retention are local",
+        (false, true) => {
+            "replicates with its default retention; its expiration rules and its deletions by version ID are local"
+        }
+        (false, false) => {
+            "replicates; its expiration rules, its deletions by version ID and its default retention are local"
+        }
     };
     format!("bucket {} {state}", bucket.name)
 }

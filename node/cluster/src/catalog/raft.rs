@@ -246,6 +246,8 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::PendingEvents { .. }
         | Query::MarkNotes
         | Query::Switchovers
+        | Query::DeletedBuckets
+        | Query::ErasedElsewhere { .. }
         | Query::Links { .. }
         | Query::Unsent { .. }
         | Query::Tombstones { .. }

@@ -53,6 +53,7 @@ fn direction_row(from: &str, to: &str, lag: Option<&admin::SiteLag>) -> Markup {
                     (counted(lag.pending_versions, "version")) ", replication lag " (duration(lag.version_lag_ms))
                     @if lag.copying_buckets > 0 { small { "Copying " (counted(lag.copying_buckets, "bucket")) } }
                     @if lag.blocked_versions > 0 { small { (counted(lag.blocked_versions, "version")) " failed, blocked or skipped" } }
+                    @if lag.differences > 0 { small { "Differences in " (counted(lag.differences, "version")) } }
                 }
             } @else {
                 td { "Unknown" }

@@ -16,6 +16,7 @@ use vaultaire_proto::row::lifecycle::LifecycleState;
 use vaultaire_proto::row::{Bucket, BucketPhase, CopyPolicy, Spread, Versioning};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketName, Consistency, GroupId, Operation, Rejection, Response, UserId};
+use vaultaire_router::ops::delete_bucket::sites::wait_until_complete;
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_router::targets::BackendSelector;
 use vaultaire_runtime::grpc::control::ControlPlane;
@@ -238,6 +239,11 @@ async fn delete(
 ) -> Result<admin::DeleteBucketResponse, Error> {
     let row = names::find_bucket(&ctx.proposer, &request.name).await?;
     let subject = format!("bucket {}", row.name);
+    if row.rules.is_mirrored {
+        let waited = wait_until_complete(ctx.proposer.catalog(), ctx.proposer.clock(), &row).await;
+        waited.map_err(|error| Error::Unmet(error.message().to_owned()))?;
+    }
+
     // A bucket ID is never reused, so a repeat is harmless. A stored response could be that of an
     // earlier call, which found objects.
     let operation = Operation::DeleteBucket { bucket: row.id };

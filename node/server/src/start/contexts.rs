@@ -178,6 +178,8 @@ impl NodeParts<'_> {
             regions::status::routes(&replication),
             sites::join::routes(&replication),
             sites::manage::routes(&replication),
+            sites::mirroring::routes(&replication),
+            sites::recovery::routes(&replication),
             sites::status::routes(&replication),
             sites::token::routes(&replication),
             switchover::routes(&replication),

@@ -104,6 +104,7 @@ fn stored_bytes_never_change() {
     super::compression::check(&mut golden);
     super::blocks::check(&mut golden);
     super::move_sources::check(&mut golden);
+    super::mirror::check(&mut golden);
     super::packs::check(&mut golden);
     super::retries::check(&mut golden);
     super::origins::check(&mut golden, bucket());

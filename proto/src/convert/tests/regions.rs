@@ -83,6 +83,7 @@ fn replica_entry() -> VersionEntry {
         tags_changed,
         manifest,
         locks: None,
+        mirror: Default::default(),
     };
     VersionEntry::Object(Version { replication, ..version() })
 }
@@ -186,8 +187,11 @@ fn shard_commands() -> Vec<(&'static str, Operation)> {
         sender: 0x51,
         owner: USER,
         taken: Some(Taken { source: 0x50, number: 9, version: version_id() }),
+        mirrored: None,
+        is_final: false,
     };
-    let replication = ShardReplication { generation: 4, rules: replication().rules };
+    let replication =
+        ShardReplication { generation: 4, rules: replication().rules, is_mirrored: false };
     vec![
         ("configure_replication", Operation::ConfigureReplication { bucket: BUCKET, replication }),
         ("put_replica.absent", put(ReplicaBytes::Absent)),
@@ -284,6 +288,7 @@ fn rows(golden: &mut Golden) {
         removal: Removal::Undeleted,
         expires_at: NOW,
         purge_until: NOW,
+        mirrored: None,
     };
     golden.check("tombstone", &tombstone);
     golden.check(

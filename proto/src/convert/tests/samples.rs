@@ -123,6 +123,8 @@ pub(super) fn bucket_rules() -> BucketRules {
         has_reports: false,
         has_replication: false,
         has_site_replicas: false,
+        is_mirrored: false,
+        encrypts_for_sites: false,
         keys: KeyRules::default(),
         compresses: false,
         packing: Default::default(),
@@ -308,6 +310,7 @@ pub(super) fn delete_marker() -> DeleteMarker {
         owner: USER,
         modified: NOW,
         replication: Default::default(),
+        mirror: Default::default(),
     }
 }
 

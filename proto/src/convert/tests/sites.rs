@@ -35,7 +35,12 @@ pub fn check(golden: &mut Golden) {
         joined_at: NOW,
         phase: JoinPhase::Joined,
         sequence: 8,
-        peers: vec![PeerProgress { access_key: access_key.clone(), pulled: 5, acknowledged: 6 }],
+        peers: vec![PeerProgress {
+            access_key: access_key.clone(),
+            pulled: 5,
+            acknowledged: 6,
+            agreement: Default::default(),
+        }],
         is_restored: false,
         sealed_private_key: Vec::new(),
         is_filling: false,

@@ -18,6 +18,7 @@ use crate::object::{Body, DeleteMarker, Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::history::{HISTORY_VERSIONS_MAX, History, SourceVersion};
+use crate::row::mirror::MirrorState;
 use crate::row::origin::AdoptionMode;
 use crate::row::{ShardBucket, Versioning};
 use crate::state::context::{Context, Outcome};
@@ -118,6 +119,7 @@ impl Import<'_> {
                 })
             }
             None => VersionEntry::DeleteMarker(DeleteMarker {
+                mirror: MirrorState::default(),
                 id,
                 null,
                 alias: found.id.clone(),

@@ -289,6 +289,7 @@ mod tests {
             owner: UserId(1),
             modified: TimeMs(0),
             replication: Default::default(),
+            mirror: Default::default(),
         };
         let marker = Bytes::from(VersionEntry::DeleteMarker(marker).encode());
         let version = key::version(BUCKET, &ObjectKey::parse(text).unwrap(), id);

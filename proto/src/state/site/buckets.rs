@@ -1,5 +1,6 @@
-//! Puts the entries of buckets into effect, and sets their options. No entry destroys data: a bucket
-//! that another site has deleted is deleted here only if all shards find it empty.
+//! Puts the entries of buckets into effect, and sets their options. No entry destroys data: a mirrored
+//! bucket that another site has deleted keeps its versions for recovery, and any other is deleted here only
+//! if all shards find it empty.
 
 use crate::command::NewBucket;
 use crate::name::BucketName;
@@ -29,7 +30,7 @@ const RULE_STEM_MAX: usize = 230;
 
 pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
     let name = entry.subject.name.clone();
-    let existing = export::find_bucket(context.tables, &name);
+    let mut existing = export::find_bucket(context.tables, &name);
 
     // Concurrent transfers of one bucket must not lose the revocations that came with them.
     let has_one_creation = entry.register(field::CREATED).is_some_and(|one| one.values.len() == 1);
@@ -45,6 +46,10 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
             Some(_) if entry.is_set(field::NEEDS_REVIEW) => Err(Problem::NeedsReview),
             Some(_) | None => Ok(()),
         };
+    }
+
+    if let Some(row) = existing.take_if(|row| follows_deletion(context.tables, entry, row)) {
+        bucket::end_deletion(context, row);
     }
 
     match &existing {
@@ -86,6 +91,19 @@ pub(super) fn separate_owners(context: &Context<'_>, entry: &mut SiteEntry) {
         capture::detach(entry);
         entry.local.problem = Some(Problem::DifferentOwners);
     }
+}
+
+/// Whether another site has deleted this very bucket while it was mirrored.
+fn follows_deletion(reader: &dyn Reader, entry: &SiteEntry, row: &Bucket) -> bool {
+    let was_excluded = entry.epoch / EXCLUSION_STEP != entry.local.epoch / EXCLUSION_STEP;
+    let is_same =
+        || endings::has_predecessor(entry, entry.local.epoch) || has_owner_of(reader, entry, row);
+
+    row.rules.is_mirrored
+        && entry.is_outdated()
+        && !entry.local.is_kept
+        && !was_excluded
+        && is_same()
 }
 
 /// There is one attempt, since each blocks writes briefly, and a later success would be a surprise.

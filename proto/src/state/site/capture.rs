@@ -11,7 +11,8 @@ use crate::site::membership::{KEY_PREFIX, is_local_user};
 use crate::state::context::Context;
 use crate::state::revision;
 use crate::state::site::{
-    accounts, buckets, endings, export, members, principals, quarantine, roles, rules, store,
+    accounts, buckets, endings, export, members, mirroring, principals, quarantine, roles, rules,
+    store,
 };
 use crate::tables::Reader;
 
@@ -65,7 +66,7 @@ pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
         return;
     }
 
-    let Some(fields) = export::fields(context.tables, entry) else {
+    let Some(mut fields) = export::fields(context.tables, entry) else {
         let is_deleted_now = entry.exists() && entry.local.epoch == entry.epoch;
         if is_deleted_now {
             record_deletion(context, entry);
@@ -77,11 +78,38 @@ pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
     };
 
     if entry.local.epoch == 0 {
+        let is_new_bucket = entry.subject.kind == SubjectKind::Bucket && !entry.exists();
         record_creation(context, entry, &fields);
+
+        if is_new_bucket && mirroring::is_on(context.tables) {
+            fields = share_all_settings(context, entry);
+        }
     } else if entry.local.epoch == entry.epoch {
         record_changes(context, entry, &fields);
     }
     entry.local.digests = digests(&fields);
+}
+
+/// Turns the options of a new bucket on, and returns its fields with their settings.
+fn share_all_settings(context: &Context<'_>, entry: &mut SiteEntry) -> Fields {
+    let stamp = stamp_of_creation(context);
+    for (option, _) in field::OPTIONS {
+        entry.write(option, stamp, field::flag(true));
+    }
+
+    let fields = export::fields(context.tables, entry).unwrap_or_default();
+    for (_, setting) in field::OPTIONS {
+        entry.write(setting, stamp, fields.get(setting).to_vec());
+    }
+    fields
+}
+
+/// With a writer of its own, a creation never replaces one that this site forgot in a rollback.
+fn stamp_of_creation(context: &Context<'_>) -> Stamp {
+    let stamp = store::stamp(context);
+    let writer = xxh3_64_with_seed(&stamp.sequence.to_be_bytes(), stamp.writer);
+
+    Stamp { writer, ..stamp }
 }
 
 /// The deletion of a bucket names its owner, since another site can have another user's bucket of that name.
@@ -136,10 +164,7 @@ fn digest(name: &str, value: &[u8]) -> FieldDigest {
 
 /// The subject is new here. If another site has it too, neither version replaces the other.
 fn record_creation(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields) {
-    // With a writer of its own, a creation never replaces one that this site forgot in a rollback.
-    let stamp = store::stamp(context);
-    let writer = xxh3_64_with_seed(&stamp.sequence.to_be_bytes(), stamp.writer);
-    let stamp = Stamp { writer, ..stamp };
+    let stamp = stamp_of_creation(context);
 
     if !entry.exists() {
         let creation = if entry.subject.kind == SubjectKind::Role {

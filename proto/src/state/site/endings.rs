@@ -30,6 +30,10 @@ fn predecessors(entry: &SiteEntry) -> Vec<SiteEntry> {
     values.filter_map(|one| SiteEntry::decode(&one.value).ok()).collect()
 }
 
+pub(super) fn has_predecessor(entry: &SiteEntry, epoch: u64) -> bool {
+    predecessors(entry).iter().any(|last| last.epoch == epoch)
+}
+
 /// Whether a copy of an entry has a change of permissions or of shared expiration rules that none of the
 /// others has.
 fn has_news(copy: &SiteEntry, others: &[SiteEntry]) -> bool {

@@ -7,6 +7,7 @@ use crate::row::AccessKey;
 use crate::row::identity::Entity;
 use crate::row::replication::{MarkNote, Remote};
 use crate::row::rules::UserRules;
+use crate::site::digest::Agreement;
 use crate::site::entry::{LocalState, SiteEntry, SubjectKind};
 use crate::site::field;
 use crate::site::membership::{
@@ -14,7 +15,7 @@ use crate::site::membership::{
 };
 use crate::site::problem::Problem;
 use crate::state::context::Context;
-use crate::state::site::{rules, store};
+use crate::state::site::{mirroring, rules, store};
 use crate::state::{access_key, key, remote, rows, switchover, user, user_rules};
 use crate::time::TimeMs;
 
@@ -57,7 +58,9 @@ pub(super) fn begin(
     }
     own.local.problem = None;
     own.write(field::MEMBER, store::stamp(context), member.encode());
+    mirroring::begin(context, &mut own, known);
     store::put(context, own);
+    mirroring::refresh(context);
 }
 
 /// The name of a site that was admitted but has not joined can be taken again.
@@ -126,11 +129,25 @@ pub(super) fn note_progress(
         access_key: access_key.to_owned(),
         pulled: pulled.unwrap_or(former.pulled),
         acknowledged: acknowledged.unwrap_or(former.acknowledged),
+        agreement: former.agreement,
     });
 
     let members = store::peers(context.tables);
     membership.peers.retain(|peer| members.iter().any(|one| one.access_key == peer.access_key));
     store::put_membership(context, &membership);
+}
+
+/// The sites have read each other's changes before they compare versions, so the row exists.
+pub(super) fn note_agreement(
+    context: &mut Context<'_>,
+    mut membership: SiteMembership,
+    access_key: &str,
+    agreement: &Agreement,
+) {
+    if let Some(peer) = membership.peers.iter_mut().find(|peer| peer.access_key == access_key) {
+        peer.agreement.clone_from(agreement);
+        store::put_membership(context, &membership);
+    }
 }
 
 pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
@@ -139,7 +156,8 @@ pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
     let member = entry.member();
     if name == membership.name {
         if member.is_some_and(|own| own.access_key == membership.access_key) {
-            return store::put(context, entry);
+            store::put(context, entry);
+            return mirroring::refresh(context);
         }
         return leave(context);
     }

@@ -11,7 +11,7 @@ use crate::site::entry::{SiteEntry, SubjectKind};
 use crate::site::membership::RULE_PREFIX;
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
-use crate::state::site::{export, store};
+use crate::state::site::{export, mirroring, store};
 use crate::state::{bucket, rows, switchover};
 use crate::tables::Reader;
 
@@ -23,7 +23,7 @@ pub(super) fn maintain(context: &mut Context<'_>, entry: &SiteEntry) {
     peers.retain(|peer| !peer.is_pending && context.tables.get(&key::remote(&peer.name)).is_some());
     let current = bucket::extras(context.tables, row.id).replication.rules;
     let wanted = peers.into_iter().map(|peer| rule(peer.name, &row, &current)).collect();
-    replace(context, row, wanted);
+    replace(context, entry, row, wanted);
 
     if let Some(row) = export::find_bucket(context.tables, &entry.subject.name) {
         switchover::follow_site_block(context, row, is_shared);
@@ -64,7 +64,15 @@ pub(super) fn check_room_for_any(reader: &dyn Reader) -> Result<(), Rejection> {
 
 /// Site rules come last and have the lowest priority, so other rules for the same destination still
 /// decide the tier and the key of the objects that they select. They cannot withhold anything.
-fn replace(context: &mut Context<'_>, mut row: Bucket, wanted: Vec<ReplicationRule>) {
+fn replace(
+    context: &mut Context<'_>,
+    entry: &SiteEntry,
+    mut row: Bucket,
+    wanted: Vec<ReplicationRule>,
+) {
+    let mirrored = mirroring::rules_of(context.tables, entry, row.rules);
+    let changes_mirroring = std::mem::replace(&mut row.rules, mirrored) != mirrored;
+
     let former = bucket::extras(context.tables, row.id).replication;
     let Replication { mut role, mut rules } = former.clone();
     rules.retain(|rule| !rule.id.starts_with(RULE_PREFIX));
@@ -87,7 +95,7 @@ fn replace(context: &mut Context<'_>, mut row: Bucket, wanted: Vec<ReplicationRu
     rules.extend(wanted);
 
     // A bucket that is being deleted is touched again when the shards have answered.
-    if rules == former.rules || row.phase != BucketPhase::Open {
+    if rules == former.rules && !changes_mirroring || row.phase != BucketPhase::Open {
         return;
     }
     let new = if rules.is_empty() { Replication::default() } else { Replication { role, rules } };

@@ -55,6 +55,7 @@ fn entry(id: VersionId, null: bool, marker: bool) -> VersionEntry {
             owner: UserId(1),
             modified,
             replication: Default::default(),
+            mirror: Default::default(),
         });
     }
     VersionEntry::Object(Version {

@@ -6,6 +6,7 @@ mod cases;
 mod gaps;
 mod deletion_guard;
 mod locks;
+mod mirror;
 mod removals;
 mod site;
 

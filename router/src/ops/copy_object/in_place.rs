@@ -43,6 +43,7 @@ pub fn refuse_no_change(
         || becomes_encrypted
         || !keeps_key(source, new)
         || new.bucket().rules.encrypts
+        || new.bucket().rules.encrypts_for_sites
         || source.version.archived.is_some();
     if changes_data || changes_metadata(call)? {
         return Ok(());

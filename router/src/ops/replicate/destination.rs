@@ -6,12 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::{SITE_QUOTA_LEVEL, SITES_LEVEL, TOMBSTONES_LEVEL};
+use vaultaire_proto::command::level::{MIRROR_LEVEL, SITES_LEVEL, TOMBSTONES_LEVEL};
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::region::{FarBucket, TierPrice, USER_PREFIX};
 use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
 use vaultaire_proto::site::change::SiteQuery;
 use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
+use vaultaire_proto::site::field;
 use vaultaire_proto::{Consistency, ObjectKey};
 
 use super::tiers;
@@ -26,8 +27,11 @@ pub struct Destination<'a> {
     pub ctx: &'a Arc<Context>,
     pub call: &'a Call,
     pub bucket: Bucket,
-    /// The other site has acknowledged its writes, so a refusal would only make the copies differ.
-    pub ignores_quota: bool,
+    /// Whether the sender is a site that shares the bucket. It has acknowledged its writes, so no quota
+    /// refuses them.
+    pub is_from_site: bool,
+    /// Whether the sender has applied the same default retention already.
+    pub shares_retention: bool,
 }
 
 pub fn unfit(message: impl Into<String>) -> Error {
@@ -36,7 +40,11 @@ pub fn unfit(message: impl Into<String>) -> Error {
 
 /// Objects can arrive before the entry that says that a bucket was deleted and created again. The policy of
 /// one bucket must not apply to the objects of another with its name.
-async fn check_site_epoch(ctx: &Context, bucket: &Bucket, wanted: u64) -> Result<(), Error> {
+async fn checked_entry(
+    ctx: &Context,
+    bucket: &Bucket,
+    wanted: u64,
+) -> Result<Option<SiteEntry>, Error> {
     let has_sites =
         queries::cluster_status(&*ctx.catalog, Consistency::Stale).await?.kinds >= SITES_LEVEL;
     let name = &bucket.name;
@@ -51,14 +59,14 @@ async fn check_site_epoch(ctx: &Context, bucket: &Bucket, wanted: u64) -> Result
             "Destination bucket {name} is a copy that no longer replicates; see `vaultaire site status`."
         )));
     }
-    let is_same =
-        bucket.rules.has_site_replicas && entry.is_some_and(|entry| entry.lineage() == wanted);
+    let is_same = bucket.rules.has_site_replicas
+        && entry.as_ref().is_some_and(|entry| entry.lineage() == wanted);
     if wanted != 0 && !is_same {
         return Err(unfit(format!(
             "The sites do not agree yet that bucket {name} is the same bucket at both; see `vaultaire site status`."
         )));
     }
-    Ok(())
+    Ok(entry)
 }
 
 /// The user decides, since a site that was a remote before its join still signs with that token.
@@ -87,13 +95,17 @@ impl<'a> Destination<'a> {
                 "Destination bucket {name} belongs to another user than {owner}."
             )));
         }
-        check_site_epoch(ctx, &bucket, site_epoch).await?;
+        let entry = checked_entry(ctx, &bucket, site_epoch).await?;
 
-        let ignores_quota = site_epoch != 0
-            && ctx.catalog.supports(SITE_QUOTA_LEVEL)
+        let is_from_site = site_epoch != 0
+            && ctx.catalog.supports(MIRROR_LEVEL)
             && is_from_site(ctx, call).await?;
+        let shares_retention = is_from_site
+            && bucket.rules.is_mirrored
+            && entry.is_some_and(|entry| entry.is_set(field::SHARES_RETENTION));
+
         match bucket.versioning {
-            Versioning::Enabled => Ok(Self { ctx, call, bucket, ignores_quota }),
+            Versioning::Enabled => Ok(Self { ctx, call, bucket, is_from_site, shares_retention }),
             Versioning::Off | Versioning::Suspended => {
                 Err(unfit("Destination bucket must have versioning enabled."))
             }
@@ -160,7 +172,7 @@ impl<'a> Destination<'a> {
     }
 
     /// A version as this bucket's owner has it.
-    pub fn adopt(&self, mut entry: VersionEntry) -> Result<VersionEntry, Error> {
+    pub fn adopt(&self, entry: VersionEntry) -> Result<VersionEntry, Error> {
         let (id, now) = (entry.id(), self.ctx.clock.now());
         if !id.is_of_version() {
             let message = format!("The version id {id} is not valid, or its time is after 2100.");
@@ -171,6 +183,9 @@ impl<'a> Destination<'a> {
             tracing::warn!(bucket = %self.bucket.name, version = %id, ahead_s,
                 "a replica was written by a clock that is ahead of this one; later writes of its key still sort above it");
         }
+
+        let revivals = if self.is_from_site { entry.mirror().revivals } else { 0 };
+        let mut entry = entry.with_revivals(revivals);
         match &mut entry {
             VersionEntry::DeleteMarker(marker) => marker.owner = self.bucket.owner,
             VersionEntry::Object(version) => {

@@ -4,9 +4,10 @@ use vaultaire_proto::Operation;
 use vaultaire_proto::command::level::TOMBSTONES_LEVEL;
 use vaultaire_proto::command::replication::RemoveReplica;
 use vaultaire_proto::region::{FarRemoval, RegionAnswer};
+use vaultaire_proto::row::lifecycle::LifecycleState;
 use vaultaire_proto::row::tombstone::far_bucket_id;
 
-use super::destination::Destination;
+use super::destination::{Destination, unfit};
 use super::notes::Sender;
 use super::versions::{self, MARKER, OBJECT};
 use crate::error::Error;
@@ -16,7 +17,7 @@ use crate::{commit, request_id};
 pub async fn remove(
     to: &Destination<'_>,
     sender: Sender<'_>,
-    FarRemoval { key, row, null, removal, bucket }: FarRemoval,
+    FarRemoval { key, row, null, removal, bucket, mirrored }: FarRemoval,
 ) -> Result<RegionAnswer, Error> {
     // The sender treats this answer like that of an older release.
     if !to.ctx.catalog.supports(TOMBSTONES_LEVEL) {
@@ -28,7 +29,19 @@ pub async fn remove(
         return Err(Error::with(Code::InvalidArgument, message));
     }
 
-    let actions = if removal.is_of_marker() { MARKER } else { OBJECT };
+    let is_mirrored = to.is_from_site && to.bucket.rules.is_mirrored;
+    if mirrored.is_some() && !is_mirrored {
+        return Err(unfit(format!(
+            "The sites do not agree yet that bucket {} is mirrored; see `vaultaire site status`.",
+            to.bucket.name
+        )));
+    }
+
+    // A copy for recovery would cost more than this site's own expiration, which keeps none.
+    let is_final = mirrored.is_some_and(|removal| removal.is_by_rule)
+        && to.bucket.rules.lifecycle == LifecycleState::Active;
+
+    let actions = if removal.is_of_marker() || mirrored.is_some() { MARKER } else { OBJECT };
     to.allow(actions, &key).await?;
 
     let command = versions::command(to, &key, actions, request_id::fresh());
@@ -41,6 +54,8 @@ pub async fn remove(
             sender: far_bucket_id(sender.cluster, bucket),
             owner: to.bucket.owner,
             taken: Some(row),
+            mirrored,
+            is_final,
         })
     });
     committed.await?;

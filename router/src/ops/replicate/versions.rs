@@ -76,14 +76,15 @@ async fn take_without_bytes(to: &Destination<'_>, replica: &Replica) -> Result<b
     }
 
     match (found, &entry) {
-        (None, VersionEntry::Object(_)) => return is_removed(to, replica).await,
+        (None, VersionEntry::Object(_)) => return is_removed(to, replica, &entry).await,
         (Some(VersionEntry::Object(own)), VersionEntry::Object(sent))
             if own.is_same(sent) && has_nothing_new(to, replica, &own, sent) =>
         {
             return Ok(true);
         }
         (Some(own @ VersionEntry::DeleteMarker(_)), VersionEntry::DeleteMarker(sent))
-            if (own.id(), own.modified()) == (sent.id, sent.modified) =>
+            if (own.id(), own.modified()) == (sent.id, sent.modified)
+                && own.mirror().revivals >= sent.mirror.revivals =>
         {
             return Ok(true);
         }
@@ -105,7 +106,11 @@ async fn ensure_decryptable(to: &Destination<'_>, replica: &Replica) -> Result<(
     Ok(())
 }
 
-async fn is_removed(to: &Destination<'_>, replica: &Replica) -> Result<bool, Error> {
+async fn is_removed(
+    to: &Destination<'_>,
+    replica: &Replica,
+    entry: &VersionEntry,
+) -> Result<bool, Error> {
     let catalog = &*to.ctx.catalog;
     if !catalog.supports(TOMBSTONES_LEVEL) {
         return Ok(false);
@@ -115,7 +120,7 @@ async fn is_removed(to: &Destination<'_>, replica: &Replica) -> Result<bool, Err
     let key = replica.key.clone();
     let id = replica.entry.id();
     let row = queries::tombstone(catalog, Consistency::Linearizable, shard, to.bucket.id, key, id);
-    Ok(row.await?.is_some_and(|row| row.blocks(replica.revival)))
+    Ok(row.await?.is_some_and(|row| row.blocks(entry, replica.revival)))
 }
 
 fn has_nothing_new(to: &Destination<'_>, replica: &Replica, own: &Version, sent: &Version) -> bool {
@@ -208,7 +213,7 @@ pub async fn put_part(
             checksum,
             blob,
             digest: md5,
-            ignores_quota: to.ignores_quota,
+            ignores_quota: to.is_from_site,
         })
     });
     finish_write(ctx, committed.await, &written).await?;
@@ -264,7 +269,9 @@ async fn new_version<'a>(
         NewVersion::decide(to.ctx, (&to.bucket, &replica.key), version.attributes, source).await?;
     version.attributes = decided.attributes().clone();
 
-    if sent_retention.is_none() && to.ctx.catalog.supports(TOMBSTONES_LEVEL) {
+    if to.shares_retention {
+        version.attributes.guards.retention = sent_retention;
+    } else if sent_retention.is_none() && to.ctx.catalog.supports(TOMBSTONES_LEVEL) {
         let local_retention = version.attributes.guards.retention;
         version.set_lock_history(LockHistory { local_retention, ..version.lock_history() });
     }
@@ -394,7 +401,7 @@ async fn commit(
             has_lock_history: is_upgraded && replica.has_lock_history,
             erased_in: erased_in.clone(),
             keeps_locks: is_upgraded && (keeps_locks || is_outdated),
-            ignores_quota: to.ignores_quota,
+            ignores_quota: to.is_from_site,
         })
     });
     let committed = committed.await?;

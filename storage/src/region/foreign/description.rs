@@ -274,6 +274,7 @@ mod tests {
             owner,
             modified: TimeMs(5000),
             replication,
+            mirror: Default::default(),
         };
         let marker = VersionEntry::DeleteMarker(marker);
         assert_eq!(Standing::of(None, &marker), Standing::Same);

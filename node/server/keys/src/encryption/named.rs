@@ -228,8 +228,12 @@ async fn delete(
     let NamedKey { name, number, .. } = find(ctx, &request.name).await?;
     let buckets = buckets::all(&ctx.proposer).await?;
     let in_use = |what: &str, bucket: BucketId, key: ObjectKey| {
-        let row = buckets.iter().find(|row| row.id == bucket);
-        let bucket = row.map_or_else(|| bucket.to_string(), |row| row.name.to_string());
+        let Some(bucket) = buckets.iter().find(|row| row.id == bucket).map(|row| &row.name) else {
+            return Error::Unmet(format!(
+                "key {name} is in use: it encrypts a deleted version of {:?} that this site keeps for recovery. Find its bucket with `vaultaire site deleted`, and run `vaultaire site purge`",
+                key.as_str()
+            ));
+        };
         Error::Unmet(format!(
             "key {name} is in use: it encrypts {what} {:?} in bucket {bucket}, and maybe more. Delete these first, or copy them under another key",
             key.as_str()

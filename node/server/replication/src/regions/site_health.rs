@@ -9,7 +9,9 @@ use vaultaire_proto::row::lifecycle::LifecycleState;
 use vaultaire_proto::row::replication::Remote;
 use vaultaire_proto::row::switchover::Switchover;
 use vaultaire_proto::row::{Bucket, NodePhase};
-use vaultaire_proto::site::membership::SiteView;
+use vaultaire_proto::site::change::SiteQuery;
+use vaultaire_proto::site::digest::Agreement;
+use vaultaire_proto::site::membership::{SiteView, is_mirroring};
 use vaultaire_proto::{Catalog, Consistency, TimeMs};
 use vaultaire_runtime::grpc::labels::full_backend;
 use vaultaire_runtime::health::code::Code;
@@ -22,10 +24,10 @@ const STALE: Consistency = Consistency::Stale;
 /// The end of a write block that lasts until an operator cancels it.
 const UNTIL_CANCELLED: Option<TimeMs> = Some(TimeMs(u64::MAX));
 
-/// The write blocks and held lifecycle rules of shared buckets.
+/// The differences between the sites, and the write blocks and held lifecycle rules of shared buckets.
 pub async fn problems(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
     let now = proposer.clock().now();
-    let mut problems = Vec::new();
+    let mut problems = of_mirroring(proposer.catalog()).await?;
     let switchover = stored_switchovers::find(proposer, STALE, None).await?;
     if let Some(row) = switchover.filter(|row| row.blocked_until() > Some(now)) {
         problems.push(Problem::new(Code::WritesBlocked, CLUSTER, describe_block(&row)));
@@ -38,6 +40,27 @@ pub async fn problems(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
         }
     }
     Ok(problems)
+}
+
+async fn of_mirroring(catalog: &dyn Catalog) -> Result<Vec<Problem>, Error> {
+    let sites = queries::sites(catalog, STALE, SiteQuery::Members).await?;
+    let peers = filling::peers(&sites);
+    let Some(own) = sites.membership.filter(|_| !peers.is_empty()) else { return Ok(Vec::new()) };
+
+    if !is_mirroring(&sites.entries) {
+        let message = "the sites can come to differ, because deletions by version ID and expirations do not replicate";
+        return Ok(vec![Problem::with_next_step(Code::SitesNotMirrored, CLUSTER, message)]);
+    }
+
+    let differing = peers.iter().filter_map(|peer| {
+        let Agreement { differences, bucket, key, .. } = own.progress(&peer.access_key).agreement;
+        let things = format!(
+            "version(s) differ between this site and {}, such as one of {key:?} in bucket {bucket}",
+            peer.name
+        );
+        Problem::counted(Code::SitesDiffer, &peer.name, differences, &things)
+    });
+    Ok(differing.collect())
 }
 
 fn describe_block(switchover: &Switchover) -> String {

@@ -185,7 +185,7 @@ async fn notes(
     }
     if *held > 0 {
         notes.push(format!(
-            "{held} delete markers are held by the mass-deletion guard, because too much was \
+            "{held} deletions are held by the mass-deletion guard, because too much was \
              deleted within an hour: allow them with `vaultaire replication allow-deletions \
              {bucket}`"
         ));

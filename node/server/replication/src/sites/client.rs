@@ -30,10 +30,10 @@ pub fn answer_to(sealed_call: &[u8]) -> String {
     format!("site answer/{}", hex::encode(digest(&SHA256, sealed_call)))
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct SiteClient {
     region: Arc<dyn Region>,
-    sealer: Sealer,
+    sealer: Arc<Sealer>,
 }
 
 /// The texts follow the name of the site.
@@ -84,7 +84,7 @@ impl SiteClient {
         credentials: &Credentials,
     ) -> Result<Self, Error> {
         let region = ctx.regions.connect(&signed(ctx, address, credentials))?;
-        Ok(Self { region, sealer: Sealer::between_sites(&credentials.secret_key) })
+        Ok(Self { region, sealer: Arc::new(Sealer::between_sites(&credentials.secret_key)) })
     }
 
     /// A client that signs as this site.

@@ -46,7 +46,10 @@ pub async fn of_this_site(ctx: &ReplicationContext) -> Result<SiteCondition, Err
         Some(format!("{}: {}", entry.subject, problem.describe(&entry.subject.name)))
     });
 
-    let locks = shared_buckets(ctx).await?.into_iter().map(|bucket| SharedBucketLock {
+    let shared = shared_buckets(ctx).await?;
+    let encrypts_for_sites =
+        !shared.is_empty() && shared.iter().all(|one| one.rules.encrypts_for_sites);
+    let locks = shared.into_iter().map(|bucket| SharedBucketLock {
         name: bucket.name.to_string(),
         retention: bucket.rules.lock.and_then(|lock| lock.retention),
     });
@@ -57,7 +60,7 @@ pub async fn of_this_site(ctx: &ReplicationContext) -> Result<SiteCondition, Err
         obstacle: obstacle(ctx).await?,
         blocking_switchover: holding.map(|row| row.id),
         unapplied_change,
-        encrypts_all: status.exported_ring_key > 0,
+        encrypts_all: status.exported_ring_key > 0 || encrypts_for_sites,
         buckets: locks.collect(),
     })
 }

@@ -53,7 +53,10 @@ impl Comparison<'_> {
         let same_users = self.users_with_common_keys();
         for entry in here.values() {
             let conflict = match self.there.get(&entry.subject) {
-                Some(other) if other.exists() => self.collision(entry, other, &same_users),
+                Some(other) if other.exists() => {
+                    plan.notes.extend(mirroring_note(other));
+                    self.collision(entry, other, &same_users)
+                }
                 Some(_) => {
                     plan.notes.extend(revival_note(entry));
                     deleted_there(entry)
@@ -349,6 +352,14 @@ fn inheritance_conflicts(user: &Subject, here: &Entries) -> Vec<String> {
         )
     };
     naming.map(conflict).collect()
+}
+
+fn mirroring_note(entry: &SiteEntry) -> Option<String> {
+    let name = &entry.subject.name;
+
+    entry.is_set(field::SHARES_EXPIRATION).then(|| format!(
+        "if bucket {name} has replicated before, each version that a client has deleted by its ID on one side is deleted on the other too, unless you first run `vaultaire site bucket {name} --expiration off`"
+    ))
 }
 
 fn revival_note(entry: &SiteEntry) -> Option<String> {

@@ -21,7 +21,7 @@ use vaultaire_router::sites::Sites;
 use crate::regions::{ReplicationContext, remotes};
 use crate::sites::client::{self, CALL, answer_to};
 use crate::sites::entries::{self, FRESH, PAGE, Roster, STALE};
-use crate::sites::{condition, deletions, obstacles, order, status, survey};
+use crate::sites::{condition, deletions, digests, mirroring, obstacles, order, status, survey};
 
 /// How long a pull waits for a change, and how often it looks.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -156,6 +156,17 @@ async fn dispatch(
         (Caller::Site(site), SiteRequest::AcceptWrites { switchover }) if !site.is_pending => {
             tracing::info!(by = site.name, "accepting writes again after a switchover");
             condition::accept_writes(ctx, switchover).await
+        }
+        (Caller::Site(_), SiteRequest::PlanMirroring) => {
+            Ok(SiteAnswer::Planned { buckets: mirroring::survey(ctx).await? })
+        }
+        (Caller::Site(_), SiteRequest::Digest { range }) => digests::answer_sums(ctx, &range).await,
+        (Caller::Site(_), SiteRequest::ListSlots { range, slots }) => {
+            digests::answer_slots(ctx, &range, &slots).await
+        }
+        (Caller::Site(site), SiteRequest::Recheck { bucket, versions, repairs }) => {
+            let offers_to = repairs.then_some(site.name.as_str());
+            digests::answer_recheck(ctx, &bucket, versions, offers_to).await
         }
         (_, SiteRequest::List { bucket, after }) => order::list(ctx, &bucket, after).await,
         (_, request @ (SiteRequest::Deletions { .. } | SiteRequest::Current { .. })) => {

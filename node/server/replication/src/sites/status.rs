@@ -12,7 +12,7 @@ use vaultaire_proto::site::call::{SiteAnswer, SiteDirection, SiteRequest};
 use vaultaire_proto::site::change::SiteQuery;
 use vaultaire_proto::site::entry::{SEQUENCES_PER_MS, SiteEntry, SubjectKind};
 use vaultaire_proto::site::field;
-use vaultaire_proto::site::membership::{JoinPhase, SiteMember};
+use vaultaire_proto::site::membership::{JoinPhase, SiteMember, is_mirroring};
 use vaultaire_proto::site::problem::Problem;
 use vaultaire_runtime::admin::ExistingVersions;
 use vaultaire_runtime::grpc::handler::reads;
@@ -43,6 +43,7 @@ async fn status(
     let mut answer = admin::GetSiteStatusResponse::default();
     let Some(roster) = Roster::read(ctx, FRESH).await? else { return Ok(answer) };
     answer.name.clone_from(&roster.membership.name);
+    answer.is_mirroring = is_mirroring(&roster.entries);
 
     let members: Vec<SiteMember> = roster.members().collect();
     let reports = join_all(members.iter().map(|member| report_of(ctx, &roster, member))).await;
@@ -66,8 +67,10 @@ async fn status(
 
     let buckets =
         entries::read_all(ctx, Some(SubjectKind::Bucket.named("")), entries::stored).await?;
+    let is_mirroring = answer.is_mirroring;
     let has_options = |bucket: &admin::SiteBucket| {
-        bucket.is_excluded || bucket.replicates_expiration || bucket.replicates_retention
+        let has_option = bucket.replicates_expiration || bucket.replicates_retention;
+        bucket.is_excluded || has_option || is_mirroring && !bucket.is_absent
     };
     answer.buckets = buckets.iter().map(options_of).filter(has_options).collect();
     Ok(answer)
@@ -111,6 +114,7 @@ pub(super) async fn outgoing(
         let mut direction = SiteDirection {
             pending_changes: (pending.len() as u64).max(unpublished),
             change_lag_ms: lag_ms(ctx, &pending),
+            agreement: roster.membership.progress(&peer.access_key).agreement,
             to: peer.name,
             has_unsent_buckets,
             ..SiteDirection::default()
@@ -253,5 +257,7 @@ fn shown(from: &str, direction: SiteDirection) -> admin::SiteLag {
         blocked_versions: direction.blocked_versions,
         copying_buckets: direction.copying_buckets,
         note: direction.note,
+        agreed_at_ms: direction.agreement.agreed_at.map(|time| time.0),
+        differences: direction.agreement.differences,
     }
 }

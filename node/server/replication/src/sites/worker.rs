@@ -24,9 +24,11 @@ use vaultaire_runtime::workers::WorkerContext;
 
 use crate::regions::{ReplicationContext, filling, site_health};
 use crate::sites::client::{self, SiteClient};
+use crate::sites::comparison::Comparison;
 use crate::sites::entries::{self, Roster, STALE};
 use crate::sites::keys::PairKeys;
 use crate::sites::puller::Puller;
+use crate::sites::recovery::cleanup;
 use crate::sites::status;
 
 pub const PAUSE: Duration = Duration::from_millis(250);
@@ -58,6 +60,8 @@ pub struct SiteWorker {
     unapplied_since: Option<TimeMs>,
     next_filling_check: Instant,
     next_health_check: Instant,
+    /// It also runs in a cluster that has left its sites.
+    cleanup: Option<AbortOnDropHandle<()>>,
 }
 
 /// It ends when this is dropped.
@@ -67,6 +71,7 @@ struct RunningPuller {
     is_pending: bool,
     keys: PairKeys,
     task: AbortOnDropHandle<()>,
+    comparison: AbortOnDropHandle<()>,
 }
 
 impl SiteWorker {
@@ -78,6 +83,7 @@ impl SiteWorker {
             unapplied_since: None,
             next_filling_check: Instant::now(),
             next_health_check: Instant::now(),
+            cleanup: None,
         }
     }
 
@@ -95,6 +101,8 @@ impl SiteWorker {
 
     async fn try_step(&mut self, context: &WorkerContext) -> Result<(), Error> {
         let is_leader = (context.leads)(GroupId::CONTROL);
+        self.keep_cleanup(context, is_leader);
+
         let roster = if is_leader { Roster::read(&self.ctx, STALE).await? } else { None };
         let Some(roster) = roster else {
             self.pullers.clear();
@@ -121,6 +129,16 @@ impl SiteWorker {
             JoinPhase::Publishing => entries::publish(&self.ctx).await,
             JoinPhase::Joined if roster.membership.is_filling => self.check_filling(&roster).await,
             JoinPhase::Receiving | JoinPhase::Joined => Ok(()),
+        }
+    }
+
+    fn keep_cleanup(&mut self, context: &WorkerContext, is_leader: bool) {
+        if !is_leader {
+            self.cleanup = None;
+            context.metrics.health.set(cleanup::PROBLEMS, None);
+        } else if self.cleanup.as_ref().is_none_or(AbortOnDropHandle::is_finished) {
+            let task = cleanup::run(self.ctx.proposer.clone(), Arc::clone(&context.metrics));
+            self.cleanup = Some(AbortOnDropHandle::new(tokio::spawn(task)));
         }
     }
 
@@ -210,6 +228,7 @@ impl SiteWorker {
                 running.route == route
                     && running.is_pending == is_pending
                     && !running.task.is_finished()
+                    && !running.comparison.is_finished()
             });
             if let Some(running) = running {
                 self.pullers.insert(ids, running);
@@ -218,9 +237,12 @@ impl SiteWorker {
 
             let keys = client::pair_keys(&self.ctx, roster, &peer)?;
             let client = SiteClient::new(&self.ctx, route.clone(), &keys.outgoing)?;
+            let comparison = Comparison::new(Arc::clone(&self.ctx), client.clone(), peer.clone());
+            let comparison = AbortOnDropHandle::new(tokio::spawn(comparison.run()));
+
             let puller = Puller::new(Arc::clone(&self.ctx), client, peer, &roster.membership);
             let task = AbortOnDropHandle::new(tokio::spawn(puller.run()));
-            self.pullers.insert(ids, RunningPuller { route, is_pending, keys, task });
+            self.pullers.insert(ids, RunningPuller { route, is_pending, keys, task, comparison });
         }
         Ok(())
     }

@@ -25,7 +25,8 @@ const VIEW: &[&str] = &[
     "GetSavings", "GetShareSettings", "GetSiteStatus", "GetStatus", "GetStoreCosts", "GetTiering",
     "GetUser", "GetUserRules", "ListAdoptions", "ListAuditRecords", "ListBackends", "ListBackups",
     "ListBuckets", "ListDatabases", "ListFailedReplicas", "ListFunctions", "ListInventories",
-    "ListKeys", "ListMembers", "ListOperations", "ListRemotes", "ListRoles", "ListSessions",
+    "ListKeys", "ListMembers", "ListOperations", "ListRecoverableBuckets", "ListRemotes",
+    "ListRoles", "ListSessions",
     "ListShares", "ListSwitchovers", "ListTiers", "ListUserGroups", "ListUsers", "ListWarnings",
     "ListWebhooks", "ListWorkers", "LocateObjects", "MeasureCosts", "WatchOperation",
 ];
@@ -51,7 +52,7 @@ const OPERATE_UNNARROWED: &[&str] = &[
     "CompareRegions", "CompareReplicas", "ConfirmTime", "CreateBucket", "DeclareRollback",
     "DeleteBucket", "DeleteDatabase", "DeleteFunction", "DeleteNamedKey", "DeleteRemote",
     "FollowBucket", "GetMigration", "ImportBucket", "ImportNamedKey", "KeepBytes", "LetUnknownGo",
-    "LinkUser", "ListEvacuees", "ListKeyVersions", "ListObjects", "ListOpenUploads",
+    "LinkUser", "ListDeletedVersions", "ListEvacuees", "ListKeyVersions", "ListObjects", "ListOpenUploads",
     "ListRemaining", "LoadDatabase", "LookUpSourceObjects", "MoveBackups", "MoveEvacuees",
     "NoteKeyExport", "NoteRecoverySecret", "OrderCustody", "PlanEvacuation", "PutDatabase",
     "PutFunction", "PutRemote", "ReadAccessLog", "ReadAdoptedBucket", "RejoinRemote",
@@ -60,6 +61,7 @@ const OPERATE_UNNARROWED: &[&str] = &[
     "SetFunctionInput", "SetKeyManager", "SetMaintenance", "SetPacking", "SetSiteBucket",
     "SetTierWatermark", "SetUserRestricted", "StopReplication", "TakeBack", "TakeSnapshot",
     "TransferBucket", "TransferLeader", "Verify", "WriteInventories",
+    "MirrorSites", "PurgeDeletedVersions", "RecoverDeletedVersions", "RestoreDeletedBucket",
 ];
 
 /// These create or export credentials, which would outlast an expiring key.

@@ -131,6 +131,12 @@ codes! {
         "Fix the cause that `vaultaire info` shows. If this site is full, add capacity. If another site is permanently lost, run `vaultaire site remove NAME --force`.";
     LifecycleHeld = "lifecycle_held", Warning,
         "At that site, run `vaultaire lifecycle preview BUCKET`, then `vaultaire lifecycle confirm BUCKET`.";
+    SitesDiffer = "sites_differ", Error,
+        "Find the cause with `vaultaire site status`. If one site has lost old versions, run `vaultaire bucket replicate BUCKET --to SITE --existing` at the other.";
+    SitesNotMirrored = "sites_not_mirrored", Warning,
+        "Upgrade all sites. Then run `vaultaire site mirror --dry-run`, and repeat it without that flag.";
+    DeletedBucketKept = "deleted_bucket_kept", Warning,
+        "List them with `vaultaire site deleted`, then run `vaultaire site recover` or `vaultaire site purge`.";
     WritesBlocked = "writes_blocked", Warning,
         "Before clients return to that site, fail back, or run the `--cancel` command that `vaultaire site status` names there.";
     ReplicationBlocked = "replication_blocked", Warning,

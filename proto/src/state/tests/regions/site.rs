@@ -16,12 +16,13 @@ use crate::response::Response;
 use crate::row::Versioning;
 use crate::row::lifecycle::LifecycleFilter;
 use crate::row::link::{Contact, Heard, Lane, Link, LinkProgress, Links, Taken, Unsent};
+use crate::row::mirror::MirroredRemoval;
 use crate::row::replication::{self, Mark, MarkNote, ReplicationRule, ShardReplication};
 use crate::row::tombstone::far_bucket_id;
 use crate::state::query::merge::Listing;
 use crate::state::tests::control::Control;
 use crate::state::tests::shard::{BUCKET, SHARD, Shard, USER};
-use crate::state::{invariants, key, link, remote, rows, unsent, version};
+use crate::state::{invariants, key, link, remote, rows, tombstone, unsent, version};
 use crate::time::TimeMs;
 
 pub const NAMES: [&str; 3] = ["eu", "us", "ap"];
@@ -49,6 +50,7 @@ pub struct Parcel {
     pub entry: VersionEntry,
     source: u64,
     sender: u64,
+    mirrored: Option<MirroredRemoval>,
 }
 
 impl Parcel {
@@ -101,7 +103,12 @@ impl Site {
     }
 
     pub fn set_rules(&mut self, rules: Vec<ReplicationRule>) {
-        let replication = ShardReplication { generation: self.shard.generation, rules };
+        self.configure(rules, false);
+    }
+
+    pub fn configure(&mut self, rules: Vec<ReplicationRule>, is_mirrored: bool) {
+        let replication =
+            ShardReplication { generation: self.shard.generation, rules, is_mirrored };
         self.shard.done(Operation::ConfigureReplication { bucket: BUCKET, replication });
     }
 
@@ -224,10 +231,13 @@ impl Site {
                     owner: USER,
                     modified: row.queued_at,
                     replication: ReplicationStatus::Unasked,
+                    mirror: Default::default(),
                 }),
             };
             let sender = far_bucket_id(self.cluster, self.bucket);
-            Parcel { lane, row, entry: portable(entry), source, sender }
+            let mirrored =
+                tombstone::find(tables, BUCKET, &row.key, row.version).and_then(|row| row.mirrored);
+            Parcel { lane, row, entry: portable(entry), source, sender, mirrored }
         };
         let rows = unsent::page(tables, (BUCKET, rule(remote).link()), lane, 0, usize::MAX);
         rows.into_iter().map(parcel).collect()
@@ -243,8 +253,17 @@ impl Site {
         let taken = Some(Taken { source: parcel.source, number, version });
         if let Some(removal) = parcel.row.removal {
             let sender = parcel.sender;
-            let remove =
-                RemoveReplica { target, version, null, removal, sender, owner: USER, taken };
+            let remove = RemoveReplica {
+                target,
+                version,
+                null,
+                removal,
+                sender,
+                owner: USER,
+                taken,
+                mirrored: parcel.mirrored,
+                is_final: false,
+            };
             return self.shard.apply(Operation::RemoveReplica(remove));
         }
 

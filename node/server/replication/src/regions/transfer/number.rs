@@ -97,8 +97,11 @@ mod tests {
             key_id: String::new(),
         };
         let link = rule.link();
-        let replication =
-            ShardReplication { generation: world.bucket.generation, rules: vec![rule] };
+        let replication = ShardReplication {
+            generation: world.bucket.generation,
+            rules: vec![rule],
+            is_mirrored: false,
+        };
         proposer
             .commit_accepted("", SHARD, Operation::ConfigureReplication { bucket, replication })
             .await

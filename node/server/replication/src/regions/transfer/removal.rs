@@ -1,8 +1,11 @@
 //! Sends the removal of a version or a delete marker to another cluster.
 
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::shard_of;
 use vaultaire_proto::region::{FarRemoval, RegionAnswer, RegionRequest};
 use vaultaire_proto::row::link::{Taken, Unsent};
-use vaultaire_proto::row::tombstone::Removal;
+use vaultaire_proto::row::tombstone::{Removal, Tombstone};
+use vaultaire_proto::{CatalogError, Consistency};
 use vaultaire_storage::region::RegionError;
 
 use super::Transfer;
@@ -14,14 +17,23 @@ impl Transfer {
         row: &Unsent,
         removal: Removal,
     ) -> Result<Outcome, Outcome> {
+        let to = self.to().await?;
+        let mut mirrored = None;
+        if to.site_epoch != 0 && self.is_mirrored().await? {
+            // Without its tombstone, the version has been restored since the row was read.
+            let Some(tombstone) = self.tombstone(row).await? else { return Ok(Outcome::Arrived) };
+            mirrored = tombstone.mirrored;
+        }
+
         let sent = FarRemoval {
             key: row.key.clone(),
             row: Taken { source: self.source, number: row.number, version: row.version },
             null: row.null,
             removal,
             bucket: self.bucket,
+            mirrored,
         };
-        let request = RegionRequest::Remove { to: self.to().await?, removal: sent };
+        let request = RegionRequest::Remove { to, removal: sent };
 
         let outcome = match self.region.ask(request, None).await {
             Ok(RegionAnswer::Done) => Outcome::Arrived,
@@ -38,10 +50,26 @@ impl Transfer {
             Err(error) => self.outcome(error),
         };
 
-        // The removal of a data version changes nothing that clients see at the destination.
+        // Unless it is mirrored, the removal of a data version changes nothing that clients see at the destination.
         match outcome {
-            Outcome::Refused(_) if !removal.is_of_marker() => Ok(Outcome::Arrived),
+            Outcome::Refused(_) if !removal.is_of_marker() && mirrored.is_none() => {
+                Ok(Outcome::Arrived)
+            }
             outcome => Ok(outcome),
         }
+    }
+
+    async fn is_mirrored(&self) -> Result<bool, CatalogError> {
+        let row = queries::bucket_by_id(self.proposer.catalog(), Consistency::Stale, self.bucket);
+        Ok(row.await?.is_some_and(|row| row.rules.is_mirrored))
+    }
+
+    /// This node's rows are at least as new as the row that it has read.
+    async fn tombstone(&self, row: &Unsent) -> Result<Option<Tombstone>, CatalogError> {
+        let catalog = self.proposer.catalog();
+        let shard = shard_of(self.bucket, &row.key, catalog.cluster().shards);
+        let key = row.key.clone();
+
+        queries::tombstone(catalog, Consistency::Stale, shard, self.bucket, key, row.version).await
     }
 }

@@ -1,0 +1,133 @@
+//! Deleted buckets that may still have versions, in their recovery area or because another site has deleted them.
+//! Each keeps a few settings under the ID of its recovery area, and these rows also index them.
+
+use std::ops::Bound;
+
+use crate::command::level::MIRROR_LEVEL;
+use crate::id::{BucketId, UserId};
+use crate::name::BucketName;
+use crate::rejection::Rejection;
+use crate::response::Response;
+use crate::row::mirror::RECOVERY_GENERATION;
+use crate::row::quota::Quota;
+use crate::row::rules::BucketRules;
+use crate::row::{Bucket, BucketExtras, BucketPhase};
+use crate::site::policy;
+use crate::state::context::{Context, Outcome};
+use crate::state::key::{self, Prefix};
+use crate::state::{bucket, cluster_status, rows, share, site, user, user_rules};
+use crate::tables::{Reader, prefix_end};
+
+/// Workers look up the bucket of each version that they repair or move, so a recovery area has a row too.
+pub fn row_or_area(reader: &dyn Reader, id: BucketId) -> Option<Bucket> {
+    let row: Bucket = rows::get(reader, &key::bucket(id.original()))?;
+    if !id.is_recovery_area() {
+        return Some(row);
+    }
+
+    Some(Bucket {
+        id,
+        generation: RECOVERY_GENERATION,
+        phase: BucketPhase::Open,
+        settled: true,
+        has_policy: false,
+        rules: BucketRules { packing: row.rules.packing, ..BucketRules::default() },
+        ..row
+    })
+}
+
+pub fn recoverable(reader: &dyn Reader) -> Vec<Bucket> {
+    let first = key::bucket_extras(BucketId(0).recovery_area());
+    let end = prefix_end(&key::all(Prefix::BucketExtras)).unwrap_or_default();
+
+    let index = reader.range(Bound::Included(&first), Bound::Excluded(&end));
+    let ids = index.filter_map(|(row_key, _)| row_key.get(1..)?.try_into().ok());
+    let ids = ids.map(|bytes| BucketId(u64::from_be_bytes(bytes)).original());
+    ids.filter_map(|id| rows::get(reader, &key::bucket(id))).collect()
+}
+
+/// Call it before the bucket's settings are deleted.
+pub(super) fn remember(context: &mut Context<'_>, row: &Bucket) {
+    if !row.rules.has_site_replicas || cluster_status::get(context.tables).kinds < MIRROR_LEVEL {
+        return;
+    }
+
+    let BucketExtras { policy, tags, encryption, sharing, former_owners, .. } =
+        bucket::extras(context.tables, row.id);
+    let kept = BucketExtras {
+        policy,
+        tags,
+        encryption,
+        sharing,
+        former_owners,
+        ..BucketExtras::default()
+    };
+    rows::put(context.tables, key::bucket_extras(row.id.recovery_area()), &kept);
+}
+
+pub(crate) fn forget(context: &mut Context<'_>, id: BucketId) -> Response {
+    context.tables.delete(&key::bucket_extras(id.recovery_area()));
+    Response::Done
+}
+
+/// The bucket returns as a private one, without links or lifecycle rules. Its permissions may have been revoked, and
+/// its rules withdrawn, at the site that has deleted it.
+pub(crate) fn restore(
+    context: &mut Context<'_>,
+    id: BucketId,
+    name: &BucketName,
+    owner: UserId,
+) -> Outcome {
+    let kept: Option<BucketExtras> =
+        rows::get(context.tables, &key::bucket_extras(id.recovery_area()));
+    let row: Option<Bucket> = rows::get(context.tables, &key::bucket(id));
+    let (kept, row) = kept.zip(row).ok_or(Rejection::NoSuchBucket)?;
+
+    user::get(context.tables, owner)?;
+    site::rules::check_room(context.tables, name.as_str())?;
+    if bucket::by_name(context.tables, name).is_some() {
+        return Err(Rejection::BucketAlreadyExists);
+    }
+    if !row.settled {
+        return Err(Rejection::OperationAborted);
+    }
+
+    let denials = policy::intersection(&[kept.policy.as_bytes(), &[]]);
+    let denials = denials.replace(&format!(":::{}/", row.name), &format!(":::{name}/"));
+    let denials = denials.replace(&format!(":::{}\"", row.name), &format!(":::{name}\""));
+
+    let rules = BucketRules {
+        encrypts: row.rules.encrypts,
+        encrypts_for_sites: row.rules.encrypts_for_sites,
+        compresses: row.rules.compresses,
+        packing: row.rules.packing,
+        lock: row.rules.lock,
+        keys: row.rules.keys,
+        has_quota: row.rules.has_quota
+            || user_rules::of(context.tables, owner).quota != Quota::default(),
+        has_replication: true,
+        has_site_replicas: true,
+        ..BucketRules::default()
+    };
+    let mut former_owners = kept.former_owners;
+    former_owners.push(row.owner);
+    former_owners.retain(|user| *user != owner);
+
+    let row = Bucket {
+        name: name.clone(),
+        owner,
+        phase: BucketPhase::Open,
+        has_policy: !denials.is_empty(),
+        rules,
+        ..row
+    };
+
+    forget(context, id);
+    share::delete_of_bucket(context, id);
+    bucket::add_to_indexes(context, &row);
+    let response = bucket::put_changed(context, row);
+    bucket::change_extras(context, id, |extras| {
+        *extras = BucketExtras { policy: denials, former_owners, ..kept };
+    });
+    Ok(response)
+}

@@ -1,0 +1,214 @@
+//! The recovery area of a bucket: its deleted data versions. Clients cannot reach them.
+//!
+//! It has no delete markers, because the recovery of one would hide an object that a client has undeleted.
+
+use super::{as_queued, find, queue_for_sites};
+use crate::command::{Target, VersionSelector};
+use crate::id::{BucketId, UploadId, VersionId};
+use crate::name::ObjectKey;
+use crate::object::{Location, Version, VersionEntry};
+use crate::rejection::Rejection;
+use crate::row::mirror::{MirrorState, RECOVERY_GENERATION, RECOVERY_MS};
+use crate::row::{BlobOwner, BucketPhase, ShardBucket, Versioning};
+use crate::state::context::Context;
+use crate::state::events::{self, Happening};
+use crate::state::{
+    blob, key, lock, object, replica, restore, rows, tombstone, underway, unsent, upload, version,
+};
+
+/// Moves an entry from its bucket to the recovery area.
+pub(crate) fn set_aside(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
+    if matches!(entry, VersionEntry::DeleteMarker(_)) {
+        return object::remove(context, target, entry);
+    }
+
+    let Target { bucket, key, .. } = target;
+    let area = bucket.recovery_area();
+    create_area(context, area);
+
+    // A key has one row for null versions.
+    if let Some(former) = version::find(context.tables, area, key, entry.selector()) {
+        remove(context, area, key, &former);
+    }
+
+    let state = MirrorState { deleted_at: context.now, ..entry.mirror() };
+    let moved = take_out(context, (*bucket, area), key, entry).with_mirror(state);
+    events::report(context, *bucket, key, Happening::Removed, entry);
+
+    rows::put(context.tables, version::row_key(area, key, &moved), &moved);
+    version::reset_head(context, area, key);
+    version::update_counters(context, area, |row| {
+        row.size_bytes = row.size_bytes.saturating_add(moved.size_bytes());
+        row.spared_bytes = row.spared_bytes.saturating_add(moved.spared_bytes());
+    });
+}
+
+/// Returns an entry to its bucket, and sends it to the other sites.
+pub(super) fn recover(
+    context: &mut Context<'_>,
+    target: &Target,
+    (id, null): (VersionId, bool),
+) -> Result<(), Rejection> {
+    replica::versioned(context, target)?;
+    let Target { bucket, key, .. } = target;
+    let area = Target { bucket: bucket.recovery_area(), ..target.clone() };
+
+    let entry = find(context.tables, &area, (id, null)).ok_or(Rejection::NoSuchVersion)?;
+    if has_lost_data(context, &entry) {
+        return Err(Rejection::NoSuchVersion);
+    }
+    if version::find(context.tables, *bucket, key, VersionSelector::of(id, null)).is_some() {
+        return Err(Rejection::OtherVersion);
+    }
+
+    let removed = tombstone::find(context.tables, *bucket, key, id).map_or(0, |row| row.revivals());
+    let revivals = entry.mirror().revivals.max(removed).saturating_add(1);
+    tombstone::delete(context.tables, *bucket, key, id);
+    unsent::forget(context, *bucket, key, id);
+
+    let entry = take_out(context, (area.bucket, *bucket), key, &entry);
+    let entry = as_queued(entry).with_revivals(revivals);
+    replica::sort_in(context, target, &entry);
+    queue_for_sites(context, target, &entry);
+    Ok(())
+}
+
+fn has_lost_data(context: &Context<'_>, entry: &VersionEntry) -> bool {
+    let VersionEntry::Object(version) = entry else { return false };
+    let is_gone = |copy: &Location| blob::is_gone(context.tables, copy.backend);
+
+    version::blobs(context.tables, version).iter().any(|one| one.copies.iter().all(is_gone))
+}
+
+/// Destroys the kept copy of a version that is arriving again.
+pub(crate) fn discard(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    arriving: &VersionEntry,
+) {
+    let area = bucket.recovery_area();
+    let kept = version::find(context.tables, area, key, arriving.selector());
+
+    if let Some(kept) = kept.filter(|kept| kept.id() == arriving.id()) {
+        remove(context, area, key, &kept);
+    }
+}
+
+pub(super) fn destroy(
+    context: &mut Context<'_>,
+    target: &Target,
+    name: (VersionId, bool),
+    is_forced: bool,
+) -> Result<(), Rejection> {
+    let Target { bucket, key, .. } = target;
+    let Some(entry) = find(context.tables, target, name) else { return Ok(()) };
+
+    if bucket.is_recovery_area() {
+        let is_due = context.now.since_ms(entry.mirror().deleted_at) >= RECOVERY_MS;
+        if !is_due && !is_forced {
+            return Err(Rejection::NotDue);
+        }
+    } else {
+        // The site that has deleted the bucket did not know this version, so only an operator decides.
+        check_deleted(context, target)?;
+        if !is_forced {
+            return Err(Rejection::NotDue);
+        }
+        if let VersionEntry::Object(version) = &entry {
+            lock::check_removal(version, context.now, false)?;
+        }
+    }
+
+    remove(context, *bucket, key, &entry);
+    Ok(())
+}
+
+pub(super) fn discard_upload(
+    context: &mut Context<'_>,
+    target: &Target,
+    upload: UploadId,
+) -> Result<(), Rejection> {
+    check_deleted(context, target)?;
+    upload::find(context.tables, target, upload)?;
+
+    upload::remove(context, target, upload, &[]);
+    Ok(())
+}
+
+/// The bucket may have been restored since the command was proposed.
+fn check_deleted(context: &Context<'_>, target: &Target) -> Result<(), Rejection> {
+    let row: Option<ShardBucket> = rows::get(context.tables, &key::shard_bucket(target.bucket));
+    let is_deleted = row.is_some_and(|row| {
+        row.phase == BucketPhase::Deleted && row.generation == target.bucket_generation
+    });
+
+    is_deleted.then_some(()).ok_or(Rejection::StaleConfig)
+}
+
+fn remove(context: &mut Context<'_>, bucket: BucketId, key: &ObjectKey, entry: &VersionEntry) {
+    version::adopt_null_head(context, bucket, key);
+    version::remove_entry(context, bucket, key, entry);
+    version::reset_head(context, bucket, key);
+}
+
+/// Removes an entry from one bucket, and assigns its bytes to the other. The caller stores the result there.
+fn take_out(
+    context: &mut Context<'_>,
+    (from, to): (BucketId, BucketId),
+    key: &ObjectKey,
+    entry: &VersionEntry,
+) -> VersionEntry {
+    version::adopt_null_head(context, from, key);
+    version::unlink_entry(context, from, key, entry);
+    version::reset_head(context, from, key);
+
+    let VersionEntry::Object(version) = entry else { return entry.clone() };
+    version::update_counters(context, from, |row| {
+        row.size_bytes = row.size_bytes.saturating_sub(version.size_bytes);
+        row.spared_bytes = row.spared_bytes.saturating_sub(version.spared_bytes);
+    });
+
+    let owner = BlobOwner::Version { bucket: to, key: key.clone(), version: version.id };
+    for one in version::blobs(context.tables, version) {
+        blob::set_owner(context, &one, &owner);
+    }
+    VersionEntry::Object(end_pending_work(context, version.clone()))
+}
+
+/// The rows of a transition and of a restore name the bucket.
+fn end_pending_work(context: &mut Context<'_>, mut version: Version) -> Version {
+    let transition = version.tiered.as_ref().map(|tiered| key::transition(tiered.transition));
+    if transition.is_some_and(|row_key| context.tables.get(&row_key).is_some()) {
+        underway::end(context, &version);
+        version.tiered = None;
+    }
+
+    restore::forget(context, &version);
+    if let Some(archived) = &mut version.archived {
+        archived.restore = None;
+    }
+    version
+}
+
+fn create_area(context: &mut Context<'_>, area: BucketId) {
+    let row_key = key::shard_bucket(area);
+    if context.tables.get(&row_key).is_some() {
+        return;
+    }
+
+    let row = ShardBucket {
+        generation: RECOVERY_GENERATION,
+        phase: BucketPhase::Open,
+        versioning: Versioning::Enabled,
+        objects: 0,
+        size_bytes: 0,
+        spared_bytes: 0,
+        share: None,
+        shared: None,
+        has_only_timed_ids: false,
+        has_aliases: false,
+        adoption: None,
+    };
+    rows::put(context.tables, row_key, &row);
+}

@@ -1,0 +1,185 @@
+//! Sends deletions by version ID and expirations to the other sites, and applies theirs.
+
+use super::{as_queued, find, for_each_site, is_on, leads_to_site, queue_for_sites, recovery};
+use crate::command::Target;
+use crate::command::replication::RemoveReplica;
+use crate::object::guards::RetentionMode;
+use crate::object::replication::ReplicationStatus;
+use crate::object::{Version, VersionEntry};
+use crate::row::link::Lane;
+use crate::row::mirror::MirroredRemoval;
+use crate::row::tombstone::{Removal, Tombstone};
+use crate::state::context::Context;
+use crate::state::events::Cause;
+use crate::state::removal::{self as region_removal, new_tombstone};
+use crate::state::{deletion_guard, lock, object, tombstone, unsent, version};
+use crate::time::TimeMs;
+
+/// Queues the deletion of an entry that a client or a lifecycle rule has just removed here.
+pub(crate) fn queue(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
+    let Target { bucket, key, .. } = target;
+    if entry.replication() == ReplicationStatus::Unasked || !is_on(context.tables, *bucket) {
+        return;
+    }
+
+    let history = match entry {
+        VersionEntry::Object(version) => version.lock_history(),
+        VersionEntry::DeleteMarker(_) => Default::default(),
+    };
+    let removal = MirroredRemoval {
+        revivals: entry.mirror().revivals,
+        is_by_rule: matches!(context.cause, Some(Cause::Lifecycle)),
+        hold_changed: history.hold_changed,
+        retention_changed: history.retention_changed,
+    };
+
+    // Other regions ignore an expiration, so that kind stands for a removal that is none of their concern.
+    let id = entry.id();
+    let row = tombstone::find(context.tables, *bucket, key, id)
+        .unwrap_or_else(|| new_tombstone(context, key, (id, entry.null()), Removal::Expired));
+    let row = Tombstone { mirrored: Some(removal), ..row };
+    tombstone::put(context.tables, *bucket, &row);
+
+    let is_guarded = matches!(entry, VersionEntry::Object(_)) && !removal.is_by_rule;
+    for_each_site(context, target, entry.tags(), |context, link, rule| {
+        let places = unsent::places(context.tables, *bucket, key, id);
+        if let Some(place) = places.into_iter().find(|place| place.link == link.id) {
+            if !is_guarded {
+                return;
+            }
+            unsent::take(context.tables, link, place.lane, place.number);
+        }
+
+        let lane = if is_guarded {
+            deletion_guard::admit_erasure(context, link, key, id)
+        } else {
+            Lane::New
+        };
+        region_removal::queue(context, link, rule, lane, &row);
+    });
+}
+
+/// Applies the deletion of another site.
+pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica, sent: MirroredRemoval) {
+    let target = &remove.target;
+    let Target { bucket, key, .. } = target;
+    let name = (remove.version, remove.null);
+
+    let Some(entry) = find(context.tables, target, name) else {
+        let known = tombstone::find(context.tables, *bucket, key, remove.version);
+        if known.as_ref().is_none_or(|row| row.mirrored.is_none() || row.revivals() < sent.revivals)
+        {
+            let row = known.unwrap_or_else(|| new_tombstone(context, key, name, remove.removal));
+            tombstone::put(context.tables, *bucket, &Tombstone { mirrored: Some(sent), ..row });
+        }
+        return;
+    };
+
+    if entry.mirror().revivals > sent.revivals {
+        return;
+    }
+    if must_stay(context, target, &entry, sent) {
+        return revive(context, target, entry, sent);
+    }
+
+    if remove.is_final {
+        object::remove(context, target, &entry);
+    } else {
+        recovery::set_aside(context, target, &entry);
+    }
+    record(context, target, &entry, remove.removal, sent);
+}
+
+/// Applies a client's deletion that was reported before the bucket was mirrored.
+pub(super) fn apply_earlier(context: &mut Context<'_>, target: &Target, entry: VersionEntry) {
+    let removal = MirroredRemoval::default();
+    if matches!(&entry, VersionEntry::Object(version) if is_locked(version, context.now)) {
+        return revive(context, target, entry, removal);
+    }
+
+    recovery::set_aside(context, target, &entry);
+    record(context, target, &entry, Removal::Erased, removal);
+}
+
+/// Whether this site knows something that would have prevented the deletion.
+fn must_stay(
+    context: &Context<'_>,
+    Target { bucket, key, .. }: &Target,
+    entry: &VersionEntry,
+    sent: MirroredRemoval,
+) -> bool {
+    // Two clusters can give one ordinary ID to different versions.
+    if entry.replication() == ReplicationStatus::Unasked && entry.id().time().is_none() {
+        return true;
+    }
+
+    let is_newest = version::newest_id(context.tables, *bucket, key) == Some(entry.id());
+    match entry {
+        // An undelete has made it current again.
+        VersionEntry::Object(version) if sent.is_by_rule => {
+            is_newest || is_locked(version, context.now)
+        }
+        VersionEntry::Object(version) => has_unknown_lock(version, sent, context.now),
+        // A rule removes only a marker that hides nothing.
+        VersionEntry::DeleteMarker(marker) => {
+            sent.is_by_rule
+                && is_newest
+                && region_removal::data_below(context.tables, *bucket, key, marker.id).is_some()
+        }
+    }
+}
+
+fn is_locked(version: &Version, now: TimeMs) -> bool {
+    lock::check_removal(version, now, false).is_err()
+}
+
+/// Whether the version has a lock that the deleting client has neither released nor bypassed.
+fn has_unknown_lock(version: &Version, sent: MirroredRemoval, now: TimeMs) -> bool {
+    let history = version.lock_history();
+    let is_held = version.attributes.guards.legal_hold && history.hold_changed >= sent.hold_changed;
+
+    let is_changed = history.retention_changed > sent.retention_changed;
+    let mut active = version.retentions().filter(|retention| retention.until > now);
+    let is_retained = active.any(|retention| {
+        retention.mode == RetentionMode::Compliance
+            || is_changed
+            || Some(retention) == history.local_retention
+    });
+
+    is_held || is_retained || version.has_unread_locks()
+}
+
+fn revive(context: &mut Context<'_>, target: &Target, entry: VersionEntry, sent: MirroredRemoval) {
+    let entry = as_queued(entry).with_revivals(sent.revivals.saturating_add(1));
+
+    version::update_entry(context, target.bucket, &target.key, &entry);
+    queue_for_sites(context, target, &entry);
+}
+
+/// Stores the tombstone, and tells the regions that are no sites what they would learn of a local removal.
+fn record(
+    context: &mut Context<'_>,
+    Target { bucket, key, .. }: &Target,
+    entry: &VersionEntry,
+    kind: Removal,
+    removal: MirroredRemoval,
+) {
+    let row = new_tombstone(context, key, (entry.id(), entry.null()), kind);
+    let row = Tombstone { mirrored: Some(removal), ..row };
+    tombstone::put(context.tables, *bucket, &row);
+
+    if matches!(kind, Removal::Cleared | Removal::Expired) {
+        return;
+    }
+
+    let is_sent_from_here = entry.replication() == ReplicationStatus::Completed;
+    let rules = unsent::rules(context.tables, *bucket);
+    for rule in unsent::deciding(&rules, |rule| rule.selects(key, entry.tags())) {
+        let is_affected = is_sent_from_here || unsent::is_foreign(context.tables, &rule.remote);
+        if is_affected && !leads_to_site(&rules, rule) {
+            unsent::with_link(context, *bucket, rule.link(), |context, link| {
+                region_removal::queue(context, link, rule, Lane::New, &row);
+            });
+        }
+    }
+}

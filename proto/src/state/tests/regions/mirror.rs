@@ -1,0 +1,354 @@
+//! Sites that mirror a bucket: deletions, their races with locks, and recovery.
+
+use crate::command::changes::{Guard, SetGuard};
+use crate::command::replication::{ChangeMirror, LinkChange, MirrorChange};
+use crate::command::{Expire, Expiring, Operation, Target, VersionSelector};
+use crate::id::VersionId;
+use crate::object::VersionEntry;
+use crate::rejection::Rejection;
+use crate::response::Response;
+use crate::row::link::Lane;
+use crate::row::mirror::RECOVERY_MS;
+use crate::row::replication::ReplicationRule;
+use crate::site::digest::VersionDigest;
+use crate::site::membership::RULE_PREFIX;
+use crate::state::deletion_guard::HOUR_MS;
+use crate::state::key::{self, Prefix};
+use crate::state::rows;
+use crate::state::tests::regions::removals::{exchange, upgraded};
+use crate::state::tests::regions::site::{NAMES, Parcel, Site, rule, with_existing};
+use crate::state::tests::shard::{BUCKET, USER};
+use crate::state::tests::{Random, run_seeds};
+use crate::time::TimeMs;
+
+const K: &str = "k";
+
+fn join(site: &mut Site, others: &[&str], is_mirrored: bool) {
+    let of_site =
+        |name: &&str| ReplicationRule { id: format!("{RULE_PREFIX}{name}"), ..with_existing(name) };
+
+    site.configure(others.iter().map(of_site).collect(), is_mirrored);
+}
+
+fn pair(is_mirrored: bool) -> (Site, Site) {
+    let mut eu = upgraded("eu", &[]);
+    let mut us = upgraded("us", &[]);
+    join(&mut eu, &["us"], is_mirrored);
+    join(&mut us, &["eu"], is_mirrored);
+
+    exchange(&mut eu, &mut us);
+    (eu, us)
+}
+
+fn erase(site: &mut Site, id: VersionId) -> Response {
+    site.shard.apply(site.shard.delete(K, Some(VersionSelector::Id(id))))
+}
+
+fn hold(site: &mut Site, id: VersionId, is_on: bool) -> Response {
+    site.shard.apply(Operation::SetGuard(SetGuard {
+        target: site.shard.target(K),
+        version: Some(VersionSelector::Id(id)),
+        guard: Guard::LegalHold(is_on),
+        bypasses_governance: false,
+    }))
+}
+
+fn recoverable(site: &Site) -> Vec<VersionId> {
+    let area = key::rows_of_bucket(Prefix::Version, BUCKET.recovery_area());
+
+    rows::all::<VersionEntry>(&site.shard.tables, &area).iter().map(VersionEntry::id).collect()
+}
+
+fn change(site: &mut Site, change: MirrorChange) -> Response {
+    let mut target = site.shard.target(K);
+    if matches!(change, MirrorChange::Destroy { .. }) {
+        target = Target { bucket: BUCKET.recovery_area(), ..target };
+    }
+
+    site.shard.apply(Operation::ChangeMirror(ChangeMirror { target, change }))
+}
+
+fn offer(site: &mut Site, to: &str, version: VersionId) {
+    let offer = MirrorChange::Offer { version, null: false, link: rule(to).link() };
+
+    assert_eq!(change(site, offer), Response::Done);
+}
+
+#[test]
+fn a_deleted_version_disappears_at_the_other_site_and_can_be_recovered_there() {
+    let (mut eu, mut us) = pair(true);
+    let good = eu.put(K);
+    let bad = eu.put(K);
+    exchange(&mut eu, &mut us);
+
+    erase(&mut eu, bad);
+    exchange(&mut eu, &mut us);
+    assert_eq!(
+        (us.head(K), recoverable(&us), recoverable(&eu)),
+        (Some(good), vec![bad], vec![bad])
+    );
+
+    change(&mut us, MirrorChange::Recover { version: bad, null: false });
+    exchange(&mut eu, &mut us);
+    assert_eq!((eu.head(K), us.head(K), recoverable(&us)), (Some(bad), Some(bad), vec![]));
+
+    erase(&mut us, bad);
+    exchange(&mut eu, &mut us);
+    assert_eq!((eu.head(K), recoverable(&eu)), (Some(good), vec![bad]));
+}
+
+#[test]
+fn a_removed_delete_marker_cannot_be_recovered() {
+    let (mut eu, mut us) = pair(true);
+    eu.put(K);
+    let marker = eu.hide(K);
+    exchange(&mut eu, &mut us);
+
+    erase(&mut eu, marker);
+    exchange(&mut eu, &mut us);
+    assert_eq!((recoverable(&eu), recoverable(&us)), (vec![], vec![]));
+}
+
+#[test]
+fn a_deleted_version_is_destroyed_only_after_its_time() {
+    let (mut eu, mut us) = pair(true);
+    let version = eu.put(K);
+    exchange(&mut eu, &mut us);
+    erase(&mut eu, version);
+    exchange(&mut eu, &mut us);
+
+    let destroy = MirrorChange::Destroy { version, null: false, is_forced: false };
+    us.wait_ms(RECOVERY_MS - 1000);
+    assert_eq!(change(&mut us, destroy), Response::Rejected(Rejection::NotDue));
+
+    us.wait_ms(1000);
+    assert_eq!(change(&mut us, destroy), Response::Done);
+    assert_eq!(recoverable(&us), []);
+    us.check();
+}
+
+#[test]
+fn a_concurrent_hold_wins_and_a_released_one_does_not() {
+    let (mut eu, mut us) = pair(true);
+    let version = eu.put(K);
+    exchange(&mut eu, &mut us);
+
+    hold(&mut us, version, true);
+    erase(&mut eu, version);
+    exchange(&mut eu, &mut us);
+    assert_eq!((eu.ids(K), us.ids(K)), (vec![version], vec![version]));
+    assert_eq!(erase(&mut eu, version), Response::Rejected(Rejection::ObjectLocked));
+
+    // The deletion takes the place of the release in the queue.
+    hold(&mut eu, version, false);
+    erase(&mut eu, version);
+    exchange(&mut eu, &mut us);
+    assert_eq!((eu.ids(K), us.ids(K)), (vec![], vec![]));
+}
+
+#[test]
+fn an_undelete_wins_over_a_concurrent_expiration() {
+    let (mut eu, mut us) = pair(true);
+    let version = eu.put(K);
+    let marker = eu.hide(K);
+    exchange(&mut eu, &mut us);
+
+    eu.expire(K, Expiring::Noncurrent(version)).unwrap();
+    erase(&mut us, marker);
+    exchange(&mut eu, &mut us);
+
+    assert_eq!((eu.ids(K), us.ids(K)), (vec![version], vec![version]));
+}
+
+#[test]
+fn the_guard_holds_a_mass_deletion_of_noncurrent_versions() {
+    let (mut eu, mut us) = pair(true);
+    let keys = Vec::from_iter((0..1400).map(|number| format!("k{number}")));
+    let written = Vec::from_iter(keys.iter().map(|key| [eu.put(key), eu.put(key)][0]));
+    eu.send_all(&mut us);
+
+    eu.wait_ms(2 * HOUR_MS);
+    for (key, version) in keys.iter().zip(written) {
+        eu.delete(key, Some(VersionSelector::Id(version)));
+    }
+    eu.send_all(&mut us);
+
+    let held = eu.link("us").held.count;
+    assert!(held > 0);
+    assert_eq!(recoverable(&us).len() as u64 + held, 1400);
+
+    while eu.change("us", LinkChange::Release) {}
+    eu.send_all(&mut us);
+    assert_eq!(recoverable(&us).len(), 1400);
+}
+
+#[test]
+fn after_the_switch_a_repair_applies_earlier_deletions_and_undoes_local_expirations() {
+    let (mut eu, mut us) = pair(false);
+    let [expired, erased, current] = [(); 3].map(|()| eu.put(K));
+    exchange(&mut eu, &mut us);
+
+    eu.expire(K, Expiring::Noncurrent(expired)).unwrap();
+    erase(&mut eu, erased);
+    exchange(&mut eu, &mut us);
+    assert_eq!(us.ids(K), [current, erased, expired]);
+
+    join(&mut eu, &["us"], true);
+    join(&mut us, &["eu"], true);
+    for version in [expired, erased] {
+        offer(&mut eu, "us", version);
+        offer(&mut us, "eu", version);
+    }
+    exchange(&mut eu, &mut us);
+
+    assert_eq!((eu.ids(K), us.ids(K)), (vec![current, expired], vec![current, expired]));
+    assert_eq!(recoverable(&us), [erased]);
+}
+
+/// Three sites, and the transfers that have been read but have not arrived.
+struct Sequence {
+    random: Random,
+    sites: Vec<Site>,
+    in_transit: Vec<(usize, usize, Parcel)>,
+    /// The versions that have had a hold, and no release.
+    held: Vec<VersionId>,
+    released: Vec<VersionId>,
+}
+
+impl Sequence {
+    fn new(seed: u64) -> Self {
+        let sites = NAMES.map(|name| {
+            let mut site = upgraded(name, &[]);
+            join(&mut site, &Vec::from_iter(NAMES.into_iter().filter(|one| *one != name)), true);
+            site
+        });
+        let sites = Vec::from(sites);
+
+        Self {
+            random: Random::new(seed),
+            sites,
+            in_transit: vec![],
+            held: vec![],
+            released: vec![],
+        }
+    }
+
+    fn pick<T: Clone>(&mut self, all: &[T]) -> Option<T> {
+        self.random.pick(all).cloned()
+    }
+
+    fn change_version(&mut self, at: usize) {
+        let Some(entry) = self.pick(&self.sites[at].versions(K)) else { return };
+        let id = entry.id();
+        let site = &mut self.sites[at];
+
+        let what = match self.random.below(9) {
+            0..3 => return drop(erase(site, id)),
+            3 => {
+                let is_set = hold(site, id, true) == Response::Done;
+                return self.held.extend(is_set.then_some(id));
+            }
+            4 => {
+                hold(site, id, false);
+                return self.released.push(id);
+            }
+            5 => Expiring::Current(id),
+            6 => Expiring::Marker(id),
+            _ => Expiring::Noncurrent(id),
+        };
+        let target = site.shard.target(K);
+        let expire = Expire { target, owner: USER, due: TimeMs(0), what, tags: Vec::new() };
+        site.shard.apply(Operation::Expire(expire));
+    }
+
+    fn step(&mut self) {
+        let at = self.random.below(3) as usize;
+        let to = (at + 1 + self.random.below(2) as usize) % 3;
+        self.sites[at].wait_ms(self.random.below(50));
+
+        match self.random.below(20) {
+            0..2 => drop(self.sites[at].put(K)),
+            2 => drop(self.sites[at].hide(K)),
+            3..8 => self.change_version(at),
+            8 => {
+                if let Some(version) = self.pick(&recoverable(&self.sites[at])) {
+                    change(&mut self.sites[at], MirrorChange::Recover { version, null: false });
+                }
+            }
+            9 => {
+                if let Some(version) = self.pick(&self.sites[to].ids(K)) {
+                    offer(&mut self.sites[at], NAMES[to], version);
+                }
+            }
+            10..14 => {
+                let parcel = self.pick(&self.sites[at].parcels(NAMES[to], Lane::New));
+                self.in_transit.extend(parcel.map(|parcel| (at, to, parcel)));
+            }
+            14..18 if !self.in_transit.is_empty() => {
+                let place = self.random.below(self.in_transit.len() as u64) as usize;
+                let (from, to, parcel) = self.in_transit.swap_remove(place);
+                let [from, to] = self.sites.get_disjoint_mut([from, to]).unwrap();
+                let delivery = to.accept(&parcel);
+                from.note(to, vec![delivery]);
+            }
+            _ => {
+                let [from, to] = self.sites.get_disjoint_mut([at, to]).unwrap();
+                from.send_all(to);
+            }
+        }
+    }
+
+    fn send_everything(&mut self) {
+        for _ in 0..5 {
+            for way in super::WAYS {
+                let [from, to] = self.sites.get_disjoint_mut(way.into()).unwrap();
+                from.send_all(to);
+            }
+        }
+    }
+
+    fn digests(&self, at: usize) -> Vec<VersionDigest> {
+        let key = self.sites[at].shard.target(K).key;
+
+        self.sites[at]
+            .versions(K)
+            .iter()
+            .map(|entry| VersionDigest::of(key.clone(), entry))
+            .collect()
+    }
+
+    /// As the background comparison does.
+    fn repair(&mut self) {
+        for (at, other) in super::WAYS {
+            let theirs = self.digests(other);
+            for version in self.digests(at).into_iter().filter(|own| !theirs.contains(own)) {
+                offer(&mut self.sites[at], NAMES[other], version.id);
+                offer(&mut self.sites[other], NAMES[at], version.id);
+            }
+        }
+    }
+}
+
+fn run(seed: u64) {
+    let mut sequence = Sequence::new(seed);
+    sequence.send_everything();
+    for _ in 0..150 {
+        sequence.step();
+    }
+
+    sequence.send_everything();
+    sequence.repair();
+    sequence.send_everything();
+
+    for at in 1..3 {
+        assert_eq!(sequence.digests(at), sequence.digests(0), "seed {seed}");
+    }
+    for version in sequence.held.iter().filter(|id| !sequence.released.contains(id)) {
+        assert!(sequence.sites[0].ids(K).contains(version), "seed {seed}: a held version is gone");
+    }
+}
+
+#[test]
+fn sites_agree_and_keep_held_versions_in_whichever_order_changes_arrive() {
+    run_seeds(100, run);
+}

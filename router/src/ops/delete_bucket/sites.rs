@@ -1,0 +1,70 @@
+//! The deletion of a mirrored bucket takes effect at all sites, so the bucket must be empty at all.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::replication::{self, MarkNote};
+use vaultaire_proto::time::Clock;
+use vaultaire_proto::{BucketId, Catalog, Consistency, TimeMs, settle};
+
+use crate::error::Error;
+use crate::error::code::Code;
+
+const WAIT_MAX: Duration = Duration::from_secs(10);
+const PAUSE: Duration = Duration::from_millis(100);
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// Waits until this site has all that the others had written for the bucket when the request began.
+pub async fn wait_until_complete(
+    catalog: &dyn Catalog,
+    clock: &dyn Clock,
+    bucket: &Bucket,
+) -> Result<(), Error> {
+    let began = clock.now();
+    let deadline = Instant::now() + WAIT_MAX;
+
+    let mut rules = queries::bucket_extras(catalog, FRESH, bucket.id).await?.replication.rules;
+    rules.retain(|rule| rule.is_of_site());
+
+    for site in rules.iter().map(|rule| rule.remote.as_str()) {
+        while !has_all_of(site, &queries::mark_notes(catalog, FRESH).await?, bucket.id, began) {
+            if Instant::now() >= deadline {
+                let message = format!(
+                    "Site {site} may have objects in this bucket that have not arrived here; try again when `vaultaire site status` shows no backlog."
+                );
+                return Err(Error::with(Code::OperationAborted, message));
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    // Versions whose deletion has not left by then stay at the other sites until an operator purges them.
+    for shard in settle::shards(catalog) {
+        while Instant::now() < deadline {
+            let links = queries::links(catalog, FRESH, shard, Some(bucket.id)).await?.links;
+            if links.iter().all(|progress| progress.link.new.count == 0) {
+                break;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+    Ok(())
+}
+
+fn has_all_of(site: &str, notes: &[MarkNote], bucket: BucketId, began: TimeMs) -> bool {
+    let mut marks = replication::marks(notes).into_iter();
+    let mark = marks.find(|(sender, mark)| *sender == site && mark.bucket == bucket);
+    let Some(until) = mark.filter(|(_, mark)| mark.except == 0).and_then(|(_, mark)| mark.until)
+    else {
+        return false;
+    };
+
+    // The mark is by the other site's clock. Its latest note tells how the two clocks differ.
+    let latest = notes.iter().filter(|note| note.sender == site).max_by_key(|note| note.noted_at);
+    latest.is_some_and(|note| {
+        note.noted_at >= began && note.sent_at.since_ms(until) <= note.noted_at.since_ms(began)
+    })
+}

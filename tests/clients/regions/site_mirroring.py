@@ -1,0 +1,227 @@
+"""Cases about mirrored buckets: deletions, their recovery, and the comparison of the sites."""
+
+import contextlib
+import random
+
+from botocore.exceptions import BotoCoreError, ClientError
+
+from case import each, equal, eventually, keys, put, refused, versions
+from cluster import BUCKET
+from harness import check
+from site_safety import reports
+from sites import READ, back_up, buckets, joined, notes, outcome, policy, settled
+
+OPERATIONS = 1_500
+OPERATIONS_FULL = 100_000
+OPERATIONS_PER_FAULT = 250
+
+
+def read(site, key, bucket=BUCKET):
+    return site.s3.get_object(Bucket=bucket, Key=key)["Body"].read()
+
+
+def erase(site, written, bucket=BUCKET):
+    key, version = written
+    site.s3.delete_object(Bucket=bucket, Key=key, VersionId=version)
+
+
+def recoverable(site):
+    return [one["bucket"] for one in site.cli("site", "deleted")["buckets"]]
+
+
+def partition(*sites):
+    for site in sites:
+        site.line.cut()
+
+
+def heal(*sites):
+    for site in sites:
+        site.line.heal()
+
+
+def agree_since(site, moment_ms):
+    directions = site.cli("site", "status")["directions"]
+    return directions and all((one["agreed_at_ms"] or 0) > moment_ms and not one["differences"] for one in directions)
+
+
+def mirrored_deletions(case):
+    """A version that is deleted at one site disappears at all. Each site can recover it, or purge it."""
+    eu, us, ap = sites = joined(case, "eu", "us", "ap", shards=1)
+    eu.cli("encryption", "export", f"{eu.folder}/keys.json")
+    settled(*sites)
+    put(us, "report", b"good")
+    bad = put(us, "report", b"bad" * 100_000)
+    equal(us.s3.head_object(Bucket=BUCKET, Key="report").get("ServerSideEncryption"), "AES256", "the encryption")
+    settled(*sites)
+
+    erase(eu, bad)
+    settled(*sites)
+    equal([read(site, "report") for site in sites], [b"good"] * 3, "the object after the rollback")
+    equal([recoverable(site) for site in sites], [[BUCKET]] * 3, "the buckets with deleted versions")
+    equal([one["version_id"] for one in us.cli("site", "deleted", BUCKET)["versions"]], [bad[1]], "the versions")
+    with refused("NoSuchVersion"):
+        us.s3.get_object(Bucket=BUCKET, Key="report", VersionId=bad[1])
+    us.cli("verify")
+
+    equal(us.cli("site", "recover", BUCKET, "--prefix", "other")["recovered"], 0, "a recovery of other keys")
+    equal(us.cli("site", "recover", BUCKET, "--since", "1h")["recovered"], 1, "the recovery")
+    settled(*sites)
+    equal([read(site, "report") for site in sites], [b"bad" * 100_000] * 3, "the recovered object")
+    equal([recoverable(site) for site in sites], [[]] * 3, "the buckets after the recovery")
+
+    erase(us, bad)
+    settled(*sites)
+    ap.refuses("site", "purge", BUCKET, saying=["--yes", "1 version"], code=2)
+    ap.cli("site", "purge", BUCKET, "--yes")
+    equal([recoverable(site) for site in sites], [[BUCKET], [BUCKET], []], "the buckets after the purge")
+    for site in sites:
+        site.cli("verify")
+
+
+def lock_wins(case):
+    """A version returns to the site that has deleted it if another site has locked it meanwhile."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    eu.s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    held, free = (put(eu, key, b"x", "locked") for key in ("held", "free"))
+    settled(*sites)
+
+    partition(*sites)
+    us.s3.put_object_legal_hold(Bucket="locked", Key="held", LegalHold={"Status": "ON"})
+    for written in (held, free):
+        erase(eu, written, "locked")
+    heal(*sites)
+
+    eventually(lambda: keys(eu, "locked") == keys(us, "locked") == ["held"], "the held version")
+    with refused("AccessDenied"):
+        erase(eu, held, "locked")
+
+
+def mirrored_bucket_deletion(case):
+    """Only a bucket that is empty at all sites is deleted. Its successor inherits nothing, and it can be recovered."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    eu.s3.create_bucket(Bucket="web")
+    eu.s3.delete_public_access_block(Bucket="web")
+    public = READ | {"Principal": "*", "Resource": "arn:aws:s3:::web/*"}
+    eu.s3.put_bucket_policy(Bucket="web", Policy=policy(public))
+    settled(*sites)
+
+    us.cli("remote", "pause", "eu")
+    old, unsent = (put(us, key, key.encode(), "web") for key in ("old", "unsent"))
+    with refused("OperationAborted", "Site us may have objects"):
+        eu.s3.delete_bucket(Bucket="web")
+    us.cli("remote", "resume", "eu")
+    us.s3.create_multipart_upload(Bucket="web", Key="open")
+    settled(*sites)
+    erase(eu, old, "web")
+    settled(*sites)
+
+    # From now on, us learns of the bucket's deletion, but not of those of its versions.
+    eu.cli("remote", "pause", "us")
+    erase(eu, unsent, "web")
+    eu.s3.delete_bucket(Bucket="web")
+    eu.s3.create_bucket(Bucket="web")
+    put(eu, "new", b"new", "web")
+    eu.cli("remote", "resume", "us")
+
+    eventually(lambda: outcome(us.s3.get_object, Bucket="web", Key="new") == "ok", "the new bucket")
+    equal(keys(us, "web"), ["new"], "the objects of the new bucket")
+    equal(outcome(us.s3.get_bucket_policy, Bucket="web"), "NoSuchBucketPolicy", "its policy")
+    eventually(lambda: reports(us, "deleted_bucket_kept"), "the problem")
+    us.cli("verify")
+
+    [deleted] = recoverable(us)
+    us.refuses("site", "recover", deleted, saying=["--as"])
+    us.cli("site", "recover", deleted, "--as", "rescued")
+    eventually(lambda: "rescued" in buckets(eu) and keys(eu, "rescued") == ["old", "unsent"], "the recovered bucket")
+    equal(read(eu, "unsent", "rescued"), b"unsent", "the version that us has kept")
+    equal(outcome(us.s3.get_bucket_policy, Bucket="rescued"), "NoSuchBucketPolicy", "the recovered policy")
+    eventually(lambda: not reports(us, "deleted_bucket_kept"), "the end of the problem")
+
+    # An ordinary deletion leaves nothing that needs an operator.
+    settled(*sites)
+    for version in versions(eu, "rescued"):
+        erase(eu, (version.key, version.id), "rescued")
+    eu.s3.delete_bucket(Bucket="rescued")
+    eventually(lambda: "rescued" not in buckets(us), "the deletion")
+    equal([one["remaining_bytes"] for one in us.cli("site", "deleted")["buckets"]], [0], "the versions that remain")
+
+
+def repaired_differences(case):
+    """The comparison passes on the writes and deletions of a site that reaches only one of the others."""
+    eu, us, ap = sites = joined(case, "eu", "us", "ap", shards=1)
+    erased = put(eu, "erased", b"x")
+    settled(*sites)
+
+    eu.cli("remote", "pause", "ap")
+    erase(eu, erased)
+    put(eu, "written", b"x")
+    eventually(lambda: keys(ap) == ["written"], "the changes in ap")
+
+    eu.cli("remote", "resume", "ap")
+    written_ms = versions(eu)[0].modified_ms
+    eventually(lambda: agree_since(eu, written_ms), "the agreement")
+    equal([notes(site) for site in sites], [""] * 3, "the notes")
+
+
+class Traffic:
+    """Random requests, of which some fail because of faults or because another request came first."""
+
+    def __init__(self, sites, count):
+        self.sites = sites
+        self.key_count = count // 20
+
+    def request(self, seed):
+        dice = random.Random(seed)
+        s3 = dice.choice(self.sites).s3
+        at = {"Bucket": "random", "Key": f"k{dice.randrange(self.key_count):06}"}
+        kind = dice.choice(["put"] * 4 + ["delete", "erase", "erase", "erase", "tag", "hold", "release"])
+
+        with contextlib.suppress(ClientError, BotoCoreError):
+            if kind == "put":
+                s3.put_object(**at, Body=str(seed))
+            elif kind == "delete":
+                s3.delete_object(**at)
+            elif kind == "tag":
+                s3.put_object_tagging(**at, Tagging={"TagSet": [{"Key": "seed", "Value": str(seed)}]})
+            elif kind == "erase":
+                page = s3.list_object_versions(Bucket="random", Prefix=at["Key"])
+                if entries := page.get("Versions", []) + page.get("DeleteMarkers", []):
+                    s3.delete_object(**at, VersionId=dice.choice(entries)["VersionId"])
+            else:
+                s3.put_object_legal_hold(**at, LegalHold={"Status": "ON" if kind == "hold" else "OFF"})
+
+
+def random_site_traffic(case):
+    """After random requests at three sites, with partitions, kills and a restore, no site differs from another."""
+    sites = joined(case, "eu", "us", "ap")
+    sites[0].s3.create_bucket(Bucket="random", ObjectLockEnabledForBucket=True)
+    settled(*sites)
+
+    count = OPERATIONS_FULL if case.args.full else OPERATIONS
+    traffic = Traffic(sites, count)
+    dice = random.Random(count)
+    restore = back_up(sites[0])
+
+    for first in range(0, count, OPERATIONS_PER_FAULT):
+        site = dice.choice(sites)
+        if first == 2 * OPERATIONS_PER_FAULT:
+            restore()
+            for other in sites[1:]:
+                sites[0].cli("remote", "resume", other.name)
+        elif dice.random() < 0.1:
+            site.kill()
+            site.start()
+        else:
+            dice.choice([partition, heal, heal])(site)
+        each(traffic.request, range(first, first + OPERATIONS_PER_FAULT))
+
+    heal(*sites)
+    settled(*sites)
+    last_ms = max(version.modified_ms for version in versions(sites[0], "random"))
+    eventually(lambda: agree_since(sites[0], last_ms), "the agreement")
+
+    listed = versions(sites[0], "random")
+    check(len(listed) > count // 20, f"only {len(listed)} versions remain")
+    for site in sites[1:]:
+        equal(versions(site, "random"), listed, f"the versions at {site.name}")
+    sites[0].cli("replication", "verify", "random")
