@@ -1,13 +1,10 @@
 //! Copies that a read found damaged or missing. Requests report them, and the repair worker checks
 //! and replaces them. A report is only a hint: whoever takes it looks at the rows and the bytes again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::Instant;
-use vaultaire_proto::BackendId;
 use vaultaire_proto::object::Location;
 
 /// The most copies that wait for the repair worker. A scrub finds what is beyond.
@@ -20,24 +17,9 @@ pub struct DamagedCopies {
     unrecorded: Mutex<BTreeSet<Location>>,
     /// Whether the repair worker has taken reports that it has not attempted yet.
     is_in_repair: AtomicBool,
-    /// When repair may next read back a copy that it has written to each disk.
-    next_samples: Mutex<BTreeMap<BackendId, Instant>>,
 }
 
 impl DamagedCopies {
-    /// Whether a new copy on this disk is to be read back. If so, no other is for the time of `pause`.
-    pub fn takes_sample(&self, disk: BackendId, pause: Duration) -> bool {
-        let now = Instant::now();
-        let mut next_samples = self.next_samples.lock();
-        let next = next_samples.entry(disk).or_insert(now);
-
-        let is_due = *next <= now;
-        if is_due {
-            *next = now + pause;
-        }
-        is_due
-    }
-
     /// Reports a copy. Returns whether it is news.
     pub fn report(&self, copy: Location) -> bool {
         insert_bounded(&self.unrecorded, copy);

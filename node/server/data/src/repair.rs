@@ -15,6 +15,7 @@ pub mod copy_policies;
 mod damaged;
 mod damaged_packs;
 mod failing_disks;
+mod read_back;
 mod replacement;
 pub mod damage_records;
 pub mod lost_copies;

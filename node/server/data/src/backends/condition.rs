@@ -34,6 +34,16 @@ pub async fn inspect(
     interpret(&context.registry, blob, copy, status).await
 }
 
+/// Like [`inspect`], outside of every rate limit.
+pub async fn inspect_unthrottled(
+    context: &DataContext,
+    blob: &Blob,
+    copy: Location,
+) -> CopyCondition {
+    let status = status_of(context, blob, copy).await;
+    interpret(&context.registry, blob, copy, status).await
+}
+
 /// The first half of [`inspect`].
 pub async fn read_whole(
     context: &DataContext,
@@ -41,9 +51,12 @@ pub async fn read_whole(
     blob: &Blob,
     copy: Location,
 ) -> CopyStatus {
-    let recorded = RecordedBlob { size_bytes: blob.size_bytes, crc64nvme: blob.crc64nvme };
     throttle.take(blob.size_bytes).await;
+    status_of(context, blob, copy).await
+}
 
+async fn status_of(context: &DataContext, blob: &Blob, copy: Location) -> CopyStatus {
+    let recorded = RecordedBlob { size_bytes: blob.size_bytes, crc64nvme: blob.crc64nvme };
     let key = copy.key.backend_key(context.proposer.catalog().cluster().cluster);
     let backends = (&*context.registry, &UnresponsiveBackends::default());
     check_copy(backends, copy.backend, &key, recorded, true).await

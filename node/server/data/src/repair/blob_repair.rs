@@ -23,6 +23,7 @@ use crate::data::DataContext;
 use crate::placement::{self, Execution, PrepareError, PreparedChange, RemovalProof};
 use crate::region_clients::holders::Holding;
 use crate::repair::fetch::Fetcher;
+use crate::repair::read_back;
 use crate::repair::tier_notes::note_replacement;
 
 /// The repair of a blob, found by one of its live copies.
@@ -79,21 +80,24 @@ impl BlobRepair<'_> {
         let execution =
             Execution { blob, source, change, proof, reads_back: false, is_billed: false };
 
-        match Box::pin(execution.prepare()).await {
-            Ok(change) => {
-                let repair = self.prepared(change);
-                self.sample(blob, &repair).await?;
-                Ok(Preparation::Ready(repair))
-            }
+        let preparation = match Box::pin(execution.prepare()).await {
+            Ok(change) => Preparation::Ready(self.prepared(change)),
             Err(PrepareError::NoSource { .. }) => {
-                Box::pin(self.reconstruct(blob, readable, change)).await
+                Box::pin(self.reconstruct(blob, readable, change)).await?
             }
             Err(PrepareError::Damaged { copy, .. }) => {
                 context.targets.damaged.report(copy);
-                Ok(Preparation::Ended(RepairOutcome::Failed))
+                Preparation::Ended(RepairOutcome::Failed)
             }
-            Err(PrepareError::Other(failure)) => Err(failure.error),
+            Err(PrepareError::Other(failure)) => return Err(failure.error),
+        };
+
+        if let Preparation::Ready(repair) = &preparation {
+            for new in repair.change.moved.new_copies() {
+                Box::pin(read_back::verify(context, blob, new)).await?;
+            }
         }
+        Ok(preparation)
     }
 
     fn proof_for(&self, blob: &Blob, change: &Change) -> RemovalProof {
@@ -189,6 +193,9 @@ impl BlobRepair<'_> {
         lease: KeyLease,
         removed: &[Location],
     ) -> Result<RepairOutcome, Error> {
+        let new = Location { backend: to, key: lease.key };
+        Box::pin(read_back::verify(self.context, blob, new)).await?;
+
         commit(self.context, self.shard, vec![self.with_copy(blob, to, lease, removed)]).await
     }
 
@@ -243,10 +250,6 @@ pub async fn commit(
 }
 
 impl PreparedRepair {
-    pub fn new_copy(&self) -> Option<Location> {
-        self.change.moved.new_copies().next()
-    }
-
     async fn report(&self, context: &DataContext) {
         let moved = &self.change.moved;
         let Some(new) = moved.new_copies().next() else {

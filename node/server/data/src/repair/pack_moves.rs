@@ -70,7 +70,7 @@ impl ShardRepair<'_> {
                 bucket,
                 to: &[to],
                 archive: None,
-                reads_back: false,
+                reads_back: true,
             };
             for member in writer.write(members).await.map_err(|failure| failure.error)? {
                 context.metrics.rebalanced(member.blob.size_bytes);

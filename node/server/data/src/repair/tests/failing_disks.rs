@@ -101,23 +101,28 @@ async fn a_damaged_copy_on_a_dead_disk_is_no_problem_after_the_rebuild() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rebuild_finds_a_target_that_corrupts_its_copies() {
-    let mut pool = Pool::with_faults(FLIPS).await;
-    let copies = pool.put("a").await;
+async fn a_rebuild_finds_a_target_that_corrupts_some_of_its_copies() {
+    // One copy in 16 fails all attempts to read it.
+    let mut pool = Pool::with_faults(Faults { corrupt_read: 400, ..FLIPS }).await;
     let context = &pool.world.context;
+    let dying = pool.backends[2].id();
 
-    // The blob moves to the other two disks, of which one then dies.
-    let third = Location { backend: pool.backends[2].id(), ..copies[0] };
-    pool.write(2, third).await;
-    let blob = queries::blob_of(context.proposer.catalog(), FRESH, SHARD, copies[1]).await;
-    let moved = MovedBlob::new(&blob.unwrap().unwrap(), &[third], &[copies[0]]);
-    let set =
-        SetPlacement { changes: vec![PlacementChange::of(moved)], new_copies: NewCopies::Written };
-    context.proposer.commit_accepted("", SHARD, Operation::SetPlacement(set)).await.unwrap();
+    // The blobs move to the other two disks, of which one then dies.
+    for number in 0..100 {
+        let copies = pool.put(&number.to_string()).await;
+        let third = Location { backend: dying, ..copies[0] };
+        pool.write(2, third).await;
 
-    context.registry.remove(third.backend);
-    context.targets.set_down([third.backend].into());
-    pool.steps(2).await;
+        let blob = queries::blob_of(context.proposer.catalog(), FRESH, SHARD, copies[1]).await;
+        let moved = MovedBlob::new(&blob.unwrap().unwrap(), &[third], &[copies[0]]);
+        let changes = vec![PlacementChange::of(moved)];
+        let set = SetPlacement { changes, new_copies: NewCopies::Written };
+        context.proposer.commit_accepted("", SHARD, Operation::SetPlacement(set)).await.unwrap();
+    }
+
+    context.registry.remove(dying);
+    context.targets.set_down([dying].into());
+    pool.steps(4).await;
 
     assert!(pool.first_disk().await.is_failing);
 }

@@ -1,0 +1,38 @@
+//! Reads each copy that repair has written to a disk, before the copy counts.
+
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::object::{Blob, Location};
+use vaultaire_storage::error::Error as StorageError;
+
+use crate::backends::condition::{CopyCondition, inspect_unthrottled, is_on_disk};
+use crate::data::DataContext;
+use crate::repair::failing_disks;
+
+/// One failed read of a new copy may be a passing fault.
+const ATTEMPTS: usize = 3;
+
+/// Marks the disk as failing if the copy is not intact. The rate limit has already counted the write.
+pub async fn verify(context: &DataContext, blob: &Blob, new: Location) -> Result<(), Error> {
+    // A cloud would charge for the read, and verifies its own writes.
+    if !is_on_disk(&context.registry, new) {
+        return Ok(());
+    }
+
+    let mut reason = String::new();
+    for _ in 0..ATTEMPTS {
+        match inspect_unthrottled(context, blob, new).await {
+            CopyCondition::Good | CopyCondition::Archived => return Ok(()),
+            CopyCondition::Unknown(why) => return Err(Error::Found(why)),
+            CopyCondition::Unreadable(why) if failing_disks::is_of_host(&why) => {
+                return Err(Error::Found(why));
+            }
+            CopyCondition::Damaged(why) | CopyCondition::Unreadable(why) => reason = why,
+        }
+    }
+
+    let evidence = format!("a copy that was just written cannot be read: {reason}");
+    failing_disks::record(context, new.backend, &evidence).await?;
+
+    let subject = format!("a new copy on backend {}", new.backend);
+    Err(StorageError::Corrupt { subject, reason }.into())
+}
