@@ -349,14 +349,17 @@ def rule_with_owner_rights(case):
         {"Effect": "Allow", "Action": "s3:*", "Resource": "*"},
         {"Effect": "Deny", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::source/secret"},
         {"Effect": "Deny", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::copy/payroll"},
+        {"Effect": "Deny", "Action": "s3:GetObjectVersion", "Resource": "arn:aws:s3:::source/history"},
+        {"Effect": "Deny", "Action": "s3:PutObjectTagging", "Resource": "arn:aws:s3:::copy/*"},
     ]
     policy = json.dumps({"Version": "2012-10-17", "Statement": statements})
     eu.cli("user", "policy", "ann", "--file", eu.file("policy.json", policy))
-    for key in ("secret", "payroll", "public"):
+    ann[eu].put_object(Bucket="source", Key="tagged", Body=b"x", Tagging="approved=yes")
+    for key in ("secret", "payroll", "history", "public"):
         ann[eu].put_object(Bucket="source", Key=key, Body=b"x")
 
     def copied():
         return [one["Key"] for one in ann[us].list_objects_v2(Bucket="copy").get("Contents", [])]
 
-    eventually(lambda: eu.sending("source")["parked"] == 2 and copied(), "the refusals")
+    eventually(lambda: eu.sending("source")["parked"] == 4 and copied(), "the refusals")
     equal(copied(), ["public"], "the copies")
