@@ -318,7 +318,7 @@ impl Operation {
             Self::ReplicasSent(sent)       => row(level_of_news(sent), Shards, Harmless)
                 .with_bytes(sent.links.iter().map(news_bytes).sum()),
             Self::ReserveLinkNumber { .. } => row(21, Shards, Remembered),
-            Self::RemoveReplica(remove)    => row(if remove.mirrored.is_some() || remove.is_final { 23 } else { 22 }, ShardOf(&remove.target), Harmless)
+            Self::RemoveReplica(remove)    => row(if remove.mirrored.is_some() { 23 } else { 22 }, ShardOf(&remove.target), Harmless)
                 .with_bytes(remove.target.key.as_str().len()),
             Self::ChangeMirror(change)     => row(23, ShardOf(&change.target), Remembered)
                 .with_bytes(change.target.key.as_str().len()),

@@ -50,8 +50,6 @@ pub struct RemoveReplica {
     pub taken: Option<Taken>,
     /// From level 23 on.
     pub mirrored: Option<MirroredRemoval>,
-    /// Whether the version is not kept for recovery, because this site's own rules would expire it too.
-    pub is_final: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +62,8 @@ pub struct ChangeMirror {
 pub enum MirrorChange {
     /// Queues the version or its deletion for a site whose copy differs.
     Offer { version: VersionId, null: bool, link: LinkId },
-    /// Returns a version from the recovery area to the bucket, at all sites.
+    /// Returns a version from the recovery area to the bucket, at all sites. A delete marker returns only
+    /// if it would hide a version that is still in the area.
     Recover { version: VersionId, null: bool },
     /// Destroys a version in a recovery area once its time has passed. `is_forced`: at once, and also one
     /// that a deleted bucket still has.

@@ -128,7 +128,7 @@ tuple! {
 }
 
 record!(PutReplica, "put of a replica", { target, entry, bytes, tier, is_new, digest, taken, revival, has_lock_history, keeps_locks, erased_in, ignores_quota });
-record!(RemoveReplica, "removal of a replica", { target, version, null, removal, sender, owner, taken, mirrored, is_final });
+record!(RemoveReplica, "removal of a replica", { target, version, null, removal, sender, owner, taken, mirrored });
 record!(ChangeMirror, "change of a mirrored bucket", { target, change });
 choice!(
     MirrorChange => MirrorOneof in change_mirror, "change of a mirrored version",

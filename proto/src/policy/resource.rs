@@ -3,7 +3,7 @@
 use super::pattern::Pattern;
 use super::{Facts, unsupported};
 
-pub(super) const S3: &str = "arn:aws:s3:::";
+pub(crate) const S3: &str = "arn:aws:s3:::";
 pub(super) const IAM: &str = "arn:aws:iam::000000000000:";
 
 const PARTITIONS: [&str; 4] = ["aws", "aws-cn", "aws-us-gov", "aws-eusc"];
@@ -20,6 +20,12 @@ pub(super) struct Arn<'a> {
 pub(super) fn plain_path(text: &str) -> Option<&str> {
     let (partition, path) = text.strip_prefix("arn:")?.split_once(":s3:::")?;
     PARTITIONS.contains(&partition).then_some(path)
+}
+
+/// The pattern of the buckets and keys of an ARN in any spelling.
+pub(crate) fn path_in_s3(text: &str) -> Option<&str> {
+    let arn = Arn::parse(text)?;
+    arn.in_s3().map(|_| arn.path)
 }
 
 /// Finds a separator from left to right. A variable, such as `${aws:PrincipalTag/team}`, has its own.
@@ -106,6 +112,6 @@ pub(super) fn of_principal(text: &str, restricts: bool, has_variables: bool) -> 
 }
 
 /// Whether a pattern without variables matches a text.
-pub(super) fn matches(pattern: &str, text: &str) -> bool {
+pub(crate) fn matches(pattern: &str, text: &str) -> bool {
     Pattern::parse(pattern, false).is_ok_and(|pattern| pattern.matches(text, &Facts::new()))
 }

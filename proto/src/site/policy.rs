@@ -1,6 +1,7 @@
 //! Policy documents between sites: the form that means the same at every site, and the merge of
 //! concurrent versions. Neither result permits more than its input.
 
+pub mod renaming;
 pub mod users;
 
 use serde_json::{Map, Value, json};

@@ -10,9 +10,9 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::mirror::RECOVERY_GENERATION;
 use crate::row::quota::Quota;
-use crate::row::rules::BucketRules;
-use crate::row::{Bucket, BucketExtras, BucketPhase};
-use crate::site::policy;
+use crate::row::rules::{BucketRules, ObjectOwnership};
+use crate::row::{Bucket, BucketExtras, BucketPhase, PublicAccessBlock};
+use crate::site::policy::renaming;
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::{bucket, cluster_status, rows, share, site, user, user_rules};
@@ -92,11 +92,10 @@ pub(crate) fn restore(
         return Err(Rejection::OperationAborted);
     }
 
-    let denials = policy::intersection(&[kept.policy.as_bytes(), &[]]);
-    let denials = denials.replace(&format!(":::{}/", row.name), &format!(":::{name}/"));
-    let denials = denials.replace(&format!(":::{}\"", row.name), &format!(":::{name}\""));
-
+    // The configured defaults may be less strict than the settings that the bucket had.
+    let public_access = Some(PublicAccessBlock::default());
     let rules = BucketRules {
+        ownership: Some(ObjectOwnership::BucketOwnerEnforced),
         encrypts: row.rules.encrypts,
         encrypts_for_sites: row.rules.encrypts_for_sites,
         compresses: row.rules.compresses,
@@ -109,6 +108,8 @@ pub(crate) fn restore(
         has_site_replicas: true,
         ..BucketRules::default()
     };
+    let denials = renaming::denials(&kept.policy, name.as_str());
+
     let mut former_owners = kept.former_owners;
     former_owners.push(row.owner);
     former_owners.retain(|user| *user != owner);
@@ -127,7 +128,7 @@ pub(crate) fn restore(
     bucket::add_to_indexes(context, &row);
     let response = bucket::put_changed(context, row);
     bucket::change_extras(context, id, |extras| {
-        *extras = BucketExtras { policy: denials, former_owners, ..kept };
+        *extras = BucketExtras { policy: denials, public_access, former_owners, ..kept };
     });
     Ok(response)
 }

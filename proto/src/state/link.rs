@@ -17,8 +17,8 @@ use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Cause, Happening};
 use crate::state::key::{self, Prefix};
 use crate::state::{
-    dedupe, deletion_guard, order, pass, rejoin, removal, rows, shard, skipped, unsent, upgrade,
-    version,
+    dedupe, deletion_guard, mirror, order, pass, rejoin, removal, rows, shard, skipped, unsent,
+    upgrade, version,
 };
 use crate::tables::Reader;
 use crate::time::TimeMs;
@@ -231,7 +231,9 @@ pub(crate) fn change(
                 false
             }
             LinkChange::BeginRecentPass => {
-                pass::begin_recent(link);
+                // Only mirrored buckets are known to have no node that would end a restoring pass here.
+                let keeps_restoring = mirror::is_on(context.tables, bucket);
+                pass::begin_recent(link, keeps_restoring);
                 false
             }
             LinkChange::ContinuePass => pass::go_on(context, link),

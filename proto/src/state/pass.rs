@@ -43,12 +43,15 @@ pub(crate) fn begin_restoring(link: &mut Link) {
 
 /// Like [`begin`], but of old versions it only sends tags and locks, and counts those that the destination
 /// lacks as skipped. A pass over all versions that has not ended stays one.
-pub(crate) fn begin_recent(link: &mut Link) {
-    let was_complete = link.is_copying() && link.pass.as_ref().is_some_and(|pass| !pass.omits_old);
+pub(crate) fn begin_recent(link: &mut Link, keeps_restoring: bool) {
+    let running = link.pass.as_ref().filter(|_| link.is_copying());
+    let was_complete = running.is_some_and(|pass| !pass.omits_old);
+    let was_restoring = running.is_some_and(|pass| pass.restores_removed);
 
     begin(link);
     if let Some(pass) = &mut link.pass {
         pass.omits_old = !was_complete && !pass.is_refill;
+        pass.restores_removed = was_restoring && keeps_restoring;
     }
 }
 

@@ -60,8 +60,8 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
         .filter_map(|place| Some((place, rows::get(context.tables, &key::unsent(*bucket, place))?)))
         .collect();
 
-    // Every site keeps a client's deletion, so that any of them can recover all that was deleted.
-    if mirror::is_on(context.tables, *bucket) && !matches!(context.cause, Some(Cause::Lifecycle)) {
+    // Every site keeps the entry, so that any of them can recover all that was deleted.
+    if mirror::is_on(context.tables, *bucket) {
         mirror::recovery::set_aside(context, target, entry);
     } else {
         object::remove(context, target, entry);
@@ -130,7 +130,13 @@ fn keep_deletions(
 
 /// No other region has the entry, but they may have other versions of its key.
 fn remove_unreplicated(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
-    object::remove(context, target, entry);
+    if matches!(entry, VersionEntry::DeleteMarker(_))
+        && mirror::is_on(context.tables, target.bucket)
+    {
+        mirror::recovery::set_aside(context, target, entry);
+    } else {
+        object::remove(context, target, entry);
+    }
 
     match classify(context, target, entry) {
         Removal::Erased => complete_purge(context, target),

@@ -175,7 +175,8 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
     if let Some(row) = &overridden {
         entry = entry.with_revivals(row.revivals().saturating_add(1));
     }
-    mirror::recovery::discard(context, *bucket, key, &entry);
+    let entry = mirror::recovery::merge_kept(context, &put.target, entry);
+    let has_own_tags = entry.tags() != put.entry.tags();
 
     if upgrade::is_complete(context.tables) || put.revival != Revival::Never {
         // This replica has overridden any tombstone that it has.
@@ -194,7 +195,7 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
     }
 
     let newer = sort_in(context, &put.target, &entry);
-    if overridden.is_some() {
+    if overridden.is_some() || has_own_tags {
         mirror::queue_for_sites(context, &put.target, &entry);
     }
     if put.is_new

@@ -63,7 +63,8 @@ def mirrored_deletions(case):
         us.s3.get_object(Bucket=BUCKET, Key="report", VersionId=bad[1])
     us.cli("verify")
 
-    equal(us.cli("site", "recover", BUCKET, "--prefix", "other")["recovered"], 0, "a recovery of other keys")
+    us.refuses("site", "recover", BUCKET, "--prefix", "other", saying=["no such version", "delete marker"])
+    us.refuses("site", "purge", BUCKET, "--prefix", "other", "--yes", saying=["NAME@ID"])
     equal(us.cli("site", "recover", BUCKET, "--since", "1h")["recovered"], 1, "the recovery")
     settled(*sites)
     equal([read(site, "report") for site in sites], [b"bad" * 100_000] * 3, "the recovered object")
@@ -76,6 +77,60 @@ def mirrored_deletions(case):
     equal([recoverable(site) for site in sites], [[BUCKET], [BUCKET], []], "the buckets after the purge")
     for site in sites:
         site.cli("verify")
+
+
+def recovered_permissions(case):
+    """A recovery reveals no hidden object, and keeps ACLs, tags and the restrictions of users."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    eu.s3.create_bucket(Bucket="files", ObjectOwnership="ObjectWriter")
+    eu.s3.delete_public_access_block(Bucket="files")
+    shared = {"Bucket": "files", "Key": "shared"}
+    eu.s3.put_object(**shared, Body=b"x", ACL="public-read")
+    put(eu, "hidden", b"x", "files")
+    eu.s3.delete_object(Bucket="files", Key="hidden")
+    settled(*sites)
+
+    def empty():
+        for version in versions(eu, "files"):
+            erase(eu, (version.key, version.id), "files")
+
+    # The deletion takes the place of the tags in the queue.
+    grants = eu.s3.get_object_acl(**shared)["Grants"]
+    tags = [{"Key": "class", "Value": "secret"}]
+    eu.cli("remote", "pause", "us")
+    eu.s3.put_object_tagging(**shared, Tagging={"TagSet": tags})
+    empty()
+    eu.cli("remote", "resume", "us")
+    settled(*sites)
+
+    equal(us.cli("site", "recover", "files")["recovered"], 2, "the recovery")
+    eventually(lambda: us.s3.get_object_tagging(**shared)["TagSet"] == tags, "the tags")
+    settled(*sites)
+    equal([keys(site, "files") for site in sites], [["shared"]] * 2, "the visible objects")
+    equal(eu.s3.get_object_acl(**shared)["Grants"], grants, "the ACL")
+    eu.s3.put_object_acl(**shared, ACL="public-read")
+
+    def restrict(*names):
+        denial = {"Effect": "Deny", "Action": "s3:GetObject", "Resource": [f"arn:aws:s3:::{one}/*" for one in names]}
+        eu.cli("user", "policy", "ann", "--file", eu.file("policy.json", policy(denial)))
+
+    eu.cli("user", "create", "ann")
+    restrict("files")
+    empty()
+    eu.s3.delete_bucket(Bucket="files")
+    settled(*sites)
+
+    [deleted] = recoverable(eu)
+    eu.refuses("site", "recover", deleted, "--as", "saved", saying=["user ann needs arn:aws:s3:::saved/*"])
+    restrict("files", "saved")
+    eu.cli("site", "recover", deleted, "--as", "saved")
+    eventually(lambda: "saved" in buckets(us), "the recovered bucket")
+    settled(*sites)
+
+    for site in sites:
+        equal(keys(site, "saved"), ["shared"], "the visible objects of the recovered bucket")
+        rules = site.s3.get_bucket_ownership_controls(Bucket="saved")["OwnershipControls"]["Rules"]
+        equal(rules, [{"ObjectOwnership": "BucketOwnerEnforced"}], "its object ownership")
 
 
 def lock_wins(case):

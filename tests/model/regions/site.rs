@@ -366,7 +366,6 @@ impl Site {
                     owner: OWNER,
                     taken: None,
                     mirrored: None,
-                    is_final: false,
                 })
             }
             Change::Take { message, row } => {

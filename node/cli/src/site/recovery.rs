@@ -158,8 +158,9 @@ async fn visit_pages(
 
 pub async fn recover(client: &Client, args: RecoverArgs, output: Output) -> Result<(), Error> {
     let mut bucket = args.bucket;
+    let restores_bucket = bucket.contains('@') || args.new_name.is_some() || args.owner.is_some();
 
-    if bucket.contains('@') || args.new_name.is_some() || args.owner.is_some() {
+    if restores_bucket {
         let request = admin::RestoreDeletedBucketRequest {
             bucket,
             new_name: args.new_name.unwrap_or_default(),
@@ -182,6 +183,18 @@ pub async fn recover(client: &Client, args: RecoverArgs, output: Output) -> Resu
     let request = |filter| admin::RecoverDeletedVersionsRequest { filter };
     let (recovered, refused) =
         change_all(client, args.filter.of_bucket(bucket.clone()), request).await?;
+
+    if recovered + refused == 0 && !restores_bucket {
+        return Err(Error::Unmet(format!(
+            "{}. To undo a deletion without a version ID, remove its delete marker",
+            no_match(&bucket)
+        )));
+    }
+    if recovered > 0 {
+        print_note(
+            "lifecycle rules apply to recovered versions at once, and delete markers may hide them",
+        );
+    }
 
     let value = json!({ "bucket": bucket, "recovered": recovered, "refused": refused });
     output
@@ -211,6 +224,10 @@ pub async fn purge(client: &Client, args: PurgeArgs, output: Output) -> Result<(
     let request = |filter| admin::PurgeDeletedVersionsRequest { filter };
     let (purged, refused) = change_all(client, filter, request).await?;
 
+    if purged + refused == 0 {
+        return Err(Error::Unmet(no_match(&args.bucket)));
+    }
+
     let value = json!({ "bucket": args.bucket, "purged": purged, "refused": refused });
     output.print(&value, || format!("destroyed {purged} version(s) of bucket {}", args.bucket))?;
     fail_if_refused(refused, "they are locked. Recover the bucket to manage their locks")
@@ -235,6 +252,12 @@ async fn change_all<M: Method<Answer = admin::DeletedVersionsProgress>>(
         }
         filter.page_token = progress.next_page_token;
     }
+}
+
+fn no_match(bucket: &str) -> String {
+    format!(
+        "this site keeps no such version of bucket {bucket}. `vaultaire site deleted` lists the buckets, and an earlier bucket of that name as NAME@ID"
+    )
 }
 
 fn fail_if_refused(refused: u64, reason: &str) -> Result<(), Error> {

@@ -59,7 +59,6 @@ fn operations() -> Vec<(&'static str, Operation)> {
         owner: USER,
         taken: None,
         mirrored,
-        is_final: true,
     };
 
     let replication = ShardReplication { generation: 4, rules: Vec::new(), is_mirrored: true };

@@ -188,7 +188,6 @@ fn shard_commands() -> Vec<(&'static str, Operation)> {
         owner: USER,
         taken: Some(Taken { source: 0x50, number: 9, version: version_id() }),
         mirrored: None,
-        is_final: false,
     };
     let replication =
         ShardReplication { generation: 4, rules: replication().rules, is_mirrored: false };

@@ -1,6 +1,6 @@
-//! The recovery area of a bucket: its deleted data versions. Clients cannot reach them.
+//! The recovery area of a bucket: its deleted and expired versions. Clients cannot reach them.
 //!
-//! It has no delete markers, because the recovery of one would hide an object that a client has undeleted.
+//! It keeps delete markers too, so that a recovery does not reveal the objects that they have hidden.
 
 use super::{as_queued, find, queue_for_sites};
 use crate::command::{Target, VersionSelector};
@@ -12,22 +12,29 @@ use crate::row::mirror::{MirrorState, RECOVERY_GENERATION, RECOVERY_MS};
 use crate::row::{BlobOwner, BucketPhase, ShardBucket, Versioning};
 use crate::state::context::Context;
 use crate::state::events::{self, Happening};
+use crate::state::removal::data_below;
 use crate::state::{
     blob, key, lock, object, replica, restore, rows, tombstone, underway, unsent, upload, version,
 };
 
 /// Moves an entry from its bucket to the recovery area.
 pub(crate) fn set_aside(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
-    if matches!(entry, VersionEntry::DeleteMarker(_)) {
-        return object::remove(context, target, entry);
-    }
-
     let Target { bucket, key, .. } = target;
     let area = bucket.recovery_area();
-    create_area(context, area);
 
     // A key has one row for null versions.
-    if let Some(former) = version::find(context.tables, area, key, entry.selector()) {
+    let former = version::find(context.tables, area, key, entry.selector());
+
+    if let VersionEntry::DeleteMarker(marker) = entry {
+        let has_data = |holder| data_below(context.tables, holder, key, marker.id).is_some();
+        let replaces_data = matches!(former, Some(VersionEntry::Object(_)));
+        if replaces_data || !(has_data(*bucket) || has_data(area)) {
+            return object::remove(context, target, entry);
+        }
+    }
+
+    create_area(context, area);
+    if let Some(former) = former {
         remove(context, area, key, &former);
     }
 
@@ -60,6 +67,9 @@ pub(super) fn recover(
     if version::find(context.tables, *bucket, key, VersionSelector::of(id, null)).is_some() {
         return Err(Rejection::OtherVersion);
     }
+    if matches!(entry, VersionEntry::DeleteMarker(_)) && !hides_kept_data(context, target, id) {
+        return Err(Rejection::Superseded);
+    }
 
     let removed = tombstone::find(context.tables, *bucket, key, id).map_or(0, |row| row.revivals());
     let revivals = entry.mirror().revivals.max(removed).saturating_add(1);
@@ -73,6 +83,14 @@ pub(super) fn recover(
     Ok(())
 }
 
+/// Whether the data directly below a marker is in the recovery area. Otherwise a client has undeleted that data.
+fn hides_kept_data(context: &Context<'_>, target: &Target, marker: VersionId) -> bool {
+    let below =
+        |holder| data_below(context.tables, holder, &target.key, marker).map(|one| one.id());
+
+    below(target.bucket.recovery_area()) > below(target.bucket.original())
+}
+
 fn has_lost_data(context: &Context<'_>, entry: &VersionEntry) -> bool {
     let VersionEntry::Object(version) = entry else { return false };
     let is_gone = |copy: &Location| blob::is_gone(context.tables, copy.backend);
@@ -80,19 +98,37 @@ fn has_lost_data(context: &Context<'_>, entry: &VersionEntry) -> bool {
     version::blobs(context.tables, version).iter().any(|one| one.copies.iter().all(is_gone))
 }
 
-/// Destroys the kept copy of a version that is arriving again.
-pub(crate) fn discard(
+/// Destroys the kept copy of a version that is arriving again. Returns the version with the state that only
+/// this site may have: its owner, its ACL, and tags that were not sent before the deletion.
+pub(crate) fn merge_kept(
     context: &mut Context<'_>,
-    bucket: BucketId,
-    key: &ObjectKey,
-    arriving: &VersionEntry,
-) {
-    let area = bucket.recovery_area();
-    let kept = version::find(context.tables, area, key, arriving.selector());
+    target: &Target,
+    mut arriving: VersionEntry,
+) -> VersionEntry {
+    let area = Target { bucket: target.bucket.recovery_area(), ..target.clone() };
+    let Some(kept) = find(context.tables, &area, (arriving.id(), arriving.null())) else {
+        return arriving;
+    };
+    remove(context, area.bucket, &target.key, &kept);
 
-    if let Some(kept) = kept.filter(|kept| kept.id() == arriving.id()) {
-        remove(context, area, key, &kept);
+    let (VersionEntry::Object(own), VersionEntry::Object(new)) = (as_queued(kept), &mut arriving)
+    else {
+        return arriving;
+    };
+    if !own.is_same(new) {
+        return arriving;
     }
+
+    // Only a version that is no replica accepts changes of its ACL.
+    new.replication.status = own.replication.status;
+    new.owner = own.owner;
+    new.attributes.guards.acl = own.attributes.guards.acl;
+
+    if own.replication.tags_changed > new.replication.tags_changed {
+        new.replication.tags_changed = own.replication.tags_changed;
+        new.attributes.tags = own.attributes.tags;
+    }
+    arriving
 }
 
 pub(super) fn destroy(
@@ -106,7 +142,9 @@ pub(super) fn destroy(
 
     if bucket.is_recovery_area() {
         let is_due = context.now.since_ms(entry.mirror().deleted_at) >= RECOVERY_MS;
-        if !is_due && !is_forced {
+        let is_needed = matches!(entry, VersionEntry::DeleteMarker(_))
+            && hides_kept_data(context, target, entry.id());
+        if (!is_due || is_needed) && !is_forced {
             return Err(Rejection::NotDue);
         }
     } else {

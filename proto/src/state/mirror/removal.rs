@@ -12,7 +12,7 @@ use crate::row::tombstone::{Removal, Tombstone};
 use crate::state::context::Context;
 use crate::state::events::Cause;
 use crate::state::removal::{self as region_removal, new_tombstone};
-use crate::state::{deletion_guard, lock, object, tombstone, unsent, version};
+use crate::state::{deletion_guard, lock, tombstone, unsent, version};
 use crate::time::TimeMs;
 
 /// Queues the deletion of an entry that a client or a lifecycle rule has just removed here.
@@ -82,11 +82,7 @@ pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica, sent: M
         return revive(context, target, entry, sent);
     }
 
-    if remove.is_final {
-        object::remove(context, target, &entry);
-    } else {
-        recovery::set_aside(context, target, &entry);
-    }
+    recovery::set_aside(context, target, &entry);
     record(context, target, &entry, remove.removal, sent);
 }
 

@@ -4,7 +4,6 @@ use vaultaire_proto::Operation;
 use vaultaire_proto::command::level::TOMBSTONES_LEVEL;
 use vaultaire_proto::command::replication::RemoveReplica;
 use vaultaire_proto::region::{FarRemoval, RegionAnswer};
-use vaultaire_proto::row::lifecycle::LifecycleState;
 use vaultaire_proto::row::tombstone::far_bucket_id;
 
 use super::destination::{Destination, unfit};
@@ -37,10 +36,6 @@ pub async fn remove(
         )));
     }
 
-    // A copy for recovery would cost more than this site's own expiration, which keeps none.
-    let is_final = mirrored.is_some_and(|removal| removal.is_by_rule)
-        && to.bucket.rules.lifecycle == LifecycleState::Active;
-
     let actions = if removal.is_of_marker() || mirrored.is_some() { MARKER } else { OBJECT };
     to.allow(actions, &key).await?;
 
@@ -55,7 +50,6 @@ pub async fn remove(
             owner: to.bucket.owner,
             taken: Some(row),
             mirrored,
-            is_final,
         })
     });
     committed.await?;

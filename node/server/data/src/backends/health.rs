@@ -159,7 +159,14 @@ pub async fn explain_usage(
     }
     let rows = queries::backends(catalog, Consistency::Stale).await?;
     let live = queries::live_data(catalog, Consistency::Stale).await?;
-    let retention = retention(&queries::cluster_status(catalog, Consistency::Stale).await?);
+    let mut retention = retention(&queries::cluster_status(catalog, Consistency::Stale).await?);
+
+    let buckets =
+        queries::buckets(catalog, Consistency::Stale, None, String::new(), queries::PAGE).await?;
+    if buckets.iter().any(|bucket| bucket.rules.has_site_replicas) {
+        retention += ". The first figure includes the deleted versions that sites keep: `vaultaire site deleted` \
+                      shows them, and `vaultaire site purge` frees them";
+    }
 
     for problem in problems.iter_mut().filter(|problem| problem.code == Code::BackendFull) {
         let row =

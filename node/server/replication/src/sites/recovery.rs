@@ -1,6 +1,7 @@
 //! Lists, recovers and purges the deleted versions and buckets that sites keep.
 
 pub(super) mod cleanup;
+mod renaming;
 
 use vaultaire_cluster::catalog::commands::{Proposer, rejected};
 use vaultaire_cluster::error::Error;
@@ -23,6 +24,14 @@ use crate::sites::versions;
 
 /// The token of the first page of the versions that a deleted bucket still has. They follow its recovery area.
 const REMAINING: &str = "+";
+
+/// The rejections after which the other versions can still be changed.
+const OF_ONE_VERSION: [Rejection; 4] = [
+    Rejection::ObjectLocked,
+    Rejection::OtherVersion,
+    Rejection::NoSuchVersion,
+    Rejection::Superseded,
+];
 
 handlers! {
     context: ReplicationContext;
@@ -212,6 +221,16 @@ async fn restore(
         "" => bucket.owner,
         name => names::find_user(&ctx.proposer, &format!("{USERS}{name}")).await?,
     };
+    if queries::user(catalog, FRESH, owner).await?.is_none() {
+        return Err(Error::Unmet(format!(
+            "the owner of bucket {} is deleted: choose another one with --owner",
+            bucket.name
+        )));
+    }
+    if name != bucket.name {
+        renaming::check(catalog, &bucket.name, &name).await?;
+    }
+
     let kept = queries::bucket_extras(catalog, FRESH, bucket.id.recovery_area()).await?;
 
     let restore = Operation::RestoreBucket { bucket: bucket.id, name: name.clone(), owner };
@@ -224,12 +243,18 @@ async fn recover(
     ctx: &ReplicationContext,
     request: admin::RecoverDeletedVersionsRequest,
 ) -> Result<admin::DeletedVersionsProgress, Error> {
-    let selection = select(&ctx.proposer, request.filter).await?;
+    let mut selection = select(&ctx.proposer, request.filter).await?;
     if selection.bucket.phase == BucketPhase::Deleted {
         return Err(Error::Unmet("the bucket is deleted: restore it first".to_owned()));
     }
 
     let recover = |version, null| MirrorChange::Recover { version, null };
+    let is_marker =
+        |listed: &mut ListedVersion| matches!(listed.entry, VersionEntry::DeleteMarker(_));
+    let markers = selection.versions.extract_if(.., is_marker).collect();
+
+    // Markers return first, so that the versions below them are never visible.
+    commit(&ctx.proposer, &selection.bucket, markers, recover).await?;
     change(&ctx.proposer, selection.bucket.clone(), selection, recover).await
 }
 
@@ -250,18 +275,24 @@ async fn change(
     change_of: fn(VersionId, bool) -> MirrorChange,
 ) -> Result<admin::DeletedVersionsProgress, Error> {
     let count = versions.len() as u64;
+    let refused = commit(proposer, &target, versions, change_of).await?;
+
+    Ok(admin::DeletedVersionsProgress { changed: count - refused, refused, next_page_token })
+}
+
+/// Returns the number of versions that were left as they are.
+async fn commit(
+    proposer: &Proposer,
+    target: &Bucket,
+    versions: Vec<ListedVersion>,
+    change_of: fn(VersionId, bool) -> MirrorChange,
+) -> Result<u64, Error> {
     let changes =
         versions.into_iter().map(|one| (one.key, change_of(one.entry.id(), one.entry.null())));
-    let rejections = versions::change(proposer, &target, changes.collect()).await?;
+    let rejections = versions::change(proposer, target, changes.collect()).await?;
 
-    let concerns_one = |rejection: &Rejection| {
-        [Rejection::ObjectLocked, Rejection::OtherVersion, Rejection::NoSuchVersion]
-            .contains(rejection)
-    };
-    if let Some(rejection) = rejections.iter().find(|rejection| !concerns_one(rejection)) {
-        return Err(rejected(&format!("bucket {}", target.name), *rejection));
+    match rejections.iter().find(|rejection| !OF_ONE_VERSION.contains(rejection)) {
+        Some(rejection) => Err(rejected(&format!("bucket {}", target.name), *rejection)),
+        None => Ok(rejections.len() as u64),
     }
-
-    let refused = rejections.len() as u64;
-    Ok(admin::DeletedVersionsProgress { changed: count - refused, refused, next_page_token })
 }

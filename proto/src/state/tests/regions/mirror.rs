@@ -68,6 +68,10 @@ fn change(site: &mut Site, change: MirrorChange) -> Response {
     site.shard.apply(Operation::ChangeMirror(ChangeMirror { target, change }))
 }
 
+fn recover(site: &mut Site, version: VersionId) -> Response {
+    change(site, MirrorChange::Recover { version, null: false })
+}
+
 fn offer(site: &mut Site, to: &str, version: VersionId) {
     let offer = MirrorChange::Offer { version, null: false, link: rule(to).link() };
 
@@ -88,7 +92,7 @@ fn a_deleted_version_disappears_at_the_other_site_and_can_be_recovered_there() {
         (Some(good), vec![bad], vec![bad])
     );
 
-    change(&mut us, MirrorChange::Recover { version: bad, null: false });
+    recover(&mut us, bad);
     exchange(&mut eu, &mut us);
     assert_eq!((eu.head(K), us.head(K), recoverable(&us)), (Some(bad), Some(bad), vec![]));
 
@@ -98,15 +102,64 @@ fn a_deleted_version_disappears_at_the_other_site_and_can_be_recovered_there() {
 }
 
 #[test]
-fn a_removed_delete_marker_cannot_be_recovered() {
+fn a_recovery_does_not_repeat_a_deletion_that_a_client_has_undone() {
     let (mut eu, mut us) = pair(true);
-    eu.put(K);
+    let [old, current] = [(); 2].map(|()| eu.put(K));
     let marker = eu.hide(K);
     exchange(&mut eu, &mut us);
 
+    erase(&mut eu, old);
     erase(&mut eu, marker);
     exchange(&mut eu, &mut us);
-    assert_eq!((recoverable(&eu), recoverable(&us)), (vec![], vec![]));
+
+    assert_eq!(recover(&mut us, marker), Response::Rejected(Rejection::Superseded));
+    assert_eq!(us.head(K), Some(current));
+}
+
+#[test]
+fn a_hidden_version_is_recovered_with_its_marker_in_either_order_of_deletion() {
+    for is_marker_first in [false, true] {
+        let (mut eu, mut us) = pair(true);
+        let version = eu.put(K);
+        let marker = eu.hide(K);
+        exchange(&mut eu, &mut us);
+
+        for id in if is_marker_first { [marker, version] } else { [version, marker] } {
+            erase(&mut eu, id);
+            exchange(&mut eu, &mut us);
+        }
+
+        // The marker stays for as long as the version does.
+        let destroy = MirrorChange::Destroy { version: marker, null: false, is_forced: false };
+        us.wait_ms(RECOVERY_MS);
+        eu.wait_ms(RECOVERY_MS);
+        assert_eq!(change(&mut us, destroy), Response::Rejected(Rejection::NotDue));
+
+        assert_eq!(
+            [marker, version].map(|id| recover(&mut us, id)),
+            [Response::Done, Response::Done]
+        );
+        exchange(&mut eu, &mut us);
+        for site in [&eu, &us] {
+            assert_eq!((site.ids(K), site.head(K)), (vec![marker, version], None));
+            assert_eq!(recoverable(site), []);
+        }
+    }
+}
+
+#[test]
+fn an_expired_version_can_be_recovered() {
+    let (mut eu, mut us) = pair(true);
+    let [expired, current] = [(); 2].map(|()| eu.put(K));
+    exchange(&mut eu, &mut us);
+
+    eu.expire(K, Expiring::Noncurrent(expired)).unwrap();
+    exchange(&mut eu, &mut us);
+    assert_eq!((recoverable(&eu), recoverable(&us)), (vec![expired], vec![expired]));
+
+    recover(&mut eu, expired);
+    exchange(&mut eu, &mut us);
+    assert_eq!(us.ids(K), [current, expired]);
 }
 
 #[test]
@@ -205,6 +258,16 @@ fn after_the_switch_a_repair_applies_earlier_deletions_and_undoes_local_expirati
     assert_eq!(recoverable(&us), [erased]);
 }
 
+#[test]
+fn a_resynchronization_does_not_end_a_restore_of_deleted_versions() {
+    let (mut eu, _) = pair(true);
+    eu.put(K);
+
+    eu.change("us", LinkChange::BeginRestoringPass);
+    eu.change("us", LinkChange::BeginRecentPass);
+    assert!(eu.link("us").pass.unwrap().restores_removed);
+}
+
 /// Three sites, and the transfers that have been read but have not arrived.
 struct Sequence {
     random: Random,
@@ -272,7 +335,7 @@ impl Sequence {
             3..8 => self.change_version(at),
             8 => {
                 if let Some(version) = self.pick(&recoverable(&self.sites[at])) {
-                    change(&mut self.sites[at], MirrorChange::Recover { version, null: false });
+                    recover(&mut self.sites[at], version);
                 }
             }
             9 => {

@@ -262,7 +262,6 @@ impl Site {
                 owner: USER,
                 taken,
                 mirrored: parcel.mirrored,
-                is_final: false,
             };
             return self.shard.apply(Operation::RemoveReplica(remove));
         }
