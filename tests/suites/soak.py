@@ -45,6 +45,12 @@ def test_upgrade(job, release):
     job.behind_haproxy("upgrade.py", "--former", releases.binary(release), *options)
 
 
+@pytest.mark.parametrize("release", ["0bab28d"])
+def test_upgrade_of_sites(job, release):
+    script = "tests/clients/regions/mixed_releases.py"
+    job.run(job.tool("clients-python"), script, "--bin", job.server, "--former", releases.binary(release))
+
+
 def test_s3_tests(job):
     checkout = os.environ.get("VAULTAIRE_S3_TESTS")
     if not checkout:

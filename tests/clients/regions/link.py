@@ -41,6 +41,7 @@ class Proxy:
         # The line is cut once it has carried this many bytes to the target.
         self.cut_at_bytes = None
         self.carried_bytes = 0
+        self.returned_bytes = 0
         # While the line drops packets, no connection carries anything, and none of them ever will again.
         self.drops_packets = False
         self.stalled = set()
@@ -98,6 +99,8 @@ class Proxy:
                 if direction is self.there:
                     self.carried_bytes += len(entry[1])
                     self.reset_if_cut()
+                else:
+                    self.returned_bytes += len(entry[1])
                 await writer.drain()
         except OSError:
             pass
@@ -118,7 +121,7 @@ class Proxy:
                 self.drops_packets = order["drops_packets"]
                 if self.drops_packets:
                     self.stalled |= self.writers
-            print(json.dumps({"carried_bytes": self.carried_bytes, "is_cut": self.is_cut()}), flush=True)
+            print(json.dumps({"carried_bytes": self.carried_bytes, "returned_bytes": self.returned_bytes, "is_cut": self.is_cut()}), flush=True)
         # Connections that are still open have nobody left to serve.
         os._exit(0)
 
@@ -154,6 +157,11 @@ class Link:
     def carried_bytes(self):
         """How many bytes have reached the target."""
         return self.order()["carried_bytes"]
+
+    def total_bytes(self):
+        """How many bytes the line has carried in both directions."""
+        counts = self.order()
+        return counts["carried_bytes"] + counts["returned_bytes"]
 
     def close(self):
         self.process.communicate(timeout=STOP_MAX_S)
