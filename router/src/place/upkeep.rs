@@ -145,9 +145,15 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
             return self.rebuild_outside(is_up);
         }
 
-        let with_room =
-            disks.into_iter().filter(|one| !one.disk.is_filled_to(REBUILD_FILL_PERCENT_MAX));
-        let target = self.place(with_room, &held, has.next_level(possible));
+        // If the missing failure domain is full, a second disk in the same one is still worth having.
+        let open = Vec::from_iter(
+            disks.into_iter().filter(|one| held.contains(one) || has_room_to_rebuild(one)),
+        );
+        let with_room = offered(&open, self.copies);
+        let target = [possible, with_room]
+            .into_iter()
+            .filter(|goal| !has.covers_disks(*goal))
+            .find_map(|goal| self.place(open.iter().copied(), &held, has.next_level(goal)));
         Some(target.map_or(UpkeepStep::Wait, |target| UpkeepStep::Add(target.backend)))
     }
 
@@ -166,9 +172,8 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
             return None;
         }
 
-        let with_room = disks.into_iter().filter(|one| {
-            !one.disk.is_reserved() && !one.disk.is_filled_to(REBUILD_FILL_PERCENT_MAX)
-        });
+        let with_room =
+            disks.into_iter().filter(|one| !one.disk.is_reserved() && has_room_to_rebuild(one));
         let target = self.place(with_room, &held, has.next_level(possible));
         Some(target.map_or(UpkeepStep::Wait, |target| UpkeepStep::Add(target.backend)))
     }
@@ -191,7 +196,11 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
         }
 
         let level = offered(&self.inside, self.copies).next_level(offered(&self.own, self.copies));
-        Some(self.add_copy(self.place(self.own.iter().copied(), &self.inside, level)))
+
+        // The copies of a lost disk are a rebuild too, whether or not an operator has declared the loss.
+        let is_rebuild = self.copies_before > self.all().count();
+        let open = self.own.iter().copied().filter(|one| !is_rebuild || has_room_to_rebuild(one));
+        Some(self.add_copy(self.place(open, &self.inside, level)))
     }
 
     /// Moves one of two copies that share a failure domain, if another domain has none.
@@ -312,6 +321,10 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
     fn all(&self) -> impl Iterator<Item = Candidate> {
         self.inside.iter().chain(&self.outside).chain(&self.leaving).copied()
     }
+}
+
+fn has_room_to_rebuild(candidate: &Candidate) -> bool {
+    !candidate.disk.is_filled_to(REBUILD_FILL_PERCENT_MAX)
 }
 
 /// The last copy that shares its failure domain with another.

@@ -2,11 +2,17 @@
 //! sweep would delete them. Identities also prevent that, when backends are opened. This check
 //! comes before anything starts, and names both backends.
 
-use std::fmt;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+use std::{fmt, thread};
 
 use super::BackendConfig;
 use crate::error::Error;
+
+/// A mount that hangs must not keep a node from starting.
+const RESOLVE_MAX: Duration = Duration::from_secs(2);
 
 /// Where a store has its blobs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,9 +44,11 @@ impl fmt::Display for StoreLocation {
 
 /// Refuses backends if one is inside another.
 pub fn ensure_apart(backends: &[(&str, &BackendConfig)]) -> Result<(), Error> {
+    let resolved = resolve_disks(backends);
+
     for (index, (name, config)) in backends.iter().enumerate() {
         for (other_name, other) in backends.iter().take(index) {
-            if let Some(place) = shared(config, other) {
+            if let Some(place) = shared(config, other, &resolved) {
                 return Err(Error::Config {
                     name: (*name).to_owned(),
                     reason: format!(
@@ -54,10 +62,36 @@ pub fn ensure_apart(backends: &[(&str, &BackendConfig)]) -> Result<(), Error> {
     Ok(())
 }
 
-fn shared(one: &BackendConfig, other: &BackendConfig) -> Option<String> {
+/// The paths of the disks without links. It lacks those whose file systems do not answer in time.
+fn resolve_disks(backends: &[(&str, &BackendConfig)]) -> BTreeMap<PathBuf, PathBuf> {
+    let (sender, receiver) = mpsc::channel();
+
+    for (_, config) in backends {
+        let BackendConfig::Disk(disk) = config else { continue };
+        let path = disk.path.clone();
+        let sender = sender.clone();
+
+        // Without its thread, a path is compared as it is written.
+        let _spawned = thread::Builder::new().spawn(move || {
+            let resolved = canonical(&path);
+            sender.send((path, resolved))
+        });
+    }
+    drop(sender);
+
+    let deadline = Instant::now() + RESOLVE_MAX;
+    let next = || receiver.recv_timeout(deadline.saturating_duration_since(Instant::now())).ok();
+    std::iter::from_fn(next).collect()
+}
+
+fn shared(
+    one: &BackendConfig,
+    other: &BackendConfig,
+    resolved: &BTreeMap<PathBuf, PathBuf>,
+) -> Option<String> {
     if let (BackendConfig::Disk(one), BackendConfig::Disk(other)) = (one, other) {
-        let (one, other) = (canonical(&one.path), canonical(&other.path));
-        let is_shared = one.starts_with(&other) || other.starts_with(&one);
+        let [one, other] = [&one.path, &other.path].map(|path| resolved.get(path).unwrap_or(path));
+        let is_shared = one.starts_with(other) || other.starts_with(one);
         return is_shared.then(|| one.display().to_string());
     }
     let (one, other) = (one.store()?.location, other.store()?.location);

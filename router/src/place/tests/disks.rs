@@ -82,6 +82,35 @@ fn a_rebuild_waits_for_the_delay_and_leaves_room_for_new_objects() {
 }
 
 #[test]
+fn the_copies_of_a_lost_disk_leave_room_for_new_objects() {
+    let step = |free_bytes| {
+        let mut all = listed(&[(1, 1), (2, 1)]);
+        all[1].disk.space = Some(Space { free_bytes, total_bytes: 100 });
+
+        let held = HeldCopies { kept: &ids(&[1]), leaving: &[], lost: 1 };
+        next(&all, held, TWO, |_| Health::Well, 0)
+    };
+
+    assert_eq!(step(20), UpkeepStep::Add(BackendId(2)));
+    assert_eq!(step(10), UpkeepStep::Wait);
+}
+
+#[test]
+fn a_rebuild_uses_a_second_disk_of_a_node_while_the_other_node_is_full() {
+    let mut all = listed(&[(3, 1), (1, 1), (1, 2), (2, 1)]);
+    let step = |all: &[Candidate], held: &[u32]| {
+        next(all, kept(&ids(held)), TWO, well_but(&[1], Health::Down), 0)
+    };
+
+    all[3].disk.space = Some(Space { free_bytes: 10, total_bytes: 100 });
+    assert_eq!(step(&all, &[1, 2]), UpkeepStep::Add(BackendId(3)));
+    assert_eq!(step(&all, &[1, 2, 3]), UpkeepStep::Wait);
+
+    all[3].disk.space = None;
+    assert_eq!(step(&all, &[1, 2, 3]), UpkeepStep::Add(BackendId(4)));
+}
+
+#[test]
 fn a_cold_tier_with_too_few_disks_uses_a_hot_disk_until_its_own_returns() {
     let cold = |id| Candidate { pool: 1, takes: Accepts::Copies, ..directory(id, 1, id) };
     let mut all = vec![cold(1), cold(2), directory(3, 1, 3)];

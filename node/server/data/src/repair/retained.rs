@@ -19,6 +19,7 @@ use vaultaire_router::place::plan::Step;
 use vaultaire_runtime::health::repair::RepairCounts;
 
 use super::batch::{Policies, ShardRepair};
+use super::read_back;
 use crate::backends::blob_check::RecordedBlob;
 use crate::backends::blob_copy::{self, CopyError};
 use crate::backends::condition::is_in_cloud;
@@ -263,6 +264,9 @@ impl<'step> RetainedRepair<'step> {
 
         let key = BlobKey { form: from.key.form, ..lease.key };
         blob_copy::store(&*target, &key.backend_key(cluster), &label, size_bytes, bytes).await?;
+
+        let written = Location { backend: to, key };
+        read_back::verify(self.repair.context, &blob, written).await.map_err(CopyError::Other)?;
         Ok((key, lease))
     }
 }
