@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 use vaultaire_proto::catalog::{ListPage, ListedVersion};
+use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::Encryption;
-use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{BucketId, BucketName, CatalogError, ObjectKey, TimeMs};
+use vaultaire_proto::{BucketId, CatalogError, ObjectKey, TimeMs};
 use vaultaire_storage::backend::ByteStream;
 
 use crate::body::outgoing;
@@ -18,7 +18,8 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::headers;
 use crate::lookup::{self, Manifest};
-use crate::regions::{mending, owner_rights};
+use crate::regions::mending;
+use crate::regions::owner_rights::{self, RuleChange};
 
 #[derive(Clone, Debug)]
 pub struct ObjectReader(Arc<Context>);
@@ -42,15 +43,13 @@ impl ObjectReader {
         mending::is_mending(&self.0).await
     }
 
-    /// The permission that a bucket's owner lacks to replicate an entry into another bucket.
+    /// The permission that a bucket's owner lacks for a change that a client's rule sends.
     pub async fn missing_right(
         &self,
         source: &Bucket,
-        destination: &BucketName,
-        key: &ObjectKey,
-        entry: Option<&VersionEntry>,
+        change: RuleChange<'_>,
     ) -> Result<Option<String>, Error> {
-        Box::pin(owner_rights::missing(&self.0, source, destination, key, entry)).await
+        Box::pin(owner_rights::missing(&self.0, source, change)).await
     }
 
     /// Opens an object. Nothing in an archive is restored for that.

@@ -3,7 +3,7 @@
 //! `ops/replicate.rs`; the node sends to them.
 
 pub mod mending;
-pub(crate) mod owner_rights;
+pub mod owner_rights;
 
 use std::fmt::Debug;
 

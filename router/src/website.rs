@@ -136,6 +136,7 @@ impl Visit<'_> {
             object_facts: None,
             copied_source: None,
             authorized_generation: None,
+            ignores_source_ip: false,
         };
         s3::dispatch(self.ctx, call).await
     }

@@ -134,7 +134,11 @@ async fn transfer(client: Client, output: Output, name: &str, owner: &str) -> Re
         bucket: format!("{BUCKETS}{name}"),
         user: format!("{USERS}{owner}"),
     };
-    client.call(request).await?;
+    if client.call(request).await?.has_policy {
+        crate::output::print_note(&format!(
+            "warning: bucket {name} keeps its policy. Check that it neither allows the former owner nor denies {owner}"
+        ));
+    }
 
     let answer = client.call(admin::GetUserRequest { user: format!("{USERS}{owner}") }).await?;
     let warning = owner_warning(owner, &answer.user.unwrap_or_default());

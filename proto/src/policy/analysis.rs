@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use super::condition::{Condition, EXISTING_TAG};
+use super::resource::S3;
 use super::{Effect, Facts, Policy, Request};
 
 impl Policy {
@@ -31,6 +33,26 @@ impl Policy {
             let names =
                 |name: &str| one.actions.includes(&name.to_ascii_lowercase(), &Facts::new());
             one.effect == Effect::Deny && names(action) && !names(other)
+        })
+    }
+
+    /// Whether a Deny may withhold some objects of a bucket from every request, by their keys or tags.
+    pub fn may_deny_reads(&self, bucket: &str) -> bool {
+        let objects = format!("{S3}{bucket}/");
+
+        self.statements.iter().any(|one| {
+            let names = |action| one.actions.includes(action, &Facts::new());
+            let is_read = names("s3:getobject") || names("s3:getobjectversion");
+
+            let mut keys = one.conditions.iter().flat_map(Condition::keys);
+            let is_by_object = keys.all(|key| key.starts_with(EXISTING_TAG));
+
+            let is_in_bucket = if one.resources.is_inverted {
+                one.resources.includes(&format!("{objects}*"), &Facts::new())
+            } else {
+                one.resources.patterns.iter().any(|pattern| pattern.may_begin_with(&objects))
+            };
+            one.effect == Effect::Deny && is_read && is_by_object && is_in_bucket
         })
     }
 

@@ -64,12 +64,16 @@ pub async fn refusal(
 }
 
 fn decide(signer: &SignerPolicies, call: &Call, request: &Request<'_>) -> Result<(), Refusal> {
-    let allows = |source: &str, policy: &Policy| match policy.decide(request) {
-        Decision::Denied(statement) => {
-            Err(Refusal::Denied { policy: source.to_owned(), statement: statement.to_owned() })
+    let allows = |source: &str, policy: &Policy| {
+        let deferred = call.ignores_source_ip.then(|| policy.deferring(facts::is_source_ip));
+
+        match deferred.as_deref().unwrap_or(policy).decide(request) {
+            Decision::Denied(statement) => {
+                Err(Refusal::Denied { policy: source.to_owned(), statement: statement.to_owned() })
+            }
+            Decision::Allowed(_) => Ok(true),
+            Decision::Silent => Ok(false),
         }
-        Decision::Allowed(_) => Ok(true),
-        Decision::Silent => Ok(false),
     };
 
     let mut by_user = !call.identity.is_restricted();

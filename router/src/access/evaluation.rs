@@ -196,7 +196,7 @@ impl<'a> Evaluation<'a> {
             signer,
             principal,
             facts,
-            deferred: None,
+            deferred: wanted.call.ignores_source_ip.then_some(facts::is_source_ip as KeyFilter),
             acls_count,
             needs_share_allow,
         };

@@ -185,6 +185,7 @@ fn call() -> Call {
         object_facts: None,
         copied_source: None,
         authorized_generation: None,
+        ignores_source_ip: false,
     }
 }
 

@@ -6,13 +6,15 @@ import json
 import os
 import re
 import subprocess
+import threading
+import time
 import types
 
 from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from case import client, equal, eventually, keys, mark_beyond, mark_of, put, refused, rules, same_lists, same_object, set_rules, status_of, versions
+from case import client, each, equal, eventually, keys, mark_beyond, mark_of, put, refused, rules, same_lists, same_object, set_rules, status_of, versions
 from cluster import BUCKET, REGION
 from harness import Endpoint, check, payload, same
 from region import Dev, make_certificate
@@ -350,16 +352,39 @@ def rule_with_owner_rights(case):
         {"Effect": "Deny", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::source/secret"},
         {"Effect": "Deny", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::copy/payroll"},
         {"Effect": "Deny", "Action": "s3:GetObjectVersion", "Resource": "arn:aws:s3:::source/history"},
-        {"Effect": "Deny", "Action": "s3:PutObjectTagging", "Resource": "arn:aws:s3:::copy/*"},
+        {"Effect": "Deny", "Action": "s3:PutObjectTagging", "Resource": "arn:aws:s3:::copy/tagged"},
+        {"Effect": "Deny", "Action": "s3:GetObjectVersionForReplication", "Resource": "arn:aws:s3:::source/local"},
+        {"Effect": "Deny", "Action": "s3:DeleteObjectTagging", "Resource": "arn:aws:s3:::copy/*"},
+        {"Effect": "Deny", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::copy/*", "Condition": {"StringEquals": {"s3:RequestObjectTag/class": "secret"}}},
+        {"Effect": "Deny", "Action": "s3:*", "Resource": "*", "Condition": {"NotIpAddress": {"aws:SourceIp": "127.0.0.0/8"}}},
     ]
     policy = json.dumps({"Version": "2012-10-17", "Statement": statements})
     eu.cli("user", "policy", "ann", "--file", eu.file("policy.json", policy))
     ann[eu].put_object(Bucket="source", Key="tagged", Body=b"x", Tagging="approved=yes")
-    for key in ("secret", "payroll", "history", "public"):
+    ann[eu].put_object(Bucket="source", Key="classified", Body=b"x", Tagging="class=secret")
+    ann[eu].put_object(Bucket="source", Key="public", Body=b"x", Tagging="class=public")
+    for key in ("secret", "payroll", "history", "local"):
         ann[eu].put_object(Bucket="source", Key=key, Body=b"x")
 
     def copied():
         return [one["Key"] for one in ann[us].list_objects_v2(Bucket="copy").get("Contents", [])]
 
-    eventually(lambda: eu.sending("source")["parked"] == 4 and copied(), "the refusals")
+    eventually(lambda: eu.sending("source")["parked"] == 6 and copied(), "the refusals")
     equal(copied(), ["public"], "the copies")
+
+    ann[eu].delete_object_tagging(Bucket="source", Key="public")
+    eventually(lambda: eu.sending("source")["parked"] == 7, "the refused removal of tags")
+
+    # A copy of the same bucket would escape the Deny of `secret`.
+    with refused("AccessDenied", "an operator must add the rule"):
+        ann[eu].put_bucket_replication(Bucket="source", ReplicationConfiguration=rules(bucket="source"))
+
+    # Transfers that have begun must not outlast the limits of their rule.
+    for _ in range(5):
+        ann[eu].put_bucket_replication(Bucket="source", ReplicationConfiguration=rules(bucket="copy"))
+        writers = threading.Thread(target=each, args=(lambda _: ann[eu].put_object(Bucket="source", Key="secret"), range(60)))
+        writers.start()
+        time.sleep(0.2)
+        ann[eu].delete_bucket_replication(Bucket="source")
+        writers.join()
+    equal(copied(), ["public"], "the copies after the rule")

@@ -213,7 +213,7 @@ async fn transfer(
     let bucket = names::find_any_bucket(&ctx.proposer, &request.bucket).await?;
     let owner = names::find_user(&ctx.proposer, &request.user).await?;
     change(&ctx.control, &bucket, BucketChange::Owner(owner)).await?;
-    Ok(admin::TransferBucketResponse {})
+    Ok(admin::TransferBucketResponse { has_policy: bucket.has_policy })
 }
 
 /// Changes a bucket, and waits until every shard knows it.

@@ -1,8 +1,11 @@
 //! Keeps a client's rule from copying what the bucket's owner may not read, or to where it may not write.
 
-use vaultaire_proto::catalog::queries;
+use vaultaire_proto::Consistency;
+use vaultaire_proto::catalog::{CatalogError, queries};
 use vaultaire_proto::object::VersionEntry;
-use vaultaire_proto::{Consistency, ObjectKey};
+use vaultaire_proto::row::link::Unsent;
+use vaultaire_proto::row::replication::ReplicationRule;
+use vaultaire_router::regions::owner_rights::RuleChange;
 
 use super::Transfer;
 use crate::regions::board::Outcome;
@@ -10,29 +13,56 @@ use crate::regions::board::Outcome;
 impl Transfer {
     pub(super) async fn check_owner(
         &self,
-        key: &ObjectKey,
+        row: &Unsent,
         entry: Option<&VersionEntry>,
     ) -> Result<(), Outcome> {
-        let catalog = self.proposer.catalog();
-        let bucket = queries::bucket_by_id(catalog, Consistency::Stale, self.bucket).await?;
-        let Some(bucket) = bucket.filter(|bucket| bucket.name != self.destination) else {
-            return Ok(());
-        };
+        let bucket =
+            queries::bucket_by_id(self.proposer.catalog(), Consistency::Stale, self.bucket).await?;
+        let removed = || Outcome::Failed("the rule was removed".to_owned());
+        let bucket = bucket.ok_or_else(removed)?;
 
-        // Only the rules of clients have a document.
-        let extras = queries::bucket_extras(catalog, Consistency::Stale, bucket.id).await?;
-        let mut rules = extras.replication.rules.iter();
-        if !rules.any(|rule| rule.link() == self.order.link && !rule.xml.is_empty()) {
+        let mut rules = self.rules(Consistency::Stale).await?;
+        if rules.is_empty() {
+            rules = self.rules(Consistency::Linearizable).await?;
+        }
+
+        // A transfer can outlast its rule, which may have been a client's. Only those have a document.
+        if rules.is_empty() && bucket.name != self.destination {
+            return Err(removed());
+        }
+        if !rules.is_empty() && rules.iter().all(|rule| rule.xml.is_empty()) {
             return Ok(());
         }
 
-        match self.reader.missing_right(&bucket, &self.destination, key, entry).await {
+        let key_id = match entry {
+            Some(entry) => self.key_id(&row.key, entry).await?,
+            None => None,
+        };
+        let change = RuleChange {
+            destination: &self.destination,
+            key: &row.key,
+            entry,
+            removal: row.removal,
+            storage_class: &row.storage_class,
+            key_id: key_id.as_deref(),
+        };
+
+        match self.reader.missing_right(&bucket, change).await {
             Ok(None) => Ok(()),
             Ok(Some(right)) => Err(Outcome::Refused(format!(
-                "the rule needs {right} for the owner of {}; an operator's rule, from `vaultaire bucket replicate`, does not",
+                "the rule needs {right} for the owner of {}. An operator's rule does not: run `vaultaire bucket replicate` with --stop, and then with --existing",
                 bucket.name
             ))),
             Err(error) => Err(Outcome::Failed(error.message().to_owned())),
         }
+    }
+
+    async fn rules(&self, consistency: Consistency) -> Result<Vec<ReplicationRule>, CatalogError> {
+        let extras =
+            queries::bucket_extras(self.proposer.catalog(), consistency, self.bucket).await?;
+
+        let mut rules = extras.replication.rules;
+        rules.retain(|rule| rule.link() == self.order.link);
+        Ok(rules)
     }
 }
