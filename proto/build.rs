@@ -10,7 +10,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 /// Every file, named from the include root, which is this crate's folder.
-const FILES: [&str; 17] = [
+const FILES: [&str; 18] = [
     "vaultaire/v1/blob.proto",
     "vaultaire/v1/command.proto",
     "vaultaire/v1/custody.proto",
@@ -26,6 +26,7 @@ const FILES: [&str; 17] = [
     "vaultaire/v1/response.proto",
     "vaultaire/v1/row.proto",
     "vaultaire/v1/site.proto",
+    "vaultaire/v1/stored_operation.proto",
     "vaultaire/v1/switchover.proto",
     "vaultaire/v1/types.proto",
 ];

@@ -30,6 +30,7 @@ use crate::row::replication::{MarkNote, Remote};
 use crate::row::role::Role;
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::share::Share;
+use crate::row::stored_operation::StoredOperation;
 use crate::row::switchover::Switchover;
 use crate::row::tombstone::Tombstone;
 use crate::row::{
@@ -121,19 +122,35 @@ pub enum Query {
     /// What a bucket has besides its row.
     BucketExtras(BucketId),
     /// The record of a migration from a bucket of this name, even if its bucket is deleted.
-    ImportedFrom { source: String },
+    ImportedFrom {
+        source: String,
+    },
     /// Buckets in the order of their names, of one owner or of all.
-    Buckets { owner: Option<UserId>, after: Option<BucketName>, prefix: String, limit: usize },
+    Buckets {
+        owner: Option<UserId>,
+        after: Option<BucketName>,
+        prefix: String,
+        limit: usize,
+    },
     /// Buckets whose configuration some shard may not have applied yet.
-    UnsettledBuckets { limit: usize },
+    UnsettledBuckets {
+        limit: usize,
+    },
     /// One access key, with its sealed secret, unless it is inactive, revoked or of a disabled user.
     AccessKey(String),
     /// Access keys of one user or of all.
-    AccessKeys { user: Option<UserId>, after: Option<String>, limit: usize },
+    AccessKeys {
+        user: Option<UserId>,
+        after: Option<String>,
+        limit: usize,
+    },
     /// The user that an access key belongs to.
     User(UserId),
     /// Users in the order of their ids.
-    Users { after: Option<UserId>, limit: usize },
+    Users {
+        after: Option<UserId>,
+        limit: usize,
+    },
     /// The policies of a user, its groups' included.
     UserRules(UserId),
     /// A long-term key in any state. Never used for authentication.
@@ -145,11 +162,17 @@ pub enum Query {
     /// 0: the entity does not exist.
     Revision(Entity),
     /// When identities were changed or deleted.
-    ChangeRecords { after: Option<Entity>, limit: usize },
+    ChangeRecords {
+        after: Option<Entity>,
+        limit: usize,
+    },
     /// The entries of site replication.
     Sites(SiteQuery),
     /// SSO accounts with their users.
-    SsoBindings { after: Option<SsoAccount>, limit: usize },
+    SsoBindings {
+        after: Option<SsoAccount>,
+        limit: usize,
+    },
     /// Every group of users.
     UserGroups,
     /// The keys that objects are encrypted with.
@@ -162,20 +185,39 @@ pub enum Query {
     MarkNotes,
     /// The last switchover of the site, and those of buckets.
     Switchovers,
+    StoredOperations,
     /// The deleted buckets that may still have versions to recover.
     DeletedBuckets,
     /// All roles, or the one of a name.
-    Roles { name: Option<String> },
+    Roles {
+        name: Option<String>,
+    },
     /// The inventories of one bucket, or all.
-    Inventories { bucket: Option<BucketId> },
+    Inventories {
+        bucket: Option<BucketId>,
+    },
     /// The links of a user, or the one with an id.
-    Shares { user: UserId, id: Option<String> },
+    Shares {
+        user: UserId,
+        id: Option<String>,
+    },
     /// The records of any group before a number that are of this user and mention this text, newest first.
-    AuditRecords { group: GroupId, before: u64, user: Option<UserId>, text: String, limit: usize },
+    AuditRecords {
+        group: GroupId,
+        before: u64,
+        user: Option<UserId>,
+        text: String,
+        limit: usize,
+    },
     /// The sessions of a user that expire last.
-    Sessions { user: UserId, limit: usize },
+    Sessions {
+        user: UserId,
+        limit: usize,
+    },
     /// All named keys that there ever were, or the one that has a name now.
-    NamedKeys { name: Option<String> },
+    NamedKeys {
+        name: Option<String>,
+    },
     /// Every backend there ever was.
     Backends,
     /// Every node there ever was.
@@ -190,13 +232,33 @@ pub enum Query {
     // The shard that owns the key.
     /// The current version, or the selected one. `manifest` asks for all parts of a large multipart
     /// object.
-    Version { bucket: BucketId, key: ObjectKey, version: Option<VersionSelector>, manifest: bool },
+    Version {
+        bucket: BucketId,
+        key: ObjectKey,
+        version: Option<VersionSelector>,
+        manifest: bool,
+    },
     /// Some parts of a version. Nodes below `MANIFEST_INDEX_LEVEL` do not know this query.
-    SelectedParts { bucket: BucketId, key: ObjectKey, version: VersionId, selection: PartSelection },
+    SelectedParts {
+        bucket: BucketId,
+        key: ObjectKey,
+        version: VersionId,
+        selection: PartSelection,
+    },
     /// An open upload.
-    Upload { bucket: BucketId, key: ObjectKey, upload: UploadId },
+    Upload {
+        bucket: BucketId,
+        key: ObjectKey,
+        upload: UploadId,
+    },
     /// An open upload, with its parts after a number.
-    Parts { bucket: BucketId, key: ObjectKey, upload: UploadId, after: u16, limit: usize },
+    Parts {
+        bucket: BucketId,
+        key: ObjectKey,
+        upload: UploadId,
+        after: u16,
+        limit: usize,
+    },
 
     // All shards, merged.
     /// Current objects.
@@ -208,17 +270,42 @@ pub enum Query {
 
     // One shard, for workers and `verify`.
     /// Every epoch that still has a row.
-    Epochs { shard: GroupId },
+    Epochs {
+        shard: GroupId,
+    },
     /// One of them.
-    Epoch { shard: GroupId, generation: u32, node: NodeId, epoch: EpochId },
+    Epoch {
+        shard: GroupId,
+        generation: u32,
+        node: NodeId,
+        epoch: EpochId,
+    },
     /// Garbage of one backend that may be deleted at `until`.
-    Garbage { shard: GroupId, backend: BackendId, until: TimeMs, limit: usize },
+    Garbage {
+        shard: GroupId,
+        backend: BackendId,
+        until: TimeMs,
+        limit: usize,
+    },
     /// Like `Garbage`, after this row of the same backend. Only a shard's leader asks, so it needs no level.
-    GarbageAfter { shard: GroupId, after: Garbage, until: TimeMs, limit: usize },
+    GarbageAfter {
+        shard: GroupId,
+        after: Garbage,
+        until: TimeMs,
+        limit: usize,
+    },
     /// The copies that are recorded as damaged, in key order.
-    DamagedCopies { shard: GroupId, from: Location, limit: usize },
+    DamagedCopies {
+        shard: GroupId,
+        from: Location,
+        limit: usize,
+    },
     /// The rows of blobs, in key order.
-    Blobs { shard: GroupId, after: Option<Location>, limit: usize },
+    Blobs {
+        shard: GroupId,
+        after: Option<Location>,
+        limit: usize,
+    },
     /// One epoch, and which of these blobs have a live or garbage row, from one snapshot. A sweep
     /// must keep those.
     SweepView {
@@ -229,39 +316,99 @@ pub enum Query {
         blobs: Vec<BlobKey>,
     },
     /// Head rows, then version rows, for `verify`.
-    Versions { shard: GroupId, after: Option<ScanPosition>, limit: usize },
+    Versions {
+        shard: GroupId,
+        after: Option<ScanPosition>,
+        limit: usize,
+    },
     /// A bucket as the shard knows it.
-    ShardBucket { shard: GroupId, bucket: BucketId },
+    ShardBucket {
+        shard: GroupId,
+        bucket: BucketId,
+    },
     /// Every backend as the shard knows it.
-    ShardBackends { shard: GroupId },
+    ShardBackends {
+        shard: GroupId,
+    },
     /// A bucket's tiering as the shard knows it.
-    ShardTiering { shard: GroupId, bucket: BucketId },
+    ShardTiering {
+        shard: GroupId,
+        bucket: BucketId,
+    },
     /// Transitions after a number, oldest first. 0 starts at the first.
-    Transitions { shard: GroupId, after: u64, limit: usize },
+    Transitions {
+        shard: GroupId,
+        after: u64,
+        limit: usize,
+    },
     /// The live blob that has this copy, with all its copies.
-    BlobOf { shard: GroupId, copy: Location },
+    BlobOf {
+        shard: GroupId,
+        copy: Location,
+    },
     /// The live blobs of which this garbage holds a source.
-    Successors { shard: GroupId, garbage: Vec<Location> },
+    Successors {
+        shard: GroupId,
+        garbage: Vec<Location>,
+    },
     /// The sources of the live blob that has this copy.
-    SourcesOf { shard: GroupId, copy: Location },
+    SourcesOf {
+        shard: GroupId,
+        copy: Location,
+    },
     /// Restores under way after a number, oldest first. 0 starts at the first.
-    Restores { shard: GroupId, after: u64, limit: usize },
+    Restores {
+        shard: GroupId,
+        after: u64,
+        limit: usize,
+    },
     /// Restored copies that have expired.
-    ExpiredRestores { shard: GroupId, now: TimeMs, limit: usize },
+    ExpiredRestores {
+        shard: GroupId,
+        now: TimeMs,
+        limit: usize,
+    },
     /// What the shard has to report, by webhook.
-    Outboxes { shard: GroupId },
+    Outboxes {
+        shard: GroupId,
+    },
     /// The oldest reports for a webhook.
-    PendingEvents { shard: GroupId, webhook: String, limit: usize },
+    PendingEvents {
+        shard: GroupId,
+        webhook: String,
+        limit: usize,
+    },
     /// The links of one bucket, or of all.
-    Links { shard: GroupId, bucket: Option<BucketId> },
+    Links {
+        shard: GroupId,
+        bucket: Option<BucketId>,
+    },
     /// What waits in a lane of a link, from a number on.
-    Unsent { shard: GroupId, bucket: BucketId, link: LinkId, lane: Lane, from: u64, limit: usize },
+    Unsent {
+        shard: GroupId,
+        bucket: BucketId,
+        link: LinkId,
+        lane: Lane,
+        from: u64,
+        limit: usize,
+    },
     /// Where a version waits for other regions.
-    PlacesOf { bucket: BucketId, key: ObjectKey, version: VersionId },
+    PlacesOf {
+        bucket: BucketId,
+        key: ObjectKey,
+        version: VersionId,
+    },
     /// The last row that was taken from each source in other regions.
-    Taken { shard: GroupId },
+    Taken {
+        shard: GroupId,
+    },
     /// The record of a replicated version that was removed.
-    TombstoneOf { shard: GroupId, bucket: BucketId, key: ObjectKey, version: VersionId },
+    TombstoneOf {
+        shard: GroupId,
+        bucket: BucketId,
+        key: ObjectKey,
+        version: VersionId,
+    },
     /// A shard's tombstones of a bucket, after a key and a version.
     Tombstones {
         shard: GroupId,
@@ -270,17 +417,42 @@ pub enum Query {
         limit: usize,
     },
     /// How many of its versions a client has deleted in another region.
-    ErasedElsewhere { shard: GroupId, bucket: BucketId },
+    ErasedElsewhere {
+        shard: GroupId,
+        bucket: BucketId,
+    },
     /// How much of an owned bucket is at its origin.
-    OriginTotals { shard: GroupId, bucket: BucketId },
+    OriginTotals {
+        shard: GroupId,
+        bucket: BucketId,
+    },
     /// Its deviations, from a key on.
-    Deviations { shard: GroupId, bucket: BucketId, from: String, limit: usize },
+    Deviations {
+        shard: GroupId,
+        bucket: BucketId,
+        from: String,
+        limit: usize,
+    },
     /// Those whose remains may be deleted at `until`.
-    Remnants { shard: GroupId, bucket: BucketId, until: TimeMs, limit: usize },
+    Remnants {
+        shard: GroupId,
+        bucket: BucketId,
+        until: TimeMs,
+        limit: usize,
+    },
     /// Its strays, from a key on.
-    Strays { shard: GroupId, bucket: BucketId, from: String, limit: usize },
+    Strays {
+        shard: GroupId,
+        bucket: BucketId,
+        from: String,
+        limit: usize,
+    },
     /// The oldest permits for writes to an adopted bucket's origin.
-    WritePermits { shard: GroupId, bucket: BucketId, limit: usize },
+    WritePermits {
+        shard: GroupId,
+        bucket: BucketId,
+        limit: usize,
+    },
 }
 
 /// Where a scan over all versions of a shard continues.
@@ -443,6 +615,7 @@ pub enum Answer {
     Remotes(Vec<Remote>),
     MarkNotes(Vec<MarkNote>),
     Switchovers(Vec<Switchover>),
+    StoredOperations(Vec<StoredOperation>),
     Links(Links),
     Unsent(Vec<Unsent>),
     Places(Vec<UnsentPlace>),
@@ -504,6 +677,7 @@ impl Query {
             | Self::Remotes
             | Self::MarkNotes
             | Self::Switchovers
+            | Self::StoredOperations
             | Self::DeletedBuckets
             | Self::Roles { .. }
             | Self::Inventories { .. }

@@ -47,6 +47,7 @@ use crate::row::replication::{MarkNote, Remote, ShardReplication};
 use crate::row::role::Role;
 use crate::row::rules::BucketRules;
 use crate::row::share::Share;
+use crate::row::stored_operation::StoredOperationChange;
 use crate::row::switchover::SwitchoverChange;
 use crate::row::watermark::Watermark;
 use crate::row::{
@@ -160,6 +161,10 @@ pub enum Operation {
     ChangeIdentity(ChangeIdentity),
     /// Joins and removes sites, and merges their entries.
     ChangeSites(SiteChange),
+    ChangeStoredOperation {
+        id: u32,
+        change: StoredOperationChange,
+    },
     ChangeSwitchover {
         /// None: all buckets that this site shares.
         bucket: Option<BucketId>,

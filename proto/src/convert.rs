@@ -20,6 +20,7 @@ mod regions;
 mod response;
 mod row;
 mod sites;
+mod stored_operation;
 mod switchover;
 
 use prost::Message;

@@ -27,6 +27,7 @@ pub mod replication;
 pub mod role;
 pub mod rules;
 pub mod share;
+pub mod stored_operation;
 pub mod switchover;
 pub mod time_gap;
 pub mod tombstone;

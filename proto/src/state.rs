@@ -70,6 +70,7 @@ pub mod site;
 pub mod skipped;
 pub mod snapshot;
 pub mod sso;
+pub mod stored_operation;
 pub mod switchover;
 pub mod tier;
 pub mod tiering;
@@ -242,6 +243,9 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::ChangeUserRules(change) => user_rules::change(context, change),
         Operation::ChangeIdentity(request) => identity::change(context, request),
         Operation::ChangeSites(change) => site::change(context, change),
+        Operation::ChangeStoredOperation { id, change } => {
+            stored_operation::change(context, *id, change)
+        }
         Operation::ChangeSwitchover { bucket, id, change } => {
             switchover::change(context, *bucket, *id, change)
         }

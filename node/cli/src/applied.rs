@@ -19,6 +19,11 @@ const UNCERTAIN_ADVICE: &str = "check the current state before you repeat the co
 /// Signals keep their default effect until there is something to report.
 static AWAITS_FIRST_CHANGE: AtomicBool = AtomicBool::new(false);
 
+/// Runs on the thread that receives a signal.
+type Cleanup = Box<dyn FnOnce() + Send>;
+
+static CLEANUP: Mutex<Option<Cleanup>> = Mutex::new(None);
+
 static RECORD: Mutex<Record> = Mutex::new(Record::new());
 
 /// Changes are imperative phrases, such as "import key 3".
@@ -67,10 +72,28 @@ pub fn report_on_interruption() {
     AWAITS_FIRST_CHANGE.store(true, Ordering::Relaxed);
 }
 
+/// For work in the cluster that a signal must stop too.
+pub fn on_interruption(cleanup: impl FnOnce() + Send + 'static) {
+    *CLEANUP.lock().unwrap_or_else(PoisonError::into_inner) = Some(Box::new(cleanup));
+    watch_signals();
+}
+
+fn clean_up_and_report() -> Option<String> {
+    let report = lock().report();
+
+    let mut guard = CLEANUP.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(cleanup) = guard.take() {
+        cleanup();
+        // The command may now fail. It waits in `report`, so that the signal is what ends it.
+        std::mem::forget(guard);
+    }
+    report
+}
+
 fn watch_signals() {
     if AWAITS_FIRST_CHANGE.swap(false, Ordering::Relaxed) {
         // Without the handlers, a signal still ends the command.
-        let _ = interruption::watch(report);
+        let _ = interruption::watch(clean_up_and_report);
     }
 }
 
@@ -90,6 +113,7 @@ pub fn clear() {
 
 /// The lines that follow an error. `None` if nothing was changed.
 pub fn report() -> Option<String> {
+    drop(CLEANUP.lock());
     lock().report()
 }
 

@@ -8,11 +8,11 @@ use vaultaire_runtime::grpc::names::OPERATIONS;
 
 use crate::applied;
 use crate::client::{Client, Target, refused};
-use crate::output::{Output, bare, table};
+use crate::output::{Output, bare, print_note, table};
 
 const BAR: &str = "{msg} {wide_bar} {pos}/{len} {prefix}, {per_sec}, {eta} left";
 
-/// List or wait for membership and backend changes in progress.
+/// List or wait for membership changes, backend changes and verifications in progress.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -30,6 +30,11 @@ enum Command {
         /// The operation, as shown by `list`, such as nodes/4.
         name: String,
     },
+    /// Stop a verification.
+    Cancel {
+        /// The operation, as shown by `list`, such as verifications/81.
+        name: String,
+    },
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
@@ -38,7 +43,16 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         None | Some(Command::List) => list(client, output).await,
         Some(Command::Wait { name }) => {
             let operation = wait(client, output, &format!("{OPERATIONS}{name}")).await?;
+            if name.starts_with("verifications/") {
+                print_note("`vaultaire verify --attach` shows the result of the last verification");
+            }
             output.print(&to_json(&operation), || format!("{name}: done"))
+        }
+        Some(Command::Cancel { name }) => {
+            client
+                .call(admin::CancelOperationRequest { name: format!("{OPERATIONS}{name}") })
+                .await?;
+            output.print(&json!({ "operation": name }), || format!("{name}: cancelled"))
         }
     }
 }
@@ -104,6 +118,7 @@ fn kind(operation: &admin::Operation) -> &'static str {
         admin::OperationKind::Remove => "removal",
         admin::OperationKind::Drain => "drain",
         admin::OperationKind::CopyAgain => "rebuild",
+        admin::OperationKind::Verify => "verification",
         admin::OperationKind::Unspecified => "-",
     }
 }

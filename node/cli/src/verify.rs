@@ -1,6 +1,7 @@
 //! `vaultaire verify`: whether the catalog agrees with the bytes. It shows progress,
 //! then the findings and a summary, and ends with exit code 1 if anything is wrong.
 
+mod answers;
 mod price;
 
 use std::time::{Duration, Instant};
@@ -9,14 +10,11 @@ use indicatif::ProgressBar;
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
-use vaultaire_runtime::admin::verify_response::Event;
 use vaultaire_runtime::grpc::names::BACKENDS;
 
-use crate::client::{Target, refused};
+use self::answers::CheckResult;
+use crate::client::Target;
 use crate::output::{Output, bare, bytes, line, print_note};
-
-/// How many findings are listed; all are counted.
-const FINDINGS_MAX: usize = 1000;
 
 const LINE_EVERY: Duration = Duration::from_secs(10);
 
@@ -36,6 +34,9 @@ pub struct Args {
     /// Read the blobs that lack block checksums and add them, so that ranged reads are verified.
     #[arg(long, conflicts_with = "dry_run")]
     add_block_checksums: bool,
+    /// Start no verification, and show the progress and result of the last long one.
+    #[arg(long, conflicts_with_all = ["no_checksums", "backend", "dry_run", "add_block_checksums"])]
+    attach: bool,
     #[command(flatten)]
     target: Target,
 }
@@ -48,42 +49,37 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             false => reads.iter().map(price::StoreRead::text).collect::<Vec<_>>().join("\n"),
         });
     }
-    if output == Output::People && !args.no_checksums {
+    if output == Output::People && !args.no_checksums && !args.attach {
         for read in price::reads(&args.target, args.backend.as_deref()).await? {
             print_note(&format!("note: {}. With --no-checksums, no data is read", read.text()));
         }
     }
-    let client = args.target.connect().await?;
+
     let request = admin::VerifyRequest {
-        checksums: !args.no_checksums,
+        checksums: !args.no_checksums && !args.attach,
         add_block_checksums: args.add_block_checksums,
         backend: args.backend.map(|name| format!("{BACKENDS}{name}")).unwrap_or_default(),
+        outlasts_call: true,
+        attach: args.attach,
         ..admin::VerifyRequest::default()
     };
-    let mut stream = client.call(request).await?;
     let mut shown = Progress::new(output);
-    let mut findings = Vec::new();
-    let mut summary = None;
-    while let Some(response) = stream.message().await.map_err(refused)? {
-        match response.event {
-            Some(Event::Progress(progress)) => shown.show(&progress),
-            Some(Event::Finding(finding)) if findings.len() < FINDINGS_MAX => {
-                findings.push(finding)
-            }
-            Some(Event::Finding(_)) | None => {}
-            Some(Event::Summary(last)) => summary = Some(last),
-        }
-    }
+    let result = answers::read(&args.target, request, |progress| shown.show(progress)).await;
     shown.finish();
-    let Some(summary) = summary else {
-        return Err(Error::Admin("the check ended before its summary; run it again".to_owned()));
-    };
+
+    let CheckResult { summary, findings, began_ms } = result?;
     if output == Output::People {
         for finding in &findings {
             line(&finding_text(finding))?;
         }
     }
-    output.print(&to_json(&summary, &findings), || text(&summary))?;
+
+    let mut value = to_json(&summary, &findings);
+    if let Some(began_ms) = began_ms {
+        value["began_ms"] = json!(began_ms);
+    }
+    output.print(&value, || text(&summary))?;
+
     let left = summary.blobs_without_block_checksums;
     match problems(&summary) {
         0 if args.add_block_checksums && !summary.counts_block_checksums => {

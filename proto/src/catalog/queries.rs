@@ -30,6 +30,7 @@ use crate::row::replication::{MarkNote, Remote};
 use crate::row::role::Role;
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::share::Share;
+use crate::row::stored_operation::StoredOperation;
 use crate::row::switchover::Switchover;
 use crate::row::tombstone::Tombstone;
 use crate::row::{
@@ -179,6 +180,7 @@ typed_queries! {
     deleted_buckets() -> Buckets(Vec<Bucket>) = Query::DeletedBuckets;
     erased_elsewhere(shard: GroupId, bucket: BucketId) -> Count(u64) = Query::ErasedElsewhere { shard, bucket };
     switchovers() -> Switchovers(Vec<Switchover>) = Query::Switchovers;
+    stored_operations() -> StoredOperations(Vec<StoredOperation>) = Query::StoredOperations;
     /// All roles, or the one of a name.
     roles(name: Option<String>) -> Roles(Vec<Role>) = Query::Roles { name };
     /// The inventories of one bucket, or all.

@@ -90,6 +90,9 @@ pub const EVALUATOR_LEVEL: u32 = 23;
 /// From this level on, switchovers are stored, and can cover a whole site.
 pub const SWITCHOVER_LEVEL: u32 = 23;
 
+/// From this level on, a long verification outlasts its call.
+pub const STORED_OPERATION_LEVEL: u32 = 23;
+
 /// From this level on, sites mirror their buckets, and no quota refuses their replicas.
 pub const MIRROR_LEVEL: u32 = 23;
 

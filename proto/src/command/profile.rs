@@ -133,6 +133,8 @@ impl Operation {
             Self::ChangeIdentity(request)  => profile_of_identity(&request.change),
             Self::ChangeSites(change)      => row(level_of_sites(change), Control, repeat_of_sites(change))
                 .with_bytes(change.variable_bytes()),
+            Self::ChangeStoredOperation { change, .. } => row(23, Control, Remembered)
+                .with_bytes(change.variable_bytes()),
             Self::ChangeSwitchover { change, .. } => row(23, Control, Remembered)
                 .with_bytes(change.variable_bytes()),
             Self::NoteKeyUses { uses }     => row(22, Control, Harmless)

@@ -63,8 +63,9 @@ pub enum MirrorChange {
     /// Queues the version or its deletion for a site whose copy differs.
     Offer { version: VersionId, null: bool, link: LinkId },
     /// Returns a version from the recovery area to the bucket, at all sites. A delete marker returns only
-    /// if it would hide a version that is still in the area.
-    Recover { version: VersionId, null: bool },
+    /// if it would hide a version that is still in the area. `is_forced`: also if it would become current
+    /// in place of an entry that never arrived here.
+    Recover { version: VersionId, null: bool, is_forced: bool },
     /// Destroys a version in a recovery area once its time has passed. `is_forced`: at once, and also one
     /// that a deleted bucket still has.
     Destroy { version: VersionId, null: bool, is_forced: bool },

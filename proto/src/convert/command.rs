@@ -47,6 +47,7 @@ choice!(
     ],
     records {
         ChangeBucket { bucket, change },
+        ChangeStoredOperation { id, change },
         ChangeSwitchover { bucket, id, change },
         AdoptBucket { name, owner, origin, mode },
         ForgetOrigin { bucket },

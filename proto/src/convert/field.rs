@@ -28,6 +28,7 @@ use crate::row::link::Lane;
 use crate::row::origin::AdoptionMode;
 use crate::row::rules::ObjectOwnership;
 use crate::row::share::ShareStanding;
+use crate::row::stored_operation::{StoredOperationKind, StoredOperationPhase};
 use crate::row::switchover::SwitchoverPhase;
 use crate::row::tombstone::{Removal, Revival};
 use crate::row::{BackendState, BucketPhase, NodePhase, NodeRole, Settings, Spread, Versioning};
@@ -316,6 +317,8 @@ plain_enum! {
     RestoreSpeed { Bulk, Standard, Expedited } or Unspecified;
     SubjectKind { Member, Group, User, Key, Role, Bucket, BlockedAccount } or Unspecified;
     JoinPhase { Receiving, Publishing, Joined } or Unspecified;
+    StoredOperationKind { Verification } or Unspecified;
+    StoredOperationPhase { Running, Completed, Failed, Cancelled } or Unspecified;
     SwitchoverPhase { CatchingUp, Confirming, Succeeded, Failed, Cancelled } or Unspecified;
     NodeRole { Voter, Learner, Gateway };
     NodePhase { Member, Joining, Changing, Leaving, Removed };

@@ -28,7 +28,7 @@ choice!(
     Query => QueryOneof in query, "query",
     units [
         Cluster, Backends, Nodes, ClusterStatus, Tiers, Tierings, KeyRing, UserGroups, Webhooks,
-        Remotes, MarkNotes, Switchovers, DeletedBuckets,
+        Remotes, MarkNotes, StoredOperations, Switchovers, DeletedBuckets,
     ],
     messages [List, ListVersions, ListUploads, Revision, Sites],
     values {
@@ -134,6 +134,7 @@ choice!(
         PendingEvents in OfPendingEvents { rows },
         Remotes in OfRemotes { rows },
         MarkNotes in OfMarkNotes { rows },
+        StoredOperations in OfStoredOperations { rows },
         Switchovers in OfSwitchovers { rows },
         Unsent in OfUnsent { rows },
         Places in OfPlaces { rows },

@@ -110,7 +110,7 @@ record!(
     absent Some(Self::default())
 );
 record!(
-    Tombstone, "tombstone", { key, version, null, removal, mirrored },
+    Tombstone, "tombstone", { key, version, null, removal, mirrored, is_missed },
     renamed { expires_at: expires_at_ms, purge_until: purge_until_ms }
 );
 record!(RemovedElsewhere, "removals in other regions", { buckets, erased_in });
@@ -134,7 +134,7 @@ choice!(
     MirrorChange => MirrorOneof in change_mirror, "change of a mirrored version",
     records {
         Offer { version, null, link },
-        Recover { version, null },
+        Recover { version, null, is_forced },
         Destroy { version, null, is_forced },
         DiscardUpload { upload },
     },

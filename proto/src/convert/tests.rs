@@ -21,6 +21,7 @@ mod retries;
 mod roles;
 mod samples;
 mod sites;
+mod stored_operation;
 mod switchover;
 
 use std::fmt::Debug;

@@ -60,6 +60,8 @@ pub struct Tombstone {
     pub purge_until: TimeMs,
     /// Set in a mirrored bucket. Sites then go by this, and only other regions by `removal`.
     pub mirrored: Option<MirroredRemoval>,
+    /// Whether another site has deleted the version before it arrived here, so that this site cannot recover it.
+    pub is_missed: bool,
 }
 
 impl Tombstone {

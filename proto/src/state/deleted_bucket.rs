@@ -83,7 +83,7 @@ pub(crate) fn restore(
     let row: Option<Bucket> = rows::get(context.tables, &key::bucket(id));
     let (kept, row) = kept.zip(row).ok_or(Rejection::NoSuchBucket)?;
 
-    user::get(context.tables, owner)?;
+    let owner_name = user::get(context.tables, owner)?.name;
     site::rules::check_room(context.tables, name.as_str())?;
     if bucket::by_name(context.tables, name).is_some() {
         return Err(Rejection::BucketAlreadyExists);
@@ -108,7 +108,7 @@ pub(crate) fn restore(
         has_site_replicas: true,
         ..BucketRules::default()
     };
-    let denials = renaming::denials(&kept.policy, name.as_str());
+    let policy = renaming::of_recovered_bucket(&kept.policy, name.as_str(), &owner_name);
 
     let mut former_owners = kept.former_owners;
     former_owners.push(row.owner);
@@ -118,7 +118,7 @@ pub(crate) fn restore(
         name: name.clone(),
         owner,
         phase: BucketPhase::Open,
-        has_policy: !denials.is_empty(),
+        has_policy: true,
         rules,
         ..row
     };
@@ -128,7 +128,7 @@ pub(crate) fn restore(
     bucket::add_to_indexes(context, &row);
     let response = bucket::put_changed(context, row);
     bucket::change_extras(context, id, |extras| {
-        *extras = BucketExtras { policy: denials, public_access, former_owners, ..kept };
+        *extras = BucketExtras { policy, public_access, former_owners, ..kept };
     });
     Ok(response)
 }

@@ -79,6 +79,8 @@ pub enum Prefix {
     SiteAttention = 0x63,
     /// Bucket, or nothing for the whole site -> its last switchover.
     Switchover = 0x64,
+    /// ID -> a stored operation.
+    StoredOperation = 0x65,
 
     // Index shards.
     /// (bucket, key) -> current object. A key whose newest version is a delete marker has no row,
@@ -310,6 +312,10 @@ pub fn remote(name: &str) -> Vec<u8> {
 /// Names have no zero byte.
 pub fn mark_note(sender: &str, shard: GroupId) -> Vec<u8> {
     joined(Prefix::MarkNote, &[sender.as_bytes(), &[0], &shard.0.to_be_bytes()])
+}
+
+pub fn stored_operation(id: u32) -> Vec<u8> {
+    [all(Prefix::StoredOperation), id.to_be_bytes().to_vec()].concat()
 }
 
 pub fn switchover(bucket: Option<BucketId>) -> Vec<u8> {

@@ -35,8 +35,8 @@ pub(crate) fn change(context: &mut Context<'_>, command: &ChangeMirror) -> Outco
         MirrorChange::Offer { version, null, link } => {
             offer(context, target, (version, null), link)?;
         }
-        MirrorChange::Recover { version, null } => {
-            recovery::recover(context, target, (version, null))?;
+        MirrorChange::Recover { version, null, is_forced } => {
+            recovery::recover(context, target, (version, null), is_forced)?;
         }
         MirrorChange::Destroy { version, null, is_forced } => {
             recovery::destroy(context, target, (version, null), is_forced)?;

@@ -19,8 +19,8 @@ use crate::state::query::merge::{ListMerge, Listing};
 use crate::state::{
     audit, backend, bucket, cluster_status, copy, damage, deleted_bucket, deviation, events,
     inventory, key, key_ring, link, member, move_source, named_key, remote, restore, revision,
-    role, rows, share, sso, switchover, tier, tiering, tombstone, underway, unsent, user,
-    user_rules, version,
+    role, rows, share, sso, stored_operation, switchover, tier, tiering, tombstone, underway,
+    unsent, user, user_rules, version,
 };
 use crate::tables::{Reader, scan};
 
@@ -136,6 +136,7 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         }
         Query::Remotes => Answer::Remotes(remote::all(reader)),
         Query::MarkNotes => Answer::MarkNotes(remote::notes(reader)),
+        Query::StoredOperations => Answer::StoredOperations(stored_operation::all(reader)),
         Query::Switchovers => Answer::Switchovers(switchover::all(reader)),
         Query::Links { bucket, .. } => Answer::Links(link::progress(reader, *bucket)),
         Query::Unsent { bucket, link, lane, from, limit, .. } => {

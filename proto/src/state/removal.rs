@@ -39,7 +39,7 @@ const PURGE_MS: u64 = 60 * 60 * 1000;
 /// has erased that version: none expires so soon.
 const LONE_MARKER_MS: u64 = 24 * 60 * 60 * 1000;
 /// The most versions or tombstones of one key that a removal reads.
-const SEARCH_MAX: usize = 100;
+pub(super) const SEARCH_MAX: usize = 100;
 
 /// Removes an entry for a client or a lifecycle rule, and queues the removal for other regions.
 pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
@@ -60,12 +60,7 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
         .filter_map(|place| Some((place, rows::get(context.tables, &key::unsent(*bucket, place))?)))
         .collect();
 
-    // Every site keeps the entry, so that any of them can recover all that was deleted.
-    if mirror::is_on(context.tables, *bucket) {
-        mirror::recovery::set_aside(context, target, entry);
-    } else {
-        object::remove(context, target, entry);
-    }
+    remove_or_keep(context, target, entry);
 
     let removal = classify(context, target, entry);
     let row = new_tombstone(context, key, (entry.id(), entry.null()), removal);
@@ -89,6 +84,15 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
             });
         }
         complete_purge(context, target);
+    }
+}
+
+/// In a mirrored bucket, every site keeps the entries that it has, whether or not others have received them.
+fn remove_or_keep(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
+    if mirror::is_on(context.tables, target.bucket) {
+        mirror::recovery::set_aside(context, target, entry);
+    } else {
+        object::remove(context, target, entry);
     }
 }
 
@@ -130,13 +134,7 @@ fn keep_deletions(
 
 /// No other region has the entry, but they may have other versions of its key.
 fn remove_unreplicated(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
-    if matches!(entry, VersionEntry::DeleteMarker(_))
-        && mirror::is_on(context.tables, target.bucket)
-    {
-        mirror::recovery::set_aside(context, target, entry);
-    } else {
-        object::remove(context, target, entry);
-    }
+    remove_or_keep(context, target, entry);
 
     match classify(context, target, entry) {
         Removal::Erased => complete_purge(context, target),
@@ -284,6 +282,7 @@ pub(super) fn new_tombstone(
         expires_at: context.now.plus_ms(RETENTION_MS),
         purge_until: TimeMs(0),
         mirrored: None,
+        is_missed: false,
     }
 }
 

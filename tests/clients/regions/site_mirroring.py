@@ -9,7 +9,7 @@ from case import each, equal, eventually, keys, put, refused, versions
 from cluster import BUCKET
 from harness import check
 from site_safety import reports
-from sites import READ, back_up, buckets, joined, notes, outcome, policy, settled
+from sites import READ, back_up, buckets, joined, notes, outcome, policy, settled, signed
 
 OPERATIONS = 1_500
 OPERATIONS_FULL = 100_000
@@ -116,6 +116,9 @@ def recovered_permissions(case):
 
     eu.cli("user", "create", "ann")
     restrict("files")
+    everything = eu.file("all.json", policy(READ | {"Resource": "*"}))
+    eu.cli("user", "create", "bob", "--policy", everything)
+    bob = eu.cli("access-key", "create", "--name", "bob")
     empty()
     eu.s3.delete_bucket(Bucket="files")
     settled(*sites)
@@ -131,6 +134,14 @@ def recovered_permissions(case):
         equal(keys(site, "saved"), ["shared"], "the visible objects of the recovered bucket")
         rules = site.s3.get_bucket_ownership_controls(Bucket="saved")["OwnershipControls"]["Rules"]
         equal(rules, [{"ObjectOwnership": "BucketOwnerEnforced"}], "its object ownership")
+        equal(
+            outcome(signed(site, bob).get_object, Bucket="saved", Key="shared"), "AccessDenied", "another user's read"
+        )
+
+    us.s3.delete_bucket_policy(Bucket="saved")
+    eventually(
+        lambda: outcome(signed(eu, bob).get_object, Bucket="saved", Key="shared") == "ok", "the end of the review"
+    )
 
 
 def lock_wins(case):
@@ -189,7 +200,7 @@ def mirrored_bucket_deletion(case):
     us.cli("site", "recover", deleted, "--as", "rescued")
     eventually(lambda: "rescued" in buckets(eu) and keys(eu, "rescued") == ["old", "unsent"], "the recovered bucket")
     equal(read(eu, "unsent", "rescued"), b"unsent", "the version that us has kept")
-    equal(outcome(us.s3.get_bucket_policy, Bucket="rescued"), "NoSuchBucketPolicy", "the recovered policy")
+    check("Allow" not in us.s3.get_bucket_policy(Bucket="rescued")["Policy"], "the recovered bucket is public")
     eventually(lambda: not reports(us, "deleted_bucket_kept"), "the end of the problem")
 
     # An ordinary deletion leaves nothing that needs an operator.

@@ -5,6 +5,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::method::Method;
 
+use crate::applied;
 use crate::audit::since_ms;
 use crate::client::Client;
 use crate::output::{Output, bytes, print_note, table, time};
@@ -170,11 +171,14 @@ pub async fn recover(client: &Client, args: RecoverArgs, output: Output) -> Resu
         bucket = restored.name;
 
         print_note(&format!(
-            "bucket {bucket} exists again with the versions that it still had, as a private bucket without share links, lifecycle rules, notifications or a quota"
+            "bucket {bucket} exists again with the versions that it still had, without ACLs, share links, CORS, website and lifecycle rules, notifications or a quota"
         ));
+        print_note(
+            "its policy denies everyone but its owner. Review who may read it, and then replace that policy",
+        );
         if !restored.former_policy.is_empty() {
             print_note(&format!(
-                "only the Deny statements of its policy apply: {}",
+                "of its former policy, only the Deny statements apply: {}",
                 restored.former_policy
             ));
         }
@@ -185,6 +189,7 @@ pub async fn recover(client: &Client, args: RecoverArgs, output: Output) -> Resu
         change_all(client, args.filter.of_bucket(bucket.clone()), request).await?;
 
     if recovered + refused == 0 && !restores_bucket {
+        applied::clear();
         return Err(Error::Unmet(format!(
             "{}. To undo a deletion without a version ID, remove its delete marker",
             no_match(&bucket)
@@ -194,6 +199,9 @@ pub async fn recover(client: &Client, args: RecoverArgs, output: Output) -> Resu
         print_note(
             "lifecycle rules apply to recovered versions at once, and delete markers may hide them",
         );
+        print_note(
+            "versions that never arrived here are not included: check `vaultaire site deleted` at the other sites",
+        );
     }
 
     let value = json!({ "bucket": bucket, "recovered": recovered, "refused": refused });
@@ -201,7 +209,7 @@ pub async fn recover(client: &Client, args: RecoverArgs, output: Output) -> Resu
         .print(&value, || format!("recovered {recovered} deleted version(s) of bucket {bucket}"))?;
     fail_if_refused(
         refused,
-        "this site has lost their data, or their keys have another null version. Try another site",
+        "this site has lost their data or never received their successors, or their keys have another null version. Recover them at another site, or one by one with --version-id",
     )
 }
 
@@ -226,6 +234,15 @@ pub async fn purge(client: &Client, args: PurgeArgs, output: Output) -> Result<(
 
     if purged + refused == 0 {
         return Err(Error::Unmet(no_match(&args.bucket)));
+    }
+
+    // A bucket that was deleted and recovered has left a copy of its versions at the other sites.
+    let kept = client.call(admin::ListRecoverableBucketsRequest {}).await?.buckets;
+    for one in kept.iter().filter(|one| one.bucket.contains('@') && one.bucket != args.bucket) {
+        print_note(&format!(
+            "this site also keeps the deleted bucket {}, which was not purged",
+            one.bucket
+        ));
     }
 
     let value = json!({ "bucket": args.bucket, "purged": purged, "refused": refused });

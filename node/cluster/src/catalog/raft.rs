@@ -246,6 +246,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::PendingEvents { .. }
         | Query::MarkNotes
         | Query::Switchovers
+        | Query::StoredOperations
         | Query::DeletedBuckets
         | Query::ErasedElsewhere { .. }
         | Query::Links { .. }

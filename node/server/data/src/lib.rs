@@ -21,6 +21,7 @@ pub mod pricing;
 pub mod recovery;
 pub mod region_clients;
 pub mod repair;
+mod stored_operations;
 pub mod tiers;
 pub mod verify;
 

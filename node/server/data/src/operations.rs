@@ -1,5 +1,5 @@
-//! Long-running operations, derived from the rows: changes of members, and backends that are being
-//! emptied.
+//! Long-running operations, derived from the rows: changes of members, backends that are being
+//! emptied, and stored verifications.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,9 +9,10 @@ use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::rejected;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::stored_operation::{StoredOperation, StoredOperationChange};
 use vaultaire_proto::row::{BackendRow, BackendState, NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::{BackendId, Consistency, NodeId, Rejection};
-use vaultaire_runtime::grpc::handler::reads;
+use vaultaire_runtime::grpc::handler::{Effect, reads};
 use vaultaire_runtime::grpc::labels::short_backend;
 use vaultaire_runtime::grpc::method::Answers;
 use vaultaire_runtime::grpc::{names, streams};
@@ -19,6 +20,8 @@ use vaultaire_runtime::{admin, handlers};
 
 use crate::members::MembersContext;
 use crate::members::node_reports::behind;
+use crate::stored_operations;
+use crate::verify::checkpoint;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -36,6 +39,7 @@ handlers! {
     ListOperationsRequest => list, reads;
     GetOperationRequest => get_named, reads;
     WatchOperationRequest => watch, reads;
+    CancelOperationRequest => cancel, |request| Effect::on(&request.name);
 }
 
 /// What an operation changes. Its name is made from it.
@@ -43,6 +47,7 @@ handlers! {
 enum Subject {
     Node(NodeId),
     Backend(BackendId),
+    Verification(u32),
 }
 
 impl Subject {
@@ -52,6 +57,7 @@ impl Subject {
         let subject = match of {
             "nodes" => id.parse().ok().map(NodeId).map(Self::Node),
             "backends" => id.parse().ok().map(BackendId).map(Self::Backend),
+            "verifications" => id.parse().ok().map(Self::Verification),
             _ => None,
         };
         subject.ok_or_else(|| {
@@ -76,6 +82,9 @@ async fn list(
     for row in backends.iter().filter(|row| backend_kind(row).is_some()) {
         operations.push(backend_operation(ctx, row, &backends).await?);
     }
+    for row in stored_operations::all(&ctx.proposer, FRESH).await? {
+        operations.push(verification(&row));
+    }
     operations.retain(|operation| !operation.done);
     Ok(admin::ListOperationsResponse { operations })
 }
@@ -96,7 +105,40 @@ async fn get(ctx: &MembersContext, subject: Subject) -> Result<admin::Operation,
                 None => Err(rejected(&format!("backend {backend}"), Rejection::NoSuchBackend)),
             }
         }
+        Subject::Verification(id) => {
+            Ok(verification(&stored_operations::get(&ctx.proposer, id).await?))
+        }
     }
+}
+
+fn verification(row: &StoredOperation) -> admin::Operation {
+    let kind = row.is_running().then_some(admin::OperationKind::Verify);
+
+    admin::Operation {
+        name: names::operation_of_verification(row.id),
+        kind: kind.unwrap_or_default().into(),
+        subject: format!("{}{}", names::NODES, row.node),
+        done: !row.is_running(),
+        left: checkpoint::decode(row).ok().map(|saved| checkpoint::remaining_blobs(&saved)),
+        unit: admin::OperationUnit::Blobs.into(),
+    }
+}
+
+async fn cancel(
+    ctx: &MembersContext,
+    request: admin::CancelOperationRequest,
+) -> Result<admin::CancelOperationResponse, Error> {
+    let Subject::Verification(id) = Subject::parse(&request.name)? else {
+        let rule =
+            "only a verification can be cancelled; `vaultaire backend activate` ends a drain";
+        return Err(Error::Usage(rule.to_owned()));
+    };
+    stored_operations::get(&ctx.proposer, id).await?;
+
+    if !stored_operations::change(&ctx.proposer, id, StoredOperationChange::Cancel).await? {
+        return Err(Error::Unmet(format!("verification {id} has ended already")));
+    }
+    Ok(admin::CancelOperationResponse {})
 }
 
 fn node_kind(row: &NodeRow) -> Option<admin::OperationKind> {
@@ -217,10 +259,13 @@ mod tests {
 
     #[test]
     fn operations_are_named_after_what_they_change() {
-        for subject in [Subject::Node(NodeId(4)), Subject::Backend(BackendId(7))] {
+        for subject in
+            [Subject::Node(NodeId(4)), Subject::Backend(BackendId(7)), Subject::Verification(8)]
+        {
             let name = match subject {
                 Subject::Node(node) => names::operation_of_node(node),
                 Subject::Backend(backend) => names::operation_of_backend(backend),
+                Subject::Verification(id) => names::operation_of_verification(id),
             };
             assert_eq!(Subject::parse(&name).unwrap(), subject);
         }

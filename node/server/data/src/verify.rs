@@ -17,6 +17,11 @@ mod reunion;
 pub mod tally;
 pub mod rows;
 pub mod calls;
+pub(crate) mod checkpoint;
+mod messages;
+mod run;
+pub mod running;
+pub mod stored;
 pub mod relink;
 
 #[cfg(test)]
@@ -37,7 +42,9 @@ use vaultaire_proto::row::{BackendRow, BlobOwner};
 use vaultaire_proto::{BackendId, BucketId, Consistency, GroupId, NodeId, Operation, Response};
 use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_router::targets::BackendSelector;
-use vaultaire_runtime::admin::{FindingKind, VerifyPhase, VerifyProgress, VerifySummary};
+use vaultaire_runtime::admin::{
+    FindingKind, VerifyCheckpoint, VerifyPhase, VerifyProgress, VerifySummary,
+};
 use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_runtime::grpc::labels::short_backend;
 use vaultaire_storage::envelope::Envelope;
@@ -47,10 +54,12 @@ use crate::accesses::objects::InternalBucket;
 use crate::backends::BackendsContext;
 use crate::backends::blob_check::UnresponsiveBackends;
 use crate::backends::sync::BackendSync;
+use crate::verify::checkpoint::Start;
 use crate::verify::compare::Comparer;
 use crate::verify::missing_copies::MissingCopies;
 use crate::verify::reunion::Reunion;
 use crate::verify::rows::Unchecked;
+use crate::verify::running::RunningChecks;
 
 /// Copies between two progress reports.
 const PROGRESS_EVERY: u64 = 200;
@@ -86,6 +95,7 @@ pub struct Options {
 pub enum Event {
     Progress(VerifyProgress),
     Finding(Finding),
+    Checkpoint(Box<VerifyCheckpoint>),
     Summary(VerifySummary),
 }
 
@@ -128,6 +138,8 @@ pub struct Verifier {
     targets: Arc<BackendSelector>,
     options: Options,
     events: Events,
+    start: Start,
+    sends_checkpoints: bool,
     unresponsive: Arc<UnresponsiveBackends>,
     unchecked: BTreeMap<BackendId, Unchecked>,
     summary: VerifySummary,
@@ -166,6 +178,8 @@ impl Verifier {
             targets,
             options,
             events,
+            start: Start::default(),
+            sends_checkpoints: false,
             unresponsive: Arc::default(),
             unchecked: BTreeMap::new(),
             summary: VerifySummary::default(),
@@ -214,10 +228,15 @@ impl Verifier {
         }
         let shards: Vec<GroupId> = self.proposer.shards().collect();
         for shard in &shards {
-            self.check_blobs(*shard).await?;
+            if !self.start.skips(VerifyPhase::Catalog, shard.0.into()) {
+                self.check_blobs(*shard).await?;
+            }
         }
         for shard in &shards {
-            self.check_versions(*shard).await?;
+            if !self.start.skips(VerifyPhase::Versions, shard.0.into()) {
+                self.checkpoint(VerifyPhase::Versions, shard.0.into(), None).await?;
+                self.check_versions(*shard).await?;
+            }
         }
         let rows = queries::backends(self.proposer.catalog(), Consistency::Linearizable).await?;
         self.report_unchecked(&rows).await?;
@@ -237,7 +256,9 @@ impl Verifier {
     /// A failure does not end the check, whose findings matter more than the savings.
     async fn store_missing(&mut self) {
         let Some(objects) = &self.objects else { return };
-        let is_complete = self.options.backend.is_none() && self.summary.unreadable == 0;
+        let is_complete = self.options.backend.is_none()
+            && self.summary.unreadable == 0
+            && !self.start.is_resumed();
 
         let store = Box::pin(std::mem::take(&mut self.missing).store(objects, is_complete));
         let error = match tokio::time::timeout(STORE_MISSING_MAX, store).await {
@@ -278,8 +299,13 @@ impl Verifier {
     async fn check_backends(&mut self, rows: &[BackendRow]) -> Result<(), Error> {
         // A backend that has just become lost or removed is still registered, but cannot be read.
         let is_gone = |id| rows.iter().any(|row| row.id == id && row.state.is_gone());
-        for backend in self.registry.all() {
-            if self.covers(backend.id()) && !is_gone(backend.id()) {
+        let mut backends = self.registry.all();
+        backends.sort_by_key(|backend| backend.id());
+
+        for backend in backends {
+            let id = backend.id();
+            if self.covers(id) && !is_gone(id) && !self.start.skips(VerifyPhase::Backends, id.0) {
+                self.checkpoint(VerifyPhase::Backends, id.0, None).await?;
                 self.check_keys(&backend).await?;
             }
         }
@@ -348,14 +374,17 @@ impl Verifier {
     }
 
     async fn progress(&self, phase: VerifyPhase) -> Result<(), Error> {
-        let progress = VerifyProgress {
+        self.send(Event::Progress(self.progress_in(phase))).await
+    }
+
+    fn progress_in(&self, phase: VerifyPhase) -> VerifyProgress {
+        VerifyProgress {
             phase: phase.into(),
             objects: self.summary.objects,
             blobs: self.summary.blobs,
             checked_bytes: self.summary.checked_bytes,
             ..self.progress
-        };
-        self.send(Event::Progress(progress)).await
+        }
     }
 
     /// Counts a checked copy, and reports progress now and then.
@@ -436,4 +465,5 @@ pub struct VerifyContext {
     /// Ends long streams when the node stops.
     pub stop: CancellationToken,
     pub backends: Arc<BackendsContext>,
+    pub running: RunningChecks,
 }

@@ -33,6 +33,7 @@ use vaultaire_data::region_clients::RegionClients;
 use vaultaire_data::tiers::TiersContext;
 use vaultaire_data::verify::VerifyContext;
 use vaultaire_data::verify::compare::Comparer;
+use vaultaire_data::verify::running::RunningChecks;
 use vaultaire_data::{
     archives, backends, backup, buckets, decommission, evacuation, functions, garbage, lifecycle,
     members, operations, packs, recovery, tiers, verify,
@@ -313,6 +314,7 @@ impl NodeParts<'_> {
             node: self.engine.node,
             stop: self.stop.clone(),
             backends: Arc::clone(backends),
+            running: RunningChecks::default(),
         })
     }
 

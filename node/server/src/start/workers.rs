@@ -36,6 +36,7 @@ use vaultaire_data::recovery::relink::{self, Relinker};
 use vaultaire_data::recovery::{RecoveryContext, generations};
 use vaultaire_data::region_clients::RegionClients;
 use vaultaire_data::repair::Repairer;
+use vaultaire_data::verify;
 use vaultaire_data::verify::compare::{self, Comparer};
 use vaultaire_identity::quotas::warnings::{self, QuotaWatch};
 use vaultaire_identity::sign_in::token_sessions::{self, TokenWatch};
@@ -153,6 +154,8 @@ pub fn spawn_all(
 
         "relink", relink::PAUSE, Relinker::default()
             => |relinker, node| relinker.step(&node.recovery, &node.context);
+
+        "verifications", verify::stored::PAUSE, () => |(), node| verify::stored::step(&node.recovery.verify);
 
         "metering", metering::PAUSE, Arc::clone(&planner.meter) => |meter, _| meter.step();
         "stored-bytes", metering::PAUSE, Scanner::new(Arc::clone(&planner.meter))

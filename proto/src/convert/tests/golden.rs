@@ -95,6 +95,7 @@ fn stored_bytes_never_change() {
     upload_rows(&mut golden);
     super::regions::check(&mut golden);
     super::sites::check(&mut golden);
+    super::stored_operation::check(&mut golden);
     super::switchover::check(&mut golden);
     super::imports::check(&mut golden);
     super::roles::check(&mut golden);

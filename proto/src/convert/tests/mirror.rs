@@ -76,7 +76,10 @@ fn operations() -> Vec<(&'static str, Operation)> {
             "change_mirror.offer",
             change(MirrorChange::Offer { version, null: true, link: LinkId(7) }),
         ),
-        ("change_mirror.recover", change(MirrorChange::Recover { version, null: true })),
+        (
+            "change_mirror.recover",
+            change(MirrorChange::Recover { version, null: true, is_forced: false }),
+        ),
         (
             "change_mirror.destroy",
             change(MirrorChange::Destroy { version, null: true, is_forced: true }),

@@ -281,6 +281,7 @@ fn rows(golden: &mut Golden) {
     };
     golden.check("unsent", &unsent);
     let tombstone = Tombstone {
+        is_missed: false,
         key: key(),
         version: version_id(),
         null: true,

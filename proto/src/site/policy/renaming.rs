@@ -1,17 +1,20 @@
-//! Keeps the restrictions of policies in effect for a bucket that is recovered under another name.
+//! Keeps the restrictions of policies in effect for a recovered bucket, which may have another name.
 
 use serde_json::{Value, json};
 
 use super::{VERSION, elements, is_deny, statements};
 use crate::policy::resource::{self, S3};
+use crate::region::USER_PREFIX;
 
-/// The Deny statements of a bucket policy, for the bucket `name`. Empty: it has none.
-pub fn denials(policy: &str, name: &str) -> String {
+/// The `Sid` of the statement that denies everyone else until the owner has reviewed the bucket.
+pub const REVIEW_SID: &str = "RecoveredBucket";
+
+/// The Deny statements of the former policy, and one for all but the owner and the other sites. The former
+/// policy does not suffice, since its owner may have deleted it with the objects.
+pub fn of_recovered_bucket(policy: &str, name: &str, owner: &str) -> String {
     let mut kept = statements(policy.as_bytes());
     kept.retain(is_deny);
-    if kept.is_empty() {
-        return String::new();
-    }
+    kept.retain(|statement| statement.get("Sid").is_none_or(|sid| sid != REVIEW_SID));
 
     // `apply` uses this, so it does not depend on the policy parser of a release.
     let rename = |resource: &Value| match resource.as_str().and_then(|arn| arn.split_once(":::")) {
@@ -23,7 +26,17 @@ pub fn denials(policy: &str, name: &str) -> String {
             *resources = elements(resources).iter().map(rename).collect();
         }
     }
-    json!({ "Version": VERSION, "Statement": kept }).to_string()
+
+    let mut all = Vec::from_iter(kept.into_iter().map(Value::Object));
+    all.push(json!({
+        "Sid": REVIEW_SID,
+        "Effect": "Deny",
+        "Principal": "*",
+        "Action": "s3:*",
+        "Resource": [format!("{S3}{name}"), format!("{S3}{name}/*")],
+        "Condition": { "StringNotLike": { "aws:username": [owner, format!("{USER_PREFIX}*")] } },
+    }));
+    json!({ "Version": VERSION, "Statement": all }).to_string()
 }
 
 /// The ARNs that the policy of an identity lacks to restrict the bucket `new` like the bucket `former`.
@@ -90,11 +103,15 @@ mod tests {
     #[test]
     fn the_denials_of_a_bucket_policy_follow_its_name() {
         let former = policy("Deny", "Resource", &["logs-prod", "logs*", "*-prod/secret/*"]);
-        let renamed = denials(&former, "saved");
+        let renamed = of_recovered_bucket(&former, "saved", "ann");
+        let expected = policy("Deny", "Resource", &["saved", "saved*", "saved/secret/*"]);
 
-        assert_eq!(renamed, policy("Deny", "Resource", &["saved", "saved*", "saved/secret/*"]));
+        assert_eq!(statements(renamed.as_bytes())[..1], statements(expected.as_bytes()));
         assert!(Policy::parse(&renamed, "saved").is_ok());
-        assert_eq!(denials(&policy("Allow", "Resource", &["logs-prod"]), "saved"), "");
+        assert_eq!(of_recovered_bucket(&renamed, "saved", "ann"), renamed);
+
+        let public = policy("Allow", "Resource", &["logs-prod"]);
+        assert!(!of_recovered_bucket(&public, "saved", "ann").contains("Allow"));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::row::mirror::{MirrorState, RECOVERY_GENERATION, RECOVERY_MS};
 use crate::row::{BlobOwner, BucketPhase, ShardBucket, Versioning};
 use crate::state::context::Context;
 use crate::state::events::{self, Happening};
-use crate::state::removal::data_below;
+use crate::state::removal::{SEARCH_MAX, data_below};
 use crate::state::{
     blob, key, lock, object, replica, restore, rows, tombstone, underway, unsent, upload, version,
 };
@@ -55,6 +55,7 @@ pub(super) fn recover(
     context: &mut Context<'_>,
     target: &Target,
     (id, null): (VersionId, bool),
+    is_forced: bool,
 ) -> Result<(), Rejection> {
     replica::versioned(context, target)?;
     let Target { bucket, key, .. } = target;
@@ -67,7 +68,12 @@ pub(super) fn recover(
     if version::find(context.tables, *bucket, key, VersionSelector::of(id, null)).is_some() {
         return Err(Rejection::OtherVersion);
     }
-    if matches!(entry, VersionEntry::DeleteMarker(_)) && !hides_kept_data(context, target, id) {
+
+    let is_wrong = match entry {
+        VersionEntry::DeleteMarker(_) => !hides_kept_data(context, target, id),
+        VersionEntry::Object(_) => !is_forced && has_missed_successor(context, target, id),
+    };
+    if is_wrong {
         return Err(Rejection::Superseded);
     }
 
@@ -81,6 +87,17 @@ pub(super) fn recover(
     replica::sort_in(context, target, &entry);
     queue_for_sites(context, target, &entry);
     Ok(())
+}
+
+/// Whether the version would become current, although another site had replaced or hidden it.
+fn has_missed_successor(context: &Context<'_>, target: &Target, id: VersionId) -> bool {
+    let Target { bucket, key, .. } = target;
+    if version::newest_id(context.tables, *bucket, key) > Some(id) {
+        return false;
+    }
+
+    let removed = tombstone::of_key(context.tables, *bucket, key, None, SEARCH_MAX);
+    removed.iter().any(|row| row.is_missed && row.version > id)
 }
 
 /// Whether the data directly below a marker is in the recovery area. Otherwise a client has undeleted that data.

@@ -69,7 +69,9 @@ pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica, sent: M
         let known = tombstone::find(context.tables, *bucket, key, remove.version);
         if known.as_ref().is_none_or(|row| row.mirrored.is_none() || row.revivals() < sent.revivals)
         {
-            let row = known.unwrap_or_else(|| new_tombstone(context, key, name, remove.removal));
+            let missed =
+                Tombstone { is_missed: true, ..new_tombstone(context, key, name, remove.removal) };
+            let row = known.unwrap_or(missed);
             tombstone::put(context.tables, *bucket, &Tombstone { mirrored: Some(sent), ..row });
         }
         return;

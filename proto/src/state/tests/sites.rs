@@ -7,6 +7,7 @@ mod joins;
 mod buckets;
 mod permissions;
 mod roles;
+mod stored_operations;
 mod switchovers;
 mod random;
 

@@ -1,21 +1,16 @@
 //! `vaultaire verify` and `cluster compare`, as calls of the admin API.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use vaultaire_cluster::blobs::client::name_with_node;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::Consistency;
-use vaultaire_proto::catalog::queries;
-use vaultaire_runtime::admin::verify_response::Event as ProtoEvent;
 use vaultaire_runtime::grpc::handler::{Effect, reads};
-use vaultaire_runtime::grpc::labels::short_backend;
 use vaultaire_runtime::grpc::method::Answers;
 use vaultaire_runtime::grpc::{names, streams};
 use vaultaire_runtime::{admin, handlers};
 
-use crate::backends;
 use crate::verify::compare::{GroupComparison, ReplicaDigest};
-use crate::verify::{Event, Finding, Options, Verifier, VerifyContext};
+use crate::verify::run::Run;
+use crate::verify::{VerifyContext, stored};
 
 /// How many events wait for a slow caller before the check waits too.
 const EVENTS_MAX: usize = 64;
@@ -32,84 +27,20 @@ fn effect(request: &admin::VerifyRequest) -> Effect {
     Effect::on(&request.backend).unless(!changes)
 }
 
-/// Starts a check that ends when the caller goes away or the node stops.
 async fn stream(
-    ctx: &VerifyContext,
+    ctx: &Arc<VerifyContext>,
     request: admin::VerifyRequest,
 ) -> Result<Answers<admin::VerifyResponse>, Error> {
-    let backend = match request.backend.as_str() {
-        "" => None,
-        name => Some(backends::named(&ctx.backends, name).await?.id()),
-    };
-    // A disk may have come back on another node a moment ago.
-    ctx.backend_sync.catch_up(&ctx.proposer).await?;
-    let display_names = display_names(ctx).await?;
-    let options = Options {
-        checksums: request.checksums,
-        backend,
-        unswept: request.unswept,
-        adopts: false,
-        reunites: request.reunite,
-        reads_clouds: request.read_clouds,
-        cloud_read_bytes: 0,
-        restores_archived: request.restore_archived,
-        adds_block_checksums: request.add_block_checksums,
-    };
-    let events = streams::start(&ctx.stop, EVENTS_MAX, |events| {
-        Verifier::of_admin(ctx, options, events).run()
-    });
-    let to_answer =
-        move |event| admin::VerifyResponse { event: Some(event_to_proto(event, &display_names)) };
-    Ok(events.map(to_answer))
-}
-
-/// Maps the names that this node uses for backends to those that the admin API shows.
-type DisplayNames = BTreeMap<String, String>;
-
-async fn display_names(ctx: &VerifyContext) -> Result<DisplayNames, Error> {
-    let rows = queries::backends(ctx.proposer.catalog(), Consistency::Stale).await?;
-    let here = rows.iter().filter(|row| !row.state.is_gone()).map(|row| {
-        let of_other = row.node.filter(|node| *node != ctx.node);
-        let own = of_other.map_or_else(|| row.name.clone(), |node| name_with_node(&row.name, node));
-        (own, short_backend(row, &rows))
-    });
-    Ok(here.collect())
-}
-
-fn event_to_proto(event: Event, display_names: &DisplayNames) -> ProtoEvent {
-    match event {
-        Event::Progress(progress) => ProtoEvent::Progress(progress),
-        Event::Finding(finding) => ProtoEvent::Finding(finding_to_proto(finding, display_names)),
-        Event::Summary(summary) => ProtoEvent::Summary(summary),
+    let shared = Arc::clone(ctx);
+    if request.attach {
+        let row = stored::latest(ctx).await?;
+        return Ok(streams::start(&ctx.stop, EVENTS_MAX, |caller| {
+            stored::report(shared, row, caller)
+        }));
     }
-}
 
-fn finding_to_proto(finding: Finding, display_names: &DisplayNames) -> admin::VerifyFinding {
-    let backend = match finding.backend.as_str() {
-        "" => String::new(),
-        name => {
-            format!("{}{}", names::BACKENDS, display_names.get(name).map_or(name, String::as_str))
-        }
-    };
-    let bucket = match finding.bucket.as_str() {
-        "" => String::new(),
-        name => format!("{}{name}", names::BUCKETS),
-    };
-    admin::VerifyFinding {
-        kind: finding.kind.into(),
-        backend,
-        backend_key: finding.backend_key,
-        bucket,
-        object_key: finding.object_key,
-        version_id: finding.version_id,
-        detail: finding.detail,
-        unchecked_copies: finding.unchecked_copies,
-        written_ms: finding.written_ms,
-        size_bytes: finding.size_bytes,
-        unexamined_reason: finding.unexamined_reason,
-        is_archived: finding.is_archived,
-        is_unrecovered: finding.is_unrecovered,
-    }
+    let run = Run::new(shared, request).await?;
+    Ok(streams::start(&ctx.stop, EVENTS_MAX, |caller| run.serve(caller)))
 }
 
 async fn compare(

@@ -56,8 +56,11 @@ fn live_blob(location: Location, row: BlobRow) -> Option<LiveBlob> {
 impl Verifier {
     /// Checks the bytes of every live blob of a shard.
     pub(super) async fn check_blobs(&mut self, shard: GroupId) -> Result<(), Error> {
-        let (mut after, mut packs) = (None::<Location>, BTreeMap::new());
+        let mut after = self.start.last_blob_in(shard.0.into());
+        let mut packs = BTreeMap::new();
         loop {
+            self.checkpoint(VerifyPhase::Catalog, shard.0.into(), after).await?;
+
             let catalog = self.proposer.catalog();
             let fresh = Consistency::Linearizable;
             let mut page = queries::blobs(catalog, fresh, shard, after, queries::PAGE).await?;

@@ -7,7 +7,7 @@ use vaultaire_proto::command::PutCopy;
 use vaultaire_proto::row::{BackendState, BlobState, Versioning};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BackendKey, Consistency, GroupId, Operation, Response};
-use vaultaire_runtime::admin::{FindingKind, VerifySummary};
+use vaultaire_runtime::admin::{FindingKind, VerifyCheckpoint, VerifySummary};
 use vaultaire_runtime::config::settings::GcSettings;
 use vaultaire_storage::backend::{Backend, BlobAttributes, one_chunk_stream};
 use vaultaire_storage::envelope::Envelope;
@@ -49,13 +49,36 @@ async fn run(world: &TestCluster, options: Options) -> (VerifySummary, Vec<Findi
     let (mut findings, mut summary) = (Vec::new(), None);
     while let Some(event) = received.recv().await {
         match event.unwrap() {
-            Event::Progress(_) => {}
+            Event::Progress(_) | Event::Checkpoint(_) => {}
             Event::Finding(finding) => findings.push(finding),
             Event::Summary(last) => assert!(summary.replace(last).is_none(), "one summary"),
         }
     }
     running.await.unwrap().unwrap();
     (summary.unwrap(), findings)
+}
+
+/// The checkpoints of a check that begins at `saved`, each with the findings before it, and its result.
+async fn run_from(
+    world: &TestCluster,
+    saved: &VerifyCheckpoint,
+) -> (Vec<(VerifyCheckpoint, usize)>, VerifySummary, Vec<Finding>) {
+    let (events, mut received) = mpsc::channel(64);
+    let options = Options { checksums: true, ..Options::default() };
+    tokio::spawn(verifier(&world.context, options, events).continuing(saved).unwrap().run());
+
+    let mut checkpoints = Vec::new();
+    let mut findings = Vec::new();
+    loop {
+        match received.recv().await.unwrap().unwrap() {
+            Event::Progress(_) => {}
+            Event::Finding(finding) => findings.push(finding),
+            Event::Checkpoint(reached) => checkpoints.push((*reached, findings.len())),
+            Event::Summary(summary) => {
+                return (checkpoints, VerifySummary { duration_ms: 0, ..summary }, findings);
+            }
+        }
+    }
 }
 
 /// Stores a key under our prefix that no node writes.
@@ -96,6 +119,34 @@ async fn every_version_counts_once() {
     let (summary, findings) = verify(&world).await;
     assert!(findings.is_empty(), "{findings:?}");
     assert_eq!((summary.objects, summary.blobs), (4, 4), "{summary:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_check_has_the_same_result_from_each_of_its_checkpoints() {
+    for is_backend_absent in [false, true] {
+        let world = TestCluster::new(quick()).await;
+        let cluster = world.context.proposer.catalog().cluster().cluster;
+        put_foreign_key(&world).await;
+
+        for number in 0..queries::PAGE + 200 {
+            let copy = world.put(&number.to_string(), b"bytes").await;
+            if number % 300 == 0 {
+                world.backend.delete(&copy.key.backend_key(cluster)).await.unwrap();
+            }
+        }
+        if is_backend_absent {
+            world.context.registry.remove(world.backend.id()).unwrap();
+        }
+
+        let (checkpoints, summary, findings) = run_from(&world, &VerifyCheckpoint::default()).await;
+        assert!(checkpoints.len() >= 4 && !findings.is_empty());
+
+        for (checkpoint, reported) in checkpoints {
+            let (_, resumed, later) = run_from(&world, &checkpoint).await;
+            assert_eq!(resumed, summary, "{checkpoint:?}");
+            assert_eq!(later.len(), findings.len() - reported, "{checkpoint:?}");
+        }
+    }
 }
 
 #[tokio::test]

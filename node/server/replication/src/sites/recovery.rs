@@ -54,6 +54,8 @@ struct Selection {
     /// The bucket's recovery area, or the deleted bucket itself.
     holder: Bucket,
     versions: Vec<ListedVersion>,
+    /// The key whose older versions may be on the next page.
+    continued_key: Option<ObjectKey>,
     next_page_token: String,
 }
 
@@ -176,7 +178,8 @@ async fn select(
         None if is_deleted && holder.id.is_recovery_area() => REMAINING.to_owned(),
         None => String::new(),
     };
-    Ok(Selection { bucket, holder, versions: page.versions, next_page_token })
+    let continued_key = page.next.map(|(key, _)| key);
+    Ok(Selection { bucket, holder, versions: page.versions, continued_key, next_page_token })
 }
 
 async fn list(
@@ -243,19 +246,37 @@ async fn recover(
     ctx: &ReplicationContext,
     request: admin::RecoverDeletedVersionsRequest,
 ) -> Result<admin::DeletedVersionsProgress, Error> {
+    let is_forced = request.filter.as_ref().is_some_and(|filter| !filter.version_id.is_empty());
     let mut selection = select(&ctx.proposer, request.filter).await?;
     if selection.bucket.phase == BucketPhase::Deleted {
         return Err(Error::Unmet("the bucket is deleted: restore it first".to_owned()));
     }
 
-    let recover = |version, null| MirrorChange::Recover { version, null };
-    let is_marker =
-        |listed: &mut ListedVersion| matches!(listed.entry, VersionEntry::DeleteMarker(_));
-    let markers = selection.versions.extract_if(.., is_marker).collect();
-
     // Markers return first, so that the versions below them are never visible.
+    let recover = move |version, null| MirrorChange::Recover { version, null, is_forced };
+    let markers = take_markers(&mut selection);
     commit(&ctx.proposer, &selection.bucket, markers, recover).await?;
+
     change(&ctx.proposer, selection.bucket.clone(), selection, recover).await
+}
+
+/// Removes all delete markers, and returns those above a selected data version. A page lists each key from
+/// its newest version on.
+fn take_markers(selection: &mut Selection) -> Vec<ListedVersion> {
+    let mut markers = Vec::new();
+    let mut key_with_data = selection.continued_key.clone();
+
+    for listed in std::mem::take(&mut selection.versions).into_iter().rev() {
+        if matches!(listed.entry, VersionEntry::Object(_)) {
+            key_with_data = Some(listed.key.clone());
+            selection.versions.push(listed);
+        } else if key_with_data.as_ref() == Some(&listed.key) {
+            markers.push(listed);
+        }
+    }
+
+    selection.versions.reverse();
+    markers
 }
 
 async fn purge(
@@ -272,7 +293,7 @@ async fn change(
     proposer: &Proposer,
     target: Bucket,
     Selection { versions, next_page_token, .. }: Selection,
-    change_of: fn(VersionId, bool) -> MirrorChange,
+    change_of: impl Fn(VersionId, bool) -> MirrorChange,
 ) -> Result<admin::DeletedVersionsProgress, Error> {
     let count = versions.len() as u64;
     let refused = commit(proposer, &target, versions, change_of).await?;
@@ -285,7 +306,7 @@ async fn commit(
     proposer: &Proposer,
     target: &Bucket,
     versions: Vec<ListedVersion>,
-    change_of: fn(VersionId, bool) -> MirrorChange,
+    change_of: impl Fn(VersionId, bool) -> MirrorChange,
 ) -> Result<u64, Error> {
     let changes =
         versions.into_iter().map(|one| (one.key, change_of(one.entry.id(), one.entry.null())));

@@ -42,6 +42,10 @@ pub fn operation_of_backend(backend: BackendId) -> String {
     format!("{OPERATIONS}{BACKENDS}{backend}")
 }
 
+pub fn operation_of_verification(id: u32) -> String {
+    format!("{OPERATIONS}verifications/{id}")
+}
+
 /// A bucket that may not exist yet: the name must be one that S3 allows.
 pub fn new_bucket(name: &str) -> Result<BucketName, Error> {
     BucketName::parse(within(BUCKETS, name)?).map_err(|invalid| Error::Usage(invalid.to_string()))

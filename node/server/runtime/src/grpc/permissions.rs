@@ -48,7 +48,7 @@ const OPERATE: &[&str] = &[
 /// What the console does not offer, or only with S3 permissions, which the policy of a key may withhold.
 #[rustfmt::skip]
 const OPERATE_UNNARROWED: &[&str] = &[
-    "AcknowledgeReplicationGaps", "AdoptBucket", "AllowStaleReads", "CheckFunction",
+    "AcknowledgeReplicationGaps", "AdoptBucket", "AllowStaleReads", "CancelOperation", "CheckFunction",
     "CompareRegions", "CompareReplicas", "ConfirmTime", "CreateBucket", "DeclareRollback",
     "DeleteBucket", "DeleteDatabase", "DeleteFunction", "DeleteNamedKey", "DeleteRemote",
     "FollowBucket", "GetMigration", "ImportBucket", "ImportNamedKey", "KeepBytes", "LetUnknownGo",

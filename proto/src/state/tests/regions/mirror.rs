@@ -69,7 +69,7 @@ fn change(site: &mut Site, change: MirrorChange) -> Response {
 }
 
 fn recover(site: &mut Site, version: VersionId) -> Response {
-    change(site, MirrorChange::Recover { version, null: false })
+    change(site, MirrorChange::Recover { version, null: false, is_forced: false })
 }
 
 fn offer(site: &mut Site, to: &str, version: VersionId) {
@@ -145,6 +145,34 @@ fn a_hidden_version_is_recovered_with_its_marker_in_either_order_of_deletion() {
             assert_eq!(recoverable(site), []);
         }
     }
+}
+
+#[test]
+fn a_site_that_has_missed_a_marker_does_not_reveal_its_version() {
+    let (mut eu, mut us) = pair(true);
+    let version = eu.put(K);
+    exchange(&mut eu, &mut us);
+
+    let marker = eu.hide(K);
+    erase(&mut eu, version);
+    erase(&mut eu, marker);
+    exchange(&mut eu, &mut us);
+    assert_eq!(recover(&mut us, version), Response::Rejected(Rejection::Superseded));
+
+    assert_eq!([marker, version].map(|id| recover(&mut eu, id)), [Response::Done, Response::Done]);
+    exchange(&mut eu, &mut us);
+    assert_eq!(us.ids(K), [marker, version]);
+}
+
+#[test]
+fn a_version_that_was_never_sent_can_be_recovered() {
+    let mut eu = upgraded("eu", &[]);
+    let version = eu.put(K);
+    join(&mut eu, &["us"], true);
+
+    erase(&mut eu, version);
+    assert_eq!(recover(&mut eu, version), Response::Done);
+    assert_eq!(eu.head(K), Some(version));
 }
 
 #[test]
