@@ -42,7 +42,8 @@ async fn what_clients_do_is_logged_and_can_be_priced() {
             }
         }
         let stderr = String::from_utf8_lossy(&simulated.stderr);
-        assert!(began.elapsed() < STORED_WITHIN, "{stderr} {}", cluster.logs());
+        let stdout = String::from_utf8_lossy(&simulated.stdout);
+        assert!(began.elapsed() < STORED_WITHIN, "{stdout} {stderr} {}", cluster.logs());
         tokio::time::sleep(Duration::from_millis(500)).await;
     };
     assert_eq!(report["objects"], OBJECTS, "{report}");

@@ -58,13 +58,6 @@ impl Pattern {
         matches!(self.0.first(), Some(Piece::Text(text)) if text.starts_with(start))
     }
 
-    /// False only if no text with this start can match.
-    pub(super) fn may_begin_with(&self, start: &str) -> bool {
-        let Some(Piece::Text(text)) = self.0.first() else { return true };
-
-        text.starts_with(start) || self.0.len() > 1 && start.starts_with(text.as_str())
-    }
-
     /// Whether the whole text fits. If a variable has no value, nothing does.
     pub fn matches(&self, text: &str, facts: &Facts) -> bool {
         self.with_values(facts).is_some_and(|pieces| fits(&pieces, text))

@@ -145,15 +145,7 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
             return self.rebuild_outside(is_up);
         }
 
-        // If the missing failure domain is full, a second disk in the same one is still worth having.
-        let open = Vec::from_iter(
-            disks.into_iter().filter(|one| held.contains(one) || has_room_to_rebuild(one)),
-        );
-        let with_room = offered(&open, self.copies);
-        let target = [possible, with_room]
-            .into_iter()
-            .filter(|goal| !has.covers_disks(*goal))
-            .find_map(|goal| self.place(open.iter().copied(), &held, has.next_level(goal)));
+        let target = self.place_with_room(&disks, &held);
         Some(target.map_or(UpkeepStep::Wait, |target| UpkeepStep::Add(target.backend)))
     }
 
@@ -195,12 +187,28 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
             return None;
         }
 
-        let level = offered(&self.inside, self.copies).next_level(offered(&self.own, self.copies));
-
         // The copies of a lost disk are a rebuild too, whether or not an operator has declared the loss.
-        let is_rebuild = self.copies_before > self.all().count();
-        let open = self.own.iter().copied().filter(|one| !is_rebuild || has_room_to_rebuild(one));
-        Some(self.add_copy(self.place(open, &self.inside, level)))
+        if self.copies_before > self.all().count() {
+            return Some(self.add_copy(self.place_with_room(&self.own, &self.inside)));
+        }
+
+        let level = offered(&self.inside, self.copies).next_level(offered(&self.own, self.copies));
+        Some(self.add_copy(self.place(self.own.iter().copied(), &self.inside, level)))
+    }
+
+    /// The target of a rebuild. If the missing failure domain is full, a second disk in the same one is still
+    /// worth having.
+    fn place_with_room(&self, disks: &[Candidate], held: &[Candidate]) -> Option<Candidate> {
+        let open =
+            disks.iter().copied().filter(|one| held.contains(one) || has_room_to_rebuild(one));
+        let open = Vec::from_iter(open);
+
+        let has = offered(held, self.copies);
+        let best = offered(disks, self.copies);
+        let with_room = Some(offered(&open, self.copies)).filter(|goal| !has.covers_disks(*goal));
+
+        let place = |goal| self.place(open.iter().copied(), held, has.next_level(goal));
+        place(best).or_else(|| with_room.and_then(place))
     }
 
     /// Moves one of two copies that share a failure domain, if another domain has none.
@@ -216,7 +224,7 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
 
         let crowded = crowded(&self.inside, level)?;
         let rest = without(&self.inside, crowded);
-        let place = self.place(self.own.iter().copied(), &rest, level);
+        let place = self.place(self.own.iter().copied().filter(has_room_to_rebuild), &rest, level);
         Some(match place.filter(|found| (self.health)(found.backend) == Health::Well) {
             Some(found) => UpkeepStep::Move(crowded.backend, found.backend),
             None => UpkeepStep::Wait,

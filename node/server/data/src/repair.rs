@@ -14,7 +14,7 @@ pub mod rebalance;
 pub mod copy_policies;
 mod damaged;
 mod damaged_packs;
-mod failing_disks;
+pub(crate) mod failing_disks;
 mod read_back;
 mod replacement;
 pub mod damage_records;

@@ -19,6 +19,7 @@ pub mod rows;
 pub mod calls;
 pub(crate) mod checkpoint;
 mod messages;
+mod outages;
 mod run;
 pub mod running;
 pub mod stored;
@@ -57,6 +58,7 @@ use crate::backends::sync::BackendSync;
 use crate::verify::checkpoint::Start;
 use crate::verify::compare::Comparer;
 use crate::verify::missing_copies::MissingCopies;
+use crate::verify::outages::Outages;
 use crate::verify::reunion::Reunion;
 use crate::verify::rows::Unchecked;
 use crate::verify::running::RunningChecks;
@@ -140,6 +142,7 @@ pub struct Verifier {
     events: Events,
     start: Start,
     sends_checkpoints: bool,
+    outages: Outages,
     unresponsive: Arc<UnresponsiveBackends>,
     unchecked: BTreeMap<BackendId, Unchecked>,
     summary: VerifySummary,
@@ -180,6 +183,7 @@ impl Verifier {
             events,
             start: Start::default(),
             sends_checkpoints: false,
+            outages: Outages::new(false),
             unresponsive: Arc::default(),
             unchecked: BTreeMap::new(),
             summary: VerifySummary::default(),

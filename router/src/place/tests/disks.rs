@@ -111,6 +111,21 @@ fn a_rebuild_uses_a_second_disk_of_a_node_while_the_other_node_is_full() {
 }
 
 #[test]
+fn a_copy_of_a_lost_node_shares_a_node_until_another_has_room() {
+    let mut all = listed(&[(1, 1), (1, 2), (2, 1)]);
+    let step = |all: &[Candidate], held: &[u32], lost| {
+        next(all, HeldCopies { kept: &ids(held), leaving: &[], lost }, TWO, |_| Health::Well, 0)
+    };
+
+    all[2].disk.space = Some(Space { free_bytes: 10, total_bytes: 100 });
+    assert_eq!(step(&all, &[1], 1), UpkeepStep::Add(BackendId(2)));
+    assert_eq!(step(&all, &[1, 2], 0), UpkeepStep::Wait);
+
+    all[2].disk.space = None;
+    assert_eq!(step(&all, &[1, 2], 0), UpkeepStep::Move(BackendId(2), BackendId(3)));
+}
+
+#[test]
 fn a_cold_tier_with_too_few_disks_uses_a_hot_disk_until_its_own_returns() {
     let cold = |id| Candidate { pool: 1, takes: Accepts::Copies, ..directory(id, 1, id) };
     let mut all = vec![cold(1), cold(2), directory(3, 1, 3)];

@@ -54,6 +54,11 @@ const UNANSWERED_MAX: u32 = 8;
 pub struct UnresponsiveBackends(Mutex<BTreeMap<BackendId, u32>>);
 
 impl UnresponsiveBackends {
+    /// The backend is asked again.
+    pub fn forget(&self, backend: BackendId) {
+        self.0.lock().remove(&backend);
+    }
+
     fn status(&self, backend: BackendId) -> Option<CopyStatus> {
         let times = self.0.lock().get(&backend).copied().unwrap_or_default();
         let why = || format!("it had not answered {times} times");

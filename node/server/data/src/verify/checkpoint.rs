@@ -9,6 +9,7 @@ use vaultaire_proto::row::stored_operation::StoredOperation;
 use vaultaire_runtime::admin::{VerifyCheckpoint, VerifyPhase, verify_checkpoint};
 use vaultaire_runtime::grpc::method;
 
+use crate::verify::outages::Outages;
 use crate::verify::rows::Unchecked;
 use crate::verify::{Event, Verifier};
 
@@ -69,6 +70,7 @@ impl Verifier {
 
         self.start = Start { phase: progress.phase(), place: saved.place, last_blob };
         self.sends_checkpoints = true;
+        self.outages = Outages::new(saved.attempts > 0);
         self.summary = saved.summary.unwrap_or_default();
         self.progress.named_copies = progress.named_copies;
         self.progress.listed_keys = progress.listed_keys;

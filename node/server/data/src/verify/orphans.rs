@@ -54,8 +54,14 @@ impl Verifier {
             self.progress(VerifyPhase::Backends).await?;
             let page = match backend.list(&prefix, after.as_ref(), LIST_PAGE_MAX).await {
                 Ok(page) => page,
+                Err(StorageError::Unavailable { .. }) if self.outages.waits_for(backend.id()) => {
+                    tokio::time::sleep(super::outages::PAUSE).await;
+                    continue;
+                }
                 Err(error) => return self.report_unlisted(backend, &error).await,
             };
+            self.outages.note_answer(backend.id());
+
             let Some(last) = page.last() else { break };
             after = Some(last.key.clone());
             self.progress.listed_keys += page.len() as u64;

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::catalog::bulk::BulkReader;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ScanPosition, queries};
@@ -23,11 +23,11 @@ use crate::data::retention::Retention;
 use crate::data::versions::{blobs_of, is_first_row};
 use crate::region_clients;
 use crate::region_clients::holders::SharedBlob;
-use crate::repair::damage_records;
 use crate::repair::retained::checks;
 use crate::repair::suspects::note_condition;
+use crate::repair::{damage_records, failing_disks};
 use crate::verify::missing::Loss;
-use crate::verify::{Finding, Verifier};
+use crate::verify::{Finding, Verifier, outages};
 
 const COPIES_IN_FLIGHT: usize = 16;
 
@@ -98,12 +98,15 @@ impl Verifier {
         });
         let runs = Vec::from_iter(retained.map(|(copy, row)| async move {
             let status = checks::check(backends, cluster, *copy, row, self.options.checksums).await;
+            if self.shows_damage(*copy, &status) {
+                damage_records::set(&self.proposer, *copy, true).await?;
+            }
             if status.suggests_damage() {
                 self.targets.damaged.request_repair(*copy);
             }
+            Ok(())
         }));
-        stream::iter(runs).buffer_unordered(COPIES_IN_FLIGHT).collect::<()>().await;
-        Ok(())
+        stream::iter(runs).buffer_unordered(COPIES_IN_FLIGHT).try_collect().await
     }
 
     /// The packs of a page whose members need no requests of their own, with the bytes that were read of each.
@@ -137,7 +140,20 @@ impl Verifier {
         checks.filter_map(std::future::ready).collect().await
     }
 
-    async fn check_page(&mut self, blobs: Vec<LiveBlob>) -> Result<(), Error> {
+    async fn check_page(&mut self, mut blobs: Vec<LiveBlob>) -> Result<(), Error> {
+        loop {
+            blobs = self.check_copies(blobs).await?;
+            if blobs.is_empty() {
+                return Ok(());
+            }
+
+            tokio::time::sleep(outages::PAUSE).await;
+            blobs.iter().for_each(|blob| self.unresponsive.forget(blob.location.backend));
+        }
+    }
+
+    /// Returns the copies that wait for the end of an outage.
+    async fn check_copies(&mut self, blobs: Vec<LiveBlob>) -> Result<Vec<LiveBlob>, Error> {
         let cluster = self.proposer.catalog().cluster().cluster;
         let (registry, unresponsive) = (self.registry.clone(), Arc::clone(&self.unresponsive));
         let checksums = self.options.checksums;
@@ -153,11 +169,21 @@ impl Verifier {
                 }
             })
             .buffer_unordered(COPIES_IN_FLIGHT);
+
+        let mut waiting = Vec::new();
         while let Some((blob, found)) = compared.next().await {
+            let backend = blob.location.backend;
+            if !matches!(found, CopyStatus::NoAnswer { .. } | CopyStatus::NotAsked { .. }) {
+                self.outages.note_answer(backend);
+            } else if self.outages.waits_for(backend) {
+                waiting.push(blob);
+                continue;
+            }
+
             self.count_copy().await?;
             self.report_copy(&blob, found).await?;
         }
-        Ok(())
+        Ok(waiting)
     }
 
     async fn report_copy(&mut self, blob: &LiveBlob, found: CopyStatus) -> Result<(), Error> {
@@ -171,6 +197,7 @@ impl Verifier {
         }
 
         let suggests_damage = found.suggests_damage();
+        let is_damaged = self.shows_damage(blob.location, &found);
         let (kind, detail) = match found {
             CopyStatus::Intact { checked_bytes } => {
                 let is_unread = self.options.checksums && checked_bytes < size_bytes;
@@ -209,6 +236,9 @@ impl Verifier {
             // Collection must keep the sources of the blob before an operator sees the finding.
             note_condition(&self.proposer, blob.location, true).await?;
         }
+        if is_damaged {
+            damage_records::set(&self.proposer, blob.location, true).await?;
+        }
         if suggests_damage {
             self.targets.damaged.request_repair(blob.location);
         }
@@ -221,6 +251,18 @@ impl Verifier {
             Some(_) | None => detail,
         };
         self.report_blob(kind, blob.location, Some(&blob.owner), detail).await
+    }
+
+    /// Whether a finding must be recorded, so that repair and health keep it after a restart. A search for
+    /// missing copies may still find their data.
+    fn shows_damage(&self, copy: Location, found: &CopyStatus) -> bool {
+        let is_certain = match found {
+            CopyStatus::Unreadable { why } => {
+                is_on_disk(&self.registry, copy) && !failing_disks::is_of_host(why)
+            }
+            other => other.suggests_damage(),
+        };
+        is_certain && self.reunion.is_none()
     }
 
     /// Reports once each backend whose copies were not checked: there may be millions of them. Some

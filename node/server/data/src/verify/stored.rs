@@ -7,6 +7,8 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Consistency;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::NodePhase;
 use vaultaire_proto::row::stored_operation::{
     StoredOperation, StoredOperationChange, StoredOperationPhase,
 };
@@ -29,18 +31,33 @@ const REPORT_PAUSE: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_secs(300);
 
 pub async fn step(ctx: &Arc<VerifyContext>) {
-    let rows = match stored_operations::all(&ctx.proposer, Consistency::Stale).await {
-        Ok(rows) => rows,
-        Err(error) => return tracing::debug!(%error, "stored verifications could not be read"),
-    };
+    if let Err(error) = review(ctx).await {
+        tracing::debug!(%error, "stored verifications could not be reviewed");
+    }
+}
 
-    for row in rows.into_iter().filter(|row| row.node == ctx.node) {
+async fn review(ctx: &Arc<VerifyContext>) -> Result<(), Error> {
+    for row in stored_operations::all(&ctx.proposer, Consistency::Stale).await? {
         if row.phase == StoredOperationPhase::Cancelled {
             ctx.running.cancel(row.id);
+        } else if row.is_running() && row.node != ctx.node {
+            end_if_node_is_removed(ctx, &row).await?;
         } else if row.is_running() && !ctx.running.contains(row.id) {
             spawn(Arc::clone(ctx), row.id);
         }
     }
+    Ok(())
+}
+
+async fn end_if_node_is_removed(ctx: &VerifyContext, row: &StoredOperation) -> Result<(), Error> {
+    let nodes = queries::nodes(ctx.proposer.catalog(), Consistency::Stale).await?;
+
+    if nodes.iter().any(|node| node.id == row.node && node.phase == NodePhase::Removed) {
+        let fail =
+            StoredOperationChange::Fail { failure: format!("node {} was removed", row.node) };
+        stored_operations::change(&ctx.proposer, row.id, fail).await?;
+    }
+    Ok(())
 }
 
 fn spawn(ctx: Arc<VerifyContext>, id: u32) {

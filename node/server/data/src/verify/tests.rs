@@ -18,6 +18,7 @@ use crate::backends::blob_label;
 use crate::data::DataContext;
 use crate::garbage::collector::Collector;
 use crate::garbage::sweep::Sweeper;
+use crate::repair::damage_records;
 use crate::tiers::mover::tests::Tiers;
 use crate::verify::rows::Unchecked;
 use crate::verify::{Event, Events, Finding, Options, Verifier};
@@ -160,6 +161,9 @@ async fn lost_bytes_are_dangling() {
     let finding = &findings[0];
     assert_eq!((finding.kind, finding.bucket.as_str()), (FindingKind::Dangling, "photos"));
     assert_eq!((finding.object_key.as_str(), finding.backend.as_str()), ("a/lost", "memory"));
+
+    // A restart before the repair must not forget it.
+    assert!(damage_records::is_recorded(world.context.proposer.catalog(), lost).await.unwrap());
 }
 
 #[tokio::test(start_paused = true)]
