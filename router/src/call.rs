@@ -156,8 +156,8 @@ pub struct Call {
     /// The generation of the bucket under which the request was authorized. None: it has not been yet.
     pub authorized_generation: Option<u64>,
     pub address: ClientAddress,
-    /// Whether it stands for a replication rule, to which conditions on the client's address do not apply.
-    pub ignores_source_ip: bool,
+    /// Selects the condition keys that count in the sender's favor. A replication rule has no client or headers.
+    pub ignored_keys: Option<fn(&str) -> bool>,
     /// Whether the node makes this request to read or write the tags that a copy inherits. Those need
     /// no permission beyond the copy's own.
     pub inherits_tags: bool,

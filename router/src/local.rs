@@ -436,7 +436,7 @@ pub(crate) fn bare_call(identity: Identity, connection: ClientConnection) -> Cal
         object_facts: None,
         copied_source: None,
         authorized_generation: None,
-        ignores_source_ip: false,
+        ignored_keys: None,
     }
 }
 

@@ -148,7 +148,7 @@ pub(crate) fn admit(
         object_facts: None,
         copied_source: None,
         authorized_generation: None,
-        ignores_source_ip: false,
+        ignored_keys: None,
     })
 }
 

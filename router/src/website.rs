@@ -136,7 +136,7 @@ impl Visit<'_> {
             object_facts: None,
             copied_source: None,
             authorized_generation: None,
-            ignores_source_ip: false,
+            ignored_keys: None,
         };
         s3::dispatch(self.ctx, call).await
     }

@@ -128,6 +128,9 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         Command::Resume { name } => resume(client, name, output).await,
         Command::Delete { name } => {
             client.call(admin::DeleteRemoteRequest { name: name.clone() }).await?;
+            crate::output::print_note(&format!(
+                "this does not stop {name} from sending here: `vaultaire user disable remote@{name}` does"
+            ));
             output.print(&json!({ "deleted": name }), || format!("deleted remote {name}"))
         }
     }

@@ -54,6 +54,9 @@ pub const MANAGE_OWN_KEYS: &str = "vaultaire:ManageOwnKeys";
 /// Starting a session of a role. Its resource is [`super::role_resource`].
 pub const ASSUME_ROLE: &str = "sts:AssumeRole";
 
+/// Adding a replication rule. Its resource is the [`super::role_resource`] with the name of the remote.
+pub const PASS_ROLE: &str = "iam:PassRole";
+
 /// The actions of STS that a policy can deny.
 pub(super) const OF_STS: [&str; 3] =
     [ASSUME_ROLE, "sts:AssumeRoleWithWebIdentity", "sts:GetSessionToken"];

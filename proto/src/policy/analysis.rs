@@ -2,9 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::condition::{Condition, EXISTING_TAG};
-use super::resource::S3;
-use super::{Effect, Facts, Policy, Request};
+use super::{Effect, Facts, Policy, Request, Statement};
 
 impl Policy {
     /// Whether an Allow that is not public matches the request. It does not consider Deny statements.
@@ -36,24 +34,23 @@ impl Policy {
         })
     }
 
-    /// Whether a Deny may withhold some objects of a bucket from every request, by their keys or tags.
-    pub fn may_deny_reads(&self, bucket: &str) -> bool {
-        let objects = format!("{S3}{bucket}/");
+    /// Whether it only allows, without exceptions and without conditions on objects or on what a request does.
+    /// What it allows for a literal `*`, it then allows for every action or key.
+    pub fn has_only_plain_grants(&self) -> bool {
+        let is_plain = |one: &Statement| {
+            one.effect == Effect::Allow && !one.actions.is_inverted && !one.resources.is_inverted
+        };
 
-        self.statements.iter().any(|one| {
-            let names = |action| one.actions.includes(action, &Facts::new());
-            let is_read = names("s3:getobject") || names("s3:getobjectversion");
+        self.statements.iter().all(is_plain) && !self.keys().any(|key| key.starts_with("s3:"))
+    }
 
-            let mut keys = one.conditions.iter().flat_map(Condition::keys);
-            let is_by_object = keys.all(|key| key.starts_with(EXISTING_TAG));
+    /// Whether an Allow names this action, on any resource.
+    pub fn may_allow(&self, action: &str) -> bool {
+        let action = action.to_ascii_lowercase();
 
-            let is_in_bucket = if one.resources.is_inverted {
-                one.resources.includes(&format!("{objects}*"), &Facts::new())
-            } else {
-                one.resources.patterns.iter().any(|pattern| pattern.may_begin_with(&objects))
-            };
-            one.effect == Effect::Deny && is_read && is_by_object && is_in_bucket
-        })
+        self.statements
+            .iter()
+            .any(|one| one.effect == Effect::Allow && one.actions.includes(&action, &Facts::new()))
     }
 
     /// Whether a statement about this action uses one of the selected keys.

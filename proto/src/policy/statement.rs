@@ -35,6 +35,7 @@ struct Entries {
 enum ActionKind {
     /// In S3, or in the cluster.
     Supported,
+    /// On a role.
     Sts,
     /// In a feature of S3 that does not exist here.
     Unsupported,
@@ -217,7 +218,7 @@ impl Reader<'_> {
         if self.is_of_user()
             && service.is_some_and(|name| name != "s3" && !name.contains(['*', '?']))
         {
-            let is_sts = actions::OF_STS.into_iter().any(covers);
+            let is_sts = actions::OF_STS.into_iter().any(covers) || covers(actions::PASS_ROLE);
             return Ok(if is_sts { ActionKind::Sts } else { ActionKind::OtherService });
         }
 

@@ -65,7 +65,7 @@ pub async fn refusal(
 
 fn decide(signer: &SignerPolicies, call: &Call, request: &Request<'_>) -> Result<(), Refusal> {
     let allows = |source: &str, policy: &Policy| {
-        let deferred = call.ignores_source_ip.then(|| policy.deferring(facts::is_source_ip));
+        let deferred = call.ignored_keys.map(|keys| policy.deferring(keys));
 
         match deferred.as_deref().unwrap_or(policy).decide(request) {
             Decision::Denied(statement) => {

@@ -196,7 +196,7 @@ impl<'a> Evaluation<'a> {
             signer,
             principal,
             facts,
-            deferred: wanted.call.ignores_source_ip.then_some(facts::is_source_ip as KeyFilter),
+            deferred: wanted.call.ignored_keys,
             acls_count,
             needs_share_allow,
         };

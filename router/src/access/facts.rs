@@ -60,10 +60,6 @@ pub struct Asker<'a> {
     pub owner: Option<UserId>,
 }
 
-pub(super) fn is_source_ip(key: &str) -> bool {
-    key == "aws:sourceip"
-}
-
 /// The ARN of a user or a role, for the key `aws:PrincipalArn`.
 pub fn user_arn(name: &str) -> String {
     let kind = if role::of_user(name).is_some() { "" } else { "user/" };

@@ -185,7 +185,7 @@ fn call() -> Call {
         object_facts: None,
         copied_source: None,
         authorized_generation: None,
-        ignores_source_ip: false,
+        ignored_keys: None,
     }
 }
 

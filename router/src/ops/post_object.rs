@@ -88,7 +88,7 @@ pub async fn handle(
         object_facts: None,
         copied_source: None,
         authorized_generation: None,
-        ignores_source_ip: false,
+        ignored_keys: None,
     };
     if call.row.is_none() {
         call.row = access::read(ctx, call.bucket_name()?).await?;

@@ -11,14 +11,38 @@ fn rule_into(bucket: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_replication_rule_into_another_bucket_needs_the_owner() {
+async fn a_replication_rule_needs_every_permission_or_pass_role() {
     let world = World::with_photos().await;
     let everything = |bucket: &str| statement("Allow", "s3:*", &format!("{bucket}*"), "");
+    let secret = statement("Deny", "s3:GetObject", "photos/secret/*", "");
+    let configure = statement("Allow", "s3:PutReplicationConfiguration", "photos", "");
+    let on_role = |effect: &str, action: &str, role: &str| {
+        format!(
+            r#"{{"Effect": "{effect}", "Action": "{action}", "Resource": "arn:aws:iam::*:role/{role}"}}"#
+        )
+    };
 
     for (keys, statements, destination, is_allowed) in [
         (&world.bob, vec![everything("photos")], "photos", true),
         (&world.bob, vec![everything("")], "payroll", false),
         (&world.ann, vec![everything("")], "payroll", true),
+        (&world.ann, vec![everything("photos")], "payroll", false),
+        (&world.ann, vec![everything(""), secret.clone()], "photos", false),
+        (
+            &world.ann,
+            vec![everything(""), secret, on_role("Allow", "iam:PassRole", "us")],
+            "payroll",
+            true,
+        ),
+        (&world.ann, vec![everything(""), on_role("Deny", "iam:*", "*")], "photos", false),
+        (&world.bob, vec![configure.clone()], "photos", false),
+        (
+            &world.bob,
+            vec![configure.clone(), on_role("Allow", "iam:PassRole", "ap")],
+            "photos",
+            false,
+        ),
+        (&world.bob, vec![configure, on_role("Allow", "iam:PassRole", "us")], "photos", true),
     ] {
         world.set_user_policy(keys, &statements).await;
         let answer = world.put("/photos?replication").by(keys).body(rule_into(destination)).await;

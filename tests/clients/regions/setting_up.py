@@ -336,7 +336,7 @@ def tls(case):
 
 
 def rule_with_owner_rights(case):
-    """A client's rule into another bucket sends only what the owner may read here and write there."""
+    """A client's rule into another bucket stops where its owner's access is withdrawn. A limited owner needs PassRole for a new one."""
     eu, us = case.pair(versioned=False)
     ann = {}
     for region, bucket in ((eu, "source"), (us, "copy")):
@@ -352,32 +352,33 @@ def rule_with_owner_rights(case):
         {"Effect": "Deny", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::source/secret"},
         {"Effect": "Deny", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::copy/payroll"},
         {"Effect": "Deny", "Action": "s3:GetObjectVersion", "Resource": "arn:aws:s3:::source/history"},
-        {"Effect": "Deny", "Action": "s3:PutObjectTagging", "Resource": "arn:aws:s3:::copy/tagged"},
         {"Effect": "Deny", "Action": "s3:GetObjectVersionForReplication", "Resource": "arn:aws:s3:::source/local"},
-        {"Effect": "Deny", "Action": "s3:DeleteObjectTagging", "Resource": "arn:aws:s3:::copy/*"},
-        {"Effect": "Deny", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::copy/*", "Condition": {"StringEquals": {"s3:RequestObjectTag/class": "secret"}}},
+        {"Effect": "Deny", "Action": "s3:GetObject", "Resource": "*", "Condition": {"StringEquals": {"s3:ExistingObjectTag/scan": "infected"}}},
+        {"Effect": "Deny", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::copy/*", "Condition": {"Null": {"s3:if-none-match": "true"}}},
         {"Effect": "Deny", "Action": "s3:*", "Resource": "*", "Condition": {"NotIpAddress": {"aws:SourceIp": "127.0.0.0/8"}}},
     ]
-    policy = json.dumps({"Version": "2012-10-17", "Statement": statements})
-    eu.cli("user", "policy", "ann", "--file", eu.file("policy.json", policy))
-    ann[eu].put_object(Bucket="source", Key="tagged", Body=b"x", Tagging="approved=yes")
-    ann[eu].put_object(Bucket="source", Key="classified", Body=b"x", Tagging="class=secret")
-    ann[eu].put_object(Bucket="source", Key="public", Body=b"x", Tagging="class=public")
-    for key in ("secret", "payroll", "history", "local"):
-        ann[eu].put_object(Bucket="source", Key=key, Body=b"x")
+
+    def set_policy(*more):
+        policy = json.dumps({"Version": "2012-10-17", "Statement": [*statements, *more]})
+        eu.cli("user", "policy", "ann", "--file", eu.file("policy.json", policy))
 
     def copied():
         return [one["Key"] for one in ann[us].list_objects_v2(Bucket="copy").get("Contents", [])]
 
-    eventually(lambda: eu.sending("source")["parked"] == 6 and copied(), "the refusals")
+    set_policy()
+    for key in ("secret", "payroll", "history", "local", "public"):
+        ann[eu].put_object(Bucket="source", Key=key, Body=b"x")
+    eventually(lambda: eu.sending("source")["parked"] == 4 and copied(), "the refusals")
     equal(copied(), ["public"], "the copies")
 
-    ann[eu].delete_object_tagging(Bucket="source", Key="public")
-    eventually(lambda: eu.sending("source")["parked"] == 7, "the refused removal of tags")
+    # A tag that withdraws access must reach the replica.
+    tags = [{"Key": "scan", "Value": "infected"}]
+    ann[eu].put_object_tagging(Bucket="source", Key="public", Tagging={"TagSet": tags})
+    eventually(lambda: ann[us].get_object_tagging(Bucket="copy", Key="public")["TagSet"] == tags, "the tag")
 
-    # A copy of the same bucket would escape the Deny of `secret`.
-    with refused("AccessDenied", "an operator must add the rule"):
+    with refused("AccessDenied", "iam:PassRole"):
         ann[eu].put_bucket_replication(Bucket="source", ReplicationConfiguration=rules(bucket="source"))
+    set_policy({"Effect": "Allow", "Action": "iam:PassRole", "Resource": "arn:aws:iam::*:role/us"})
 
     # Transfers that have begun must not outlast the limits of their rule.
     for _ in range(5):

@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 
 use vaultaire_cluster::error::Error;
-use vaultaire_data::buckets;
+use vaultaire_data::{buckets, region_clients};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::{EVALUATOR_LEVEL, IDENTITY_LEVEL};
 use vaultaire_proto::policy::Policy;
-use vaultaire_proto::policy::actions::{OPERATE, VIEW};
+use vaultaire_proto::policy::actions::{OPERATE, PASS_ROLE, VIEW};
 use vaultaire_proto::policy::condition::KMS_KEY_ID;
 use vaultaire_proto::row::identity::Entity;
 use vaultaire_proto::row::{Bucket, ClusterStatus, PublicAccessBlock, role};
@@ -38,6 +38,7 @@ const KMS_KEY: &str = "its conditions on the KMS key now match its name, alias a
 const VIEWING: &str = "its Deny of vaultaire:View now also removes vaultaire:Operate";
 const SOURCE: &str = "its conditions on the copy source now match every spelling, and only copies";
 const OPERATORS: &str = "`::/0` no longer matches IPv4, IgnoreCase now applies to variables, the ID `anonymous` now matches, and aws:PrincipalArn now ignores paths and partitions";
+const RULES: &str = "adding a replication rule now also needs iam:PassRole";
 const OWNERSHIP: &str = "it must now also cover the user's own buckets that have ACLs enabled";
 
 /// A policy, and the corrections that apply to it.
@@ -137,6 +138,7 @@ async fn of_identities(
     catalog: &dyn Catalog,
     status: &ClusterStatus,
 ) -> Result<Vec<Candidate>, Error> {
+    let has_remotes = !region_clients::all(catalog, STALE).await?.is_empty();
     let mut candidates = Vec::new();
     let mut add = |holder: String, entity: Entity, text: &str| {
         let Ok(policy) = Policy::parse_of_user(text) else { return };
@@ -149,6 +151,9 @@ async fn of_identities(
         }
         if policy.denies_apart_from(VIEW, OPERATE) {
             corrections.push(VIEWING);
+        }
+        if has_remotes && needs_pass_role(&policy) {
+            corrections.push(RULES);
         }
         candidates.push(Candidate { entity, holder, corrections });
     };
@@ -182,6 +187,14 @@ async fn of_identities(
         }
     }
     Ok(candidates)
+}
+
+fn needs_pass_role(policy: &Policy) -> bool {
+    let has_every_permission = policy.has_only_plain_grants() && policy.may_allow("s3:*");
+
+    policy.may_allow("s3:PutReplicationConfiguration")
+        && !has_every_permission
+        && !policy.may_allow(PASS_ROLE)
 }
 
 fn of_conditions(policy: &Policy) -> Vec<&'static str> {

@@ -105,7 +105,7 @@ pub(super) fn about(call: &Call, named: &SourceName, operation: Operation, query
         object_facts: None,
         copied_source: None,
         authorized_generation: None,
-        ignores_source_ip: false,
+        ignored_keys: None,
     }
 }
 

@@ -1,12 +1,14 @@
-//! Who may add a replication rule. A rule reads and writes with the rights of the bucket's owner, so it
-//! must not lend them to its author. AWS requires `iam:PassRole` for that reason.
+//! Who may add a replication rule. A rule copies whatever is written to the bucket, so its author must have
+//! every permission on both buckets, or be trusted with `iam:PassRole` as at AWS.
 
-use vaultaire_proto::policy::actions::OPERATE;
+use vaultaire_proto::policy::actions::{OPERATE, PASS_ROLE};
+use vaultaire_proto::policy::{Policy, role_resource};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::replication::ReplicationRule;
 
-use crate::access;
+use crate::access::account::{self, AccountAction};
 use crate::access::rules::SignerPolicies;
+use crate::access::{self, Refusal};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
@@ -17,30 +19,61 @@ pub async fn check(
     bucket: &Bucket,
     (former, new): (&[ReplicationRule], &[ReplicationRule]),
 ) -> Result<(), Error> {
-    let is_owner = call.identity.signer()? == bucket.owner;
-    let has_owner_rights = is_owner && call.identity.narrowing_policies().next().is_none();
+    call.identity.signer()?;
 
-    let added = Vec::from_iter(new.iter().filter(|rule| !former.contains(rule)));
-    if added.is_empty() || access::allows_on_cluster(ctx, call, OPERATE).await? {
-        return Ok(());
-    }
-
-    if let Some(rule) =
-        added.iter().find(|rule| rule.destination != bucket.name && !has_owner_rights)
-    {
-        let message = format!(
-            "Access Denied: a rule that replicates into bucket {} needs an operator, or the bucket's owner with a key that has no policy of its own.",
-            rule.destination
-        );
-        return Err(Error::with(Code::AccessDenied, message));
-    }
-
-    // A rule into the same bucket copies every object, and the other region may lack the Deny.
-    let signer = SignerPolicies::of(ctx, &call.identity).await?;
-    let is_denied = signer.all().any(|policy| policy.may_deny_reads(bucket.name.as_str()));
-    if is_denied && added.iter().any(|rule| rule.destination == bucket.name) {
-        let message = "Access Denied: a policy of this user denies reading some objects of the bucket, so an operator must add the rule.";
-        return Err(Error::with(Code::AccessDenied, message));
+    for rule in new.iter().filter(|rule| rule.is_enabled && !former.contains(rule)) {
+        if !may_add(ctx, call, bucket, rule).await? {
+            let message = format!(
+                "Access Denied: this rule needs an operator, a user who is allowed s3:* on buckets {} and {} without exceptions, or {PASS_ROLE} on arn:aws:iam::*:role/{}.",
+                bucket.name, rule.destination, rule.remote
+            );
+            return Err(Error::with(Code::AccessDenied, message));
+        }
     }
     Ok(())
+}
+
+async fn may_add(
+    ctx: &Context,
+    call: &Call,
+    bucket: &Bucket,
+    rule: &ReplicationRule,
+) -> Result<bool, Error> {
+    let is_owner = call.identity.user == Some(bucket.owner);
+    let role = role_resource(&rule.remote);
+
+    // An unrestricted user has every permission, but only in its own buckets.
+    let has_own_permissions = is_owner || call.identity.is_restricted();
+    match account::refusal(ctx, call, AccountAction::new(PASS_ROLE, &role)).await? {
+        Some(Refusal::Denied { .. }) => return Ok(false),
+        None => return Ok(has_own_permissions),
+        Some(_) => {}
+    }
+
+    // Only the owner could lift a Deny in the policies of the buckets.
+    let escapes_no_denial = is_owner || !bucket.has_policy && rule.destination == bucket.name;
+    Ok(access::allows_on_cluster(ctx, call, OPERATE).await?
+        || has_own_permissions
+            && escapes_no_denial
+            && has_every_permission(ctx, call, bucket, rule).await?)
+}
+
+async fn has_every_permission(
+    ctx: &Context,
+    call: &Call,
+    bucket: &Bucket,
+    rule: &ReplicationRule,
+) -> Result<bool, Error> {
+    if !SignerPolicies::of(ctx, &call.identity).await?.all().all(Policy::has_only_plain_grants) {
+        return Ok(false);
+    }
+
+    for name in [&bucket.name, &rule.destination] {
+        for path in [name.to_string(), format!("{name}/*")] {
+            if !access::allows_on_account(ctx, call, "s3:*", &path).await? {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
 }

@@ -16,6 +16,11 @@ impl Transfer {
         row: &Unsent,
         entry: Option<&VersionEntry>,
     ) -> Result<(), Outcome> {
+        // Only tags and locks are sent, for a version that the destination has already.
+        if entry.is_some() && !row.is_whole {
+            return Ok(());
+        }
+
         let bucket =
             queries::bucket_by_id(self.proposer.catalog(), Consistency::Stale, self.bucket).await?;
         let removed = || Outcome::Failed("the rule was removed".to_owned());
@@ -34,23 +39,11 @@ impl Transfer {
             return Ok(());
         }
 
-        let key_id = match entry {
-            Some(entry) => self.key_id(&row.key, entry).await?,
-            None => None,
-        };
-        let change = RuleChange {
-            destination: &self.destination,
-            key: &row.key,
-            entry,
-            removal: row.removal,
-            storage_class: &row.storage_class,
-            key_id: key_id.as_deref(),
-        };
-
+        let change = RuleChange { destination: &self.destination, key: &row.key, entry };
         match self.reader.missing_right(&bucket, change).await {
             Ok(None) => Ok(()),
             Ok(Some(right)) => Err(Outcome::Refused(format!(
-                "the rule needs {right} for the owner of {}. An operator's rule does not: run `vaultaire bucket replicate` with --stop, and then with --existing",
+                "the rule needs {right} for the owner of {}. Grant that or transfer the bucket, and run `vaultaire replication retry`",
                 bucket.name
             ))),
             Err(error) => Err(Outcome::Failed(error.message().to_owned())),
