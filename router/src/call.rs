@@ -156,7 +156,7 @@ pub struct Call {
     /// The generation of the bucket under which the request was authorized. None: it has not been yet.
     pub authorized_generation: Option<u64>,
     pub address: ClientAddress,
-    /// Selects the condition keys that count in the sender's favor. A replication rule has no client or headers.
+    /// Selects the condition keys that count in the sender's favor in its own policies. A replication rule has no client or headers.
     pub ignored_keys: Option<fn(&str) -> bool>,
     /// Whether the node makes this request to read or write the tags that a copy inherits. Those need
     /// no permission beyond the copy's own.

@@ -43,13 +43,13 @@ impl ObjectReader {
         mending::is_mending(&self.0).await
     }
 
-    /// The permission that a bucket's owner lacks for a change that a client's rule sends.
-    pub async fn missing_right(
+    /// Why a client's rule must not send a change.
+    pub async fn rule_obstacle(
         &self,
         source: &Bucket,
         change: RuleChange<'_>,
     ) -> Result<Option<String>, Error> {
-        Box::pin(owner_rights::missing(&self.0, source, change)).await
+        Box::pin(owner_rights::obstacle(&self.0, source, change)).await
     }
 
     /// Opens an object. Nothing in an archive is restored for that.

@@ -44,6 +44,20 @@ impl Policy {
         self.statements.iter().all(is_plain) && !self.keys().any(|key| key.starts_with("s3:"))
     }
 
+    /// Whether a Deny applies that is not about all actions, and whose keys all have a value for the request.
+    pub fn denies_by_name(&self, request: &Request<'_>, has_value: fn(&str) -> bool) -> bool {
+        let action = request.action.to_ascii_lowercase();
+
+        self.statements.iter().any(|one| {
+            let is_about_all =
+                one.actions.is_inverted || one.actions.includes("s3:*", &Facts::new());
+            one.effect == Effect::Deny
+                && !is_about_all
+                && one.keys().all(has_value)
+                && one.is_about(request, &action)
+        })
+    }
+
     /// Whether an Allow names this action, on any resource.
     pub fn may_allow(&self, action: &str) -> bool {
         let action = action.to_ascii_lowercase();

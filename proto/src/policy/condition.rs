@@ -85,7 +85,7 @@ pub const SIGNER_ID_KEYS: [&str; 2] = ["aws:principalaccount", "aws:userid"];
 const ANONYMOUS: &str = "anonymous";
 
 /// The keys that a request can have. A policy with another one would never work as it was meant.
-const KEYS: [&str; 46] = [
+const KEYS: [&str; 47] = [
     "aws:currenttime",
     "aws:epochtime",
     "aws:principalaccount",
@@ -131,6 +131,7 @@ const KEYS: [&str; 46] = [
     BUCKET_OWNER_GROUP,
     FUNCTION,
     OBJECT_CREATION,
+    PASSED_TO_SERVICE,
     ROLE_SESSION_NAME,
 ];
 
@@ -138,6 +139,9 @@ const KEYS: [&str; 46] = [
 pub const OBJECT_CREATION: &str = "s3:objectcreationoperation";
 
 pub const KMS_KEY_ID: &str = "s3:x-amz-server-side-encryption-aws-kms-key-id";
+
+/// The key whose value is `s3.amazonaws.com` when a replication rule is added.
+pub const PASSED_TO_SERVICE: &str = "iam:passedtoservice";
 
 /// The key whose value is the session name in a request to assume a role.
 pub const ROLE_SESSION_NAME: &str = "sts:rolesessionname";

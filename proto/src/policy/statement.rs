@@ -4,7 +4,9 @@
 //! grants nothing. A Deny that cannot be enforced is refused, and so is a misspelled name.
 
 use super::actions::{self, ASSUME_ROLE, Level, MANAGE_OWN_KEYS, OPERATE, SHARE, VIEW};
-use super::condition::{self, Condition, KMS_KEY_ID, OBJECT_CREATION, ROLE_SESSION_NAME};
+use super::condition::{
+    self, Condition, KMS_KEY_ID, OBJECT_CREATION, PASSED_TO_SERVICE, ROLE_SESSION_NAME,
+};
 use super::document::{OneOrMany, Pairs, Subject, Value, Written, WrittenPrincipal};
 use super::pattern::Pattern;
 use super::resource::{self, Arn};
@@ -415,7 +417,7 @@ impl Reader<'_> {
 
     fn check_variables(&mut self, statement: &Statement) {
         for key in statement.keys() {
-            if [OBJECT_CREATION, ROLE_SESSION_NAME].contains(&key) {
+            if [OBJECT_CREATION, PASSED_TO_SERVICE, ROLE_SESSION_NAME].contains(&key) {
                 self.note_newer(key);
             }
             if condition::is_known(key) {

@@ -2,8 +2,8 @@
 //! of a bucket policy.
 
 use vaultaire_proto::UserId;
-use vaultaire_proto::policy::actions::OPERATE;
-use vaultaire_proto::policy::condition::ROLE_SESSION_NAME;
+use vaultaire_proto::policy::actions::{OPERATE, PASS_ROLE};
+use vaultaire_proto::policy::condition::{PASSED_TO_SERVICE, ROLE_SESSION_NAME};
 use vaultaire_proto::policy::{Decision, Policy, Request};
 use vaultaire_proto::row::Bucket;
 
@@ -52,6 +52,10 @@ pub async fn refusal(
     let mut facts = facts::of(ctx, call, asker, signer.all().flat_map(Policy::keys));
     if let Some(name) = session_name {
         facts.insert(ROLE_SESSION_NAME.to_owned(), vec![name.to_owned()]);
+    }
+
+    if action == PASS_ROLE {
+        facts.insert(PASSED_TO_SERVICE.to_owned(), vec!["s3.amazonaws.com".to_owned()]);
     }
 
     let asks_for_groups = signer.all().any(facts::asks_for_owner_groups);

@@ -196,7 +196,7 @@ impl<'a> Evaluation<'a> {
             signer,
             principal,
             facts,
-            deferred: wanted.call.ignored_keys,
+            deferred: None,
             acls_count,
             needs_share_allow,
         };

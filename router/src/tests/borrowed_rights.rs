@@ -23,7 +23,8 @@ async fn a_replication_rule_needs_every_permission_or_pass_role() {
     };
 
     for (keys, statements, destination, is_allowed) in [
-        (&world.bob, vec![everything("photos")], "photos", true),
+        (&world.bob, vec![everything("photos")], "photos", false),
+        (&world.ann, vec![everything("photos")], "photos", true),
         (&world.bob, vec![everything("")], "payroll", false),
         (&world.ann, vec![everything("")], "payroll", true),
         (&world.ann, vec![everything("photos")], "payroll", false),

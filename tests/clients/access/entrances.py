@@ -170,6 +170,7 @@ def inventory(scene, node):
         with INVENTORY_TURN:
             node.run_cli("inventory", "now", scene.own_bucket)
     except RuntimeError as error:
-        check("denied" in str(error).lower(), error)
+        # A transfer of the bucket disables its inventories.
+        check("denied" in str(error).lower() or "no enabled inventory" in str(error), error)
         return False
     return True

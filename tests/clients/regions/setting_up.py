@@ -352,7 +352,6 @@ def rule_with_owner_rights(case):
         {"Effect": "Deny", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::source/secret"},
         {"Effect": "Deny", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::copy/payroll"},
         {"Effect": "Deny", "Action": "s3:GetObjectVersion", "Resource": "arn:aws:s3:::source/history"},
-        {"Effect": "Deny", "Action": "s3:GetObjectVersionForReplication", "Resource": "arn:aws:s3:::source/local"},
         {"Effect": "Deny", "Action": "s3:GetObject", "Resource": "*", "Condition": {"StringEquals": {"s3:ExistingObjectTag/scan": "infected"}}},
         {"Effect": "Deny", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::copy/*", "Condition": {"Null": {"s3:if-none-match": "true"}}},
         {"Effect": "Deny", "Action": "s3:*", "Resource": "*", "Condition": {"NotIpAddress": {"aws:SourceIp": "127.0.0.0/8"}}},
@@ -366,6 +365,10 @@ def rule_with_owner_rights(case):
         return [one["Key"] for one in ann[us].list_objects_v2(Bucket="copy").get("Contents", [])]
 
     set_policy()
+    reads = {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject*"}
+    exempt = {"ArnNotEquals": {"aws:PrincipalArn": "arn:aws:iam::123456789012:role/us"}}
+    denials = [reads | {"Resource": "arn:aws:s3:::source/local"}, reads | {"Resource": "arn:aws:s3:::source/public", "Condition": exempt}]
+    ann[eu].put_bucket_policy(Bucket="source", Policy=json.dumps({"Version": "2012-10-17", "Statement": denials}))
     for key in ("secret", "payroll", "history", "local", "public"):
         ann[eu].put_object(Bucket="source", Key=key, Body=b"x")
     eventually(lambda: eu.sending("source")["parked"] == 4 and copied(), "the refusals")
@@ -378,7 +381,7 @@ def rule_with_owner_rights(case):
 
     with refused("AccessDenied", "iam:PassRole"):
         ann[eu].put_bucket_replication(Bucket="source", ReplicationConfiguration=rules(bucket="source"))
-    set_policy({"Effect": "Allow", "Action": "iam:PassRole", "Resource": "arn:aws:iam::*:role/us"})
+    set_policy({"Effect": "Allow", "Action": "iam:PassRole", "Resource": "arn:aws:iam::*:role/us", "Condition": {"StringEquals": {"iam:PassedToService": "s3.amazonaws.com"}}})
 
     # Transfers that have begun must not outlast the limits of their rule.
     for _ in range(5):

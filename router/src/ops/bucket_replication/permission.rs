@@ -24,7 +24,7 @@ pub async fn check(
     for rule in new.iter().filter(|rule| rule.is_enabled && !former.contains(rule)) {
         if !may_add(ctx, call, bucket, rule).await? {
             let message = format!(
-                "Access Denied: this rule needs an operator, a user who is allowed s3:* on buckets {} and {} without exceptions, or {PASS_ROLE} on arn:aws:iam::*:role/{}.",
+                "Access Denied: this rule needs an operator, the bucket's owner with s3:* on buckets {} and {} and no Deny, or {PASS_ROLE} on arn:aws:iam::*:role/{}. A Deny of {PASS_ROLE} overrides all three.",
                 bucket.name, rule.destination, rule.remote
             );
             return Err(Error::with(Code::AccessDenied, message));
@@ -51,11 +51,8 @@ async fn may_add(
     }
 
     // Only the owner could lift a Deny in the policies of the buckets.
-    let escapes_no_denial = is_owner || !bucket.has_policy && rule.destination == bucket.name;
     Ok(access::allows_on_cluster(ctx, call, OPERATE).await?
-        || has_own_permissions
-            && escapes_no_denial
-            && has_every_permission(ctx, call, bucket, rule).await?)
+        || is_owner && has_every_permission(ctx, call, bucket, rule).await?)
 }
 
 async fn has_every_permission(

@@ -39,13 +39,17 @@ impl Transfer {
             return Ok(());
         }
 
-        let change = RuleChange { destination: &self.destination, key: &row.key, entry };
-        match self.reader.missing_right(&bucket, change).await {
+        let change = RuleChange {
+            remote: &self.remote,
+            destination: &self.destination,
+            key: &row.key,
+            entry,
+        };
+        match self.reader.rule_obstacle(&bucket, change).await {
             Ok(None) => Ok(()),
-            Ok(Some(right)) => Err(Outcome::Refused(format!(
-                "the rule needs {right} for the owner of {}. Grant that or transfer the bucket, and run `vaultaire replication retry`",
-                bucket.name
-            ))),
+            Ok(Some(why)) => {
+                Err(Outcome::Refused(format!("{why}; `vaultaire replication retry` tries again")))
+            }
             Err(error) => Err(Outcome::Failed(error.message().to_owned())),
         }
     }
