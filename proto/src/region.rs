@@ -184,6 +184,8 @@ pub struct FarBucket {
     /// The lineage that its site entry must have, so that no version reaches an earlier or later bucket of
     /// that name. 0: the two buckets are not shared between sites.
     pub site_epoch: u64,
+    /// Whether the request is for a client's rule, which the owner's access in that region limits.
+    pub acts_as_owner: bool,
 }
 
 /// What a replica costs in a tier of the region that is asked, with all its copies, in nano-dollars.

@@ -24,6 +24,7 @@ use vaultaire_proto::{BucketName, Consistency, ObjectKey};
 
 use self::account::AccountAction;
 use self::evaluation::Evaluation;
+pub use self::evaluation::denies_only_below;
 use crate::auth::{self, Identity};
 use crate::call::{Call, Context};
 use crate::error::Error;

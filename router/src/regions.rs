@@ -15,7 +15,7 @@ use vaultaire_proto::object::Version;
 use vaultaire_proto::object::replication::ReplicationStatus;
 use vaultaire_proto::row::replication::{self, Mark, ReplicationRule};
 use vaultaire_proto::row::{Bucket, Versioning};
-use vaultaire_proto::{BucketId, Catalog, CatalogError, Consistency, settle};
+use vaultaire_proto::{BucketId, Catalog, CatalogError, Consistency, LinkId, settle};
 
 use crate::call::{Call, Context};
 use crate::error::Error;
@@ -28,8 +28,14 @@ const MARK: HeaderName = HeaderName::from_static("x-vaultaire-replicated-until")
 /// The other regions, as requests need them.
 #[async_trait]
 pub trait Regions: Send + Sync + Debug {
-    /// Asks the destinations of new rules whether they take what these would send.
-    async fn check_rules(&self, bucket: &Bucket, rules: &[ReplicationRule]) -> Result<(), Error>;
+    /// Asks the destinations of new rules whether they take what these would send. Those of the links `of_owner`
+    /// must also allow the bucket's owner to write there.
+    async fn check_rules(
+        &self,
+        bucket: &Bucket,
+        rules: &[ReplicationRule],
+        of_owner: &[LinkId],
+    ) -> Result<(), Error>;
 
     /// Refuses to read a bucket that still lacks writes from another region, although clients have failed back.
     fn check_current(&self, bucket: &Bucket) -> Result<(), Error>;

@@ -193,7 +193,7 @@ choice!(
 wrapped!(RegionAnswer in wire::RegionAnswer, answer);
 record!(ShardReceipt, "receipt of a shard", { shard, receipt });
 record!(FarLag, "lag of a bucket", { bucket, lag_ms, is_refilling, problem, failed_ms });
-record!(FarBucket, "bucket of a region", { name, owner, site_epoch });
+record!(FarBucket, "bucket of a region", { name, owner, site_epoch, acts_as_owner });
 record!(Replica, "replica", { key, entry, number, storage_class, is_new, source, key_id, revival, has_lock_history, erased_in });
 record!(FarRemoval, "removal in a region", { key, row, null, removal, bucket, mirrored });
 record!(TierPrice, "price of a tier", { tier, gibibyte_month, object_month, billed_bytes_min, put });

@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
-use super::{Effect, Facts, Policy, Request, Statement};
+use super::condition::{Condition, EXISTING_TAG};
+use super::pattern::Pattern;
+use super::{Choice, Effect, Facts, Policy, Request, Statement};
 
 impl Policy {
     /// Whether an Allow that is not public matches the request. It does not consider Deny statements.
@@ -44,17 +46,40 @@ impl Policy {
         self.statements.iter().all(is_plain) && !self.keys().any(|key| key.starts_with("s3:"))
     }
 
-    /// Whether a Deny applies that is not about all actions, and whose keys all have a value for the request.
-    pub fn denies_by_name(&self, request: &Request<'_>, has_value: fn(&str) -> bool) -> bool {
+    /// Whether a Deny applies through an entry that is too narrow to include `other_action` as well.
+    pub fn denies_by_name(&self, request: &Request<'_>, other_action: &str) -> bool {
         let action = request.action.to_ascii_lowercase();
+        let other_action = other_action.to_ascii_lowercase();
+        let is_narrow = |entry: &Pattern| {
+            entry.matches(&action, &Facts::new()) && !entry.matches(&other_action, &Facts::new())
+        };
 
         self.statements.iter().any(|one| {
-            let is_about_all =
-                one.actions.is_inverted || one.actions.includes("s3:*", &Facts::new());
             one.effect == Effect::Deny
-                && !is_about_all
-                && one.keys().all(has_value)
+                && one.actions.patterns.iter().any(is_narrow)
                 && one.is_about(request, &action)
+        })
+    }
+
+    /// Whether a Deny can apply to some object whose ARN begins with the request's resource, whatever its tags.
+    pub fn may_deny_below(&self, request: &Request<'_>) -> bool {
+        let Request { principal, resource: prefix, facts, .. } = *request;
+        let action = request.action.to_ascii_lowercase();
+
+        let overlaps = |resources: &Choice| match resources.is_inverted {
+            true => resources.includes(&format!("{prefix}*"), facts),
+            false => resources.patterns.iter().any(|one| one.may_match_below(prefix, facts)),
+        };
+        let may_hold = |condition: &Condition| {
+            condition.keys().any(|key| key.starts_with(EXISTING_TAG)) || condition.holds(facts)
+        };
+
+        self.statements.iter().any(|one| {
+            one.effect == Effect::Deny
+                && one.principals.include(principal)
+                && one.actions.includes(&action, facts)
+                && overlaps(&one.resources)
+                && one.conditions.iter().all(may_hold)
         })
     }
 

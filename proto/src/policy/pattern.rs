@@ -110,6 +110,16 @@ impl Pattern {
         Some(texts.collect())
     }
 
+    /// Whether a text that begins with `prefix` can fit. A wildcard is assumed to match the rest of the prefix.
+    pub(super) fn may_match_below(&self, prefix: &str, facts: &Facts) -> bool {
+        let has_wildcard =
+            self.0.iter().any(|piece| matches!(piece, Piece::AnyText | Piece::OneCharacter));
+
+        self.literal_prefix(facts).is_some_and(|start| {
+            start.starts_with(prefix) || has_wildcard && prefix.starts_with(&start)
+        })
+    }
+
     /// The names of its variables.
     pub fn variables(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|piece| match piece {

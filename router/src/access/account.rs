@@ -23,11 +23,13 @@ pub struct AccountAction<'a> {
     pub owner: Option<UserId>,
     /// The value of `sts:RoleSessionName`.
     pub session_name: Option<&'a str>,
+    /// The tags of the resource, if it is an object.
+    pub tags: &'a [(String, String)],
 }
 
 impl<'a> AccountAction<'a> {
     pub fn new(action: &'a str, resource: &'a str) -> Self {
-        Self { action, resource, owner: None, session_name: None }
+        Self { action, resource, owner: None, session_name: None, tags: &[] }
     }
 }
 
@@ -37,19 +39,33 @@ pub async fn refusal(
     call: &Call,
     wanted: AccountAction<'_>,
 ) -> Result<Option<Refusal>, Error> {
-    let AccountAction { action, resource, owner, session_name } = wanted;
     let identity = &call.identity;
-    let Some(user) = identity.user.filter(|_| !identity.is_revoked) else {
+    if identity.user.is_none() || identity.is_revoked {
         return Ok(Some(Refusal::NotAllowed));
-    };
+    }
     if !identity.has_rules() {
         return Ok(None);
     }
+
+    evaluate(ctx, call, wanted, |signer, request| decide(signer, call, request).err()).await
+}
+
+/// Puts a question about the action to the signer's policies.
+pub async fn evaluate<T>(
+    ctx: &Context,
+    call: &Call,
+    wanted: AccountAction<'_>,
+    question: impl FnOnce(&SignerPolicies, &Request<'_>) -> T,
+) -> Result<T, Error> {
+    let AccountAction { action, resource, owner, session_name, tags } = wanted;
+    let identity = &call.identity;
+    let user = identity.signer()?;
 
     let signer = SignerPolicies::of(ctx, identity).await?;
     let principal = Principal::for_policies(ctx, identity, &signer, None).await?;
     let asker = Asker { principal: Some(&principal), owner };
     let mut facts = facts::of(ctx, call, asker, signer.all().flat_map(Policy::keys));
+    facts::add_existing_tags(&mut facts, tags);
     if let Some(name) = session_name {
         facts.insert(ROLE_SESSION_NAME.to_owned(), vec![name.to_owned()]);
     }
@@ -64,7 +80,7 @@ pub async fn refusal(
     }
 
     let request = Request { principal: principal.in_policies(), action, resource, facts: &facts };
-    Ok(decide(&signer, call, &request).err())
+    Ok(question(&signer, &request))
 }
 
 fn decide(signer: &SignerPolicies, call: &Call, request: &Request<'_>) -> Result<(), Refusal> {

@@ -9,7 +9,7 @@ use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::{Acl, Permission};
 use vaultaire_proto::policy::actions::{OPERATE, SHARE};
-use vaultaire_proto::policy::condition::{EXISTING_TAG, FUNCTION, OBJECT_CREATION};
+use vaultaire_proto::policy::condition::{FUNCTION, OBJECT_CREATION};
 use vaultaire_proto::policy::{self, Decision, Facts, Policy, Request};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{ObjectKey, UserId, VersionId};
@@ -92,6 +92,24 @@ pub(super) async fn is_denied(
             matches!(evaluation.in_effect(policy).decide(&request), Decision::Denied(_))
         })
     }))
+}
+
+/// Whether a Deny can apply to the action below the ARN `limited`, while none applies to everything below `other`.
+pub async fn denies_only_below(
+    ctx: &Context,
+    bucket: &Bucket,
+    wanted: Wanted<'_>,
+    action: &str,
+    (limited, other): (&str, &str),
+) -> Result<bool, Error> {
+    let evaluation = Evaluation::new(ctx, bucket, wanted).await?;
+    let limited = evaluation.request(action, limited);
+    let all_of_other = format!("{other}*");
+    let other = evaluation.request(action, &all_of_other);
+
+    let policies = || evaluation.policies().map(|policy| policy.in_bucket(&bucket.rules));
+    Ok(policies().any(|policy| policy.may_deny_below(&limited))
+        && !policies().any(|policy| matches!(policy.decide(&other), Decision::Denied(_))))
 }
 
 fn is_version_key(key: &str) -> bool {
@@ -252,10 +270,7 @@ impl<'a> Evaluation<'a> {
     }
 
     fn add_tags(&mut self, tags: &[(String, String)]) {
-        for (name, value) in tags {
-            let name = format!("{EXISTING_TAG}{}", name.to_ascii_lowercase());
-            self.facts.entry(name).or_default().push(value.clone());
-        }
+        facts::add_existing_tags(&mut self.facts, tags);
     }
 
     fn decide(&self, object: Option<&Version>) -> Result<(), Refusal> {

@@ -5,7 +5,9 @@ use std::net::IpAddr;
 use chrono::NaiveDateTime;
 use http::HeaderMap;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::policy::condition::{BUCKET_OWNER_GROUP, KMS_KEY_ID, OBJECT_CREATION};
+use vaultaire_proto::policy::condition::{
+    BUCKET_OWNER_GROUP, EXISTING_TAG, KMS_KEY_ID, OBJECT_CREATION,
+};
 use vaultaire_proto::policy::resource::is_whole_account;
 use vaultaire_proto::policy::{Facts, Policy, account_text};
 use vaultaire_proto::row::{named_key, role};
@@ -153,6 +155,13 @@ pub fn of<'a>(
 ) -> Facts {
     let values = keys.map(|key| (key.to_owned(), values(ctx, call, asker, key)));
     values.filter(|(_, values)| !values.is_empty()).collect()
+}
+
+pub fn add_existing_tags(facts: &mut Facts, tags: &[(String, String)]) {
+    for (name, value) in tags {
+        let key = format!("{EXISTING_TAG}{}", name.to_ascii_lowercase());
+        facts.entry(key).or_default().push(value.clone());
+    }
 }
 
 /// Whether the policy needs the fact that [`add_owner_groups`] reads.

@@ -43,12 +43,13 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             keep_unchanged(&mut new.rules, &former.rules);
             operators::keep(&mut new, operators::rules(ctx, &former).await?)?;
             check_limits(&new.rules)?;
-            permission::check(ctx, &call, &bucket, (&former.rules, &new.rules)).await?;
+            let of_owner =
+                permission::check(ctx, &call, &bucket, (&former.rules, &new.rules)).await?;
             if bucket.versioning != Versioning::Enabled {
                 return Err(Rejection::Unversioned.into());
             }
             let regions = ctx.settings.regions.as_ref().ok_or(Rejection::NoSuchRemote)?;
-            regions.check_rules(&bucket, &new.rules).await?;
+            regions.check_rules(&bucket, &new.rules, &of_owner).await?;
             (new, StatusCode::OK)
         }
         Operation::DeleteBucketReplication => {

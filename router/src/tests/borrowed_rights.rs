@@ -22,7 +22,18 @@ async fn a_replication_rule_needs_every_permission_or_pass_role() {
         )
     };
 
+    let passing = |action: &str, denied: &str| {
+        let deny = statement("Deny", action, denied, "");
+        vec![everything(""), on_role("Allow", "iam:PassRole", "us"), deny]
+    };
+
     for (keys, statements, destination, is_allowed) in [
+        (&world.bob, passing("s3:PutObject", "payroll/*"), "payroll", false),
+        (&world.bob, passing("s3:PutObject", "pay*/2027/*"), "payroll", false),
+        (&world.bob, passing("s3:GetObject", "photos/secret"), "payroll", false),
+        (&world.bob, passing("s3:GetObject", "photos/secret"), "photos", true),
+        (&world.bob, passing("s3:GetObject*", "*/*"), "payroll", true),
+        (&world.bob, passing("s3:PutObject", "payroll-old/*"), "payroll", true),
         (&world.bob, vec![everything("photos")], "photos", false),
         (&world.ann, vec![everything("photos")], "photos", true),
         (&world.bob, vec![everything("")], "payroll", false),

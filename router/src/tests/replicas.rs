@@ -52,7 +52,12 @@ impl Receiver {
     }
 
     fn put_for(&self, owner: &str, version: &Version, bytes: &str) -> TestRequest<'_> {
-        let to = FarBucket { name: photos(), owner: owner.to_owned(), site_epoch: 0 };
+        let to = FarBucket {
+            name: photos(),
+            owner: owner.to_owned(),
+            site_epoch: 0,
+            acts_as_owner: false,
+        };
         let entry = VersionEntry::Object(version.clone());
         let storage_class = String::new();
         let replica = Replica {

@@ -392,3 +392,47 @@ def rule_with_owner_rights(case):
         ann[eu].delete_bucket_replication(Bucket="source")
         writers.join()
     equal(copied(), ["public"], "the copies after the rule")
+
+
+def owner_at_destination(case):
+    """A client's rule writes nothing that the destination denies its owner. An operator's rule is not limited."""
+    eu, us = case.pair(versioned=False)
+    ann = {region: user_of(region, "ann") for region in (eu, us)}
+    for user in ann.values():
+        versioned_bucket(user, "diary")
+
+    def set_policy(region, allowed, *denied):
+        statements = [{"Effect": "Allow", "Action": allowed, "Resource": "*"}]
+        statements += [{"Effect": "Deny", "Action": action, "Resource": f"arn:aws:s3:::diary/{key}"} for action, key in denied]
+        policy = json.dumps({"Version": "2012-10-17", "Statement": statements})
+        region.cli("user", "policy", "ann", "--file", region.file("policy.json", policy))
+
+    def wait_for(failed, copies):
+        eventually(lambda: eu.sending("diary")["parked"] == failed and keys(ann[us], "diary") == copies, f"{failed} refusals")
+
+    set_policy(us, ["s3:Get*", "s3:List*"])
+    with refused("AccessDenied", "not allowed to write"):
+        set_rules(ann[eu], rules(bucket="diary"), "diary")
+    set_policy(us, "s3:*")
+    set_rules(ann[eu], rules(bucket="diary"), "diary")
+
+    set_policy(us, "s3:*", ("s3:PutObject", "there"), ("s3:Replicate*", "named-there"))
+    set_policy(eu, "s3:*", ("s3:ReplicateObject", "named-here"), ("s3:Get*", "public"))
+    in_office = {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject*", "Resource": "arn:aws:s3:::diary/office"}
+    in_office["Condition"] = {"NotIpAddress": {"aws:SourceIp": "127.0.0.0/8"}}
+    plain = in_office | {"Resource": "arn:aws:s3:::diary/*", "Condition": {"Bool": {"aws:SecureTransport": "false"}}}
+    ann[eu].s3.put_bucket_policy(Bucket="diary", Policy=json.dumps({"Version": "2012-10-17", "Statement": [in_office, plain]}))
+    for key in ("there", "named-there", "named-here", "office", "public"):
+        put(ann[eu], key, b"x", "diary")
+    wait_for(4, ["public"])
+
+    us.cli("user", "disable", "ann")
+    put(ann[eu], "disabled", b"x", "diary")
+    eventually(lambda: eu.sending("diary")["parked"] == 5, "the refusal of a disabled owner")
+    us.cli("user", "enable", "ann")
+    wait_for(5, ["public"])
+
+    ann[eu].s3.delete_bucket_replication(Bucket="diary")
+    eu.replicate(us, bucket="diary")
+    put(ann[eu], "there", b"x", "diary")
+    eventually(lambda: "there" in keys(ann[us], "diary"), "the copy by the operator's rule")

@@ -133,7 +133,7 @@ pub async fn far_bucket(
     let owner = row.ok_or_else(|| missing(Rejection::NoSuchBucket))?.owner;
     let user = queries::user(catalog, Consistency::Stale, owner).await?;
     let owner = user.ok_or_else(|| missing(Rejection::NoSuchUser))?.name;
-    Ok(FarBucket { name, owner, site_epoch: 0 })
+    Ok(FarBucket { name, owner, site_epoch: 0, acts_as_owner: false })
 }
 
 /// The history identifies the note. Its cluster does not: a rebuilt sender continues the note of its

@@ -307,7 +307,12 @@ fn rows(golden: &mut Golden) {
 }
 
 fn requests() -> Vec<(&'static str, RegionRequest)> {
-    let far = || FarBucket { name: bucket_name(), owner: "alice".to_owned(), site_epoch: 0 };
+    let far = || FarBucket {
+        name: bucket_name(),
+        owner: "alice".to_owned(),
+        site_epoch: 0,
+        acts_as_owner: false,
+    };
     let replica = || {
         let (entry, storage_class) = (region::portable(replica_entry()), "cold".to_owned());
         Replica {

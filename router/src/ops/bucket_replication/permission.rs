@@ -1,6 +1,7 @@
 //! Who may add a replication rule. A rule copies whatever is written to the bucket, so its author must have
 //! every permission on both buckets, or be trusted with `iam:PassRole` as at AWS.
 
+use vaultaire_proto::LinkId;
 use vaultaire_proto::policy::actions::{OPERATE, PASS_ROLE};
 use vaultaire_proto::policy::{Policy, role_resource};
 use vaultaire_proto::row::Bucket;
@@ -8,51 +9,114 @@ use vaultaire_proto::row::replication::ReplicationRule;
 
 use crate::access::account::{self, AccountAction};
 use crate::access::rules::SignerPolicies;
-use crate::access::{self, Refusal};
+use crate::access::{self, Refusal, Wanted};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 
+/// Why a user may add a rule.
+enum Authority {
+    Operator,
+    PassRole,
+    Owner,
+}
+
+/// Returns the links whose destination must confirm that the owner may write there.
 pub async fn check(
     ctx: &Context,
     call: &Call,
     bucket: &Bucket,
     (former, new): (&[ReplicationRule], &[ReplicationRule]),
-) -> Result<(), Error> {
+) -> Result<Vec<LinkId>, Error> {
     call.identity.signer()?;
 
+    let mut of_owner = Vec::new();
     for rule in new.iter().filter(|rule| rule.is_enabled && !former.contains(rule)) {
-        if !may_add(ctx, call, bucket, rule).await? {
+        match authority(ctx, call, bucket, rule).await? {
+            Some(Authority::Operator) => {}
+            Some(Authority::PassRole) => check_denies(ctx, call, bucket, rule).await?,
+            Some(Authority::Owner) => of_owner.push(rule.link()),
+            None => {
+                let message = format!(
+                    "Access Denied: this rule needs an operator, the bucket's owner with s3:* on buckets {} and {} and no Deny, or {PASS_ROLE} on arn:aws:iam::*:role/{}. A Deny of {PASS_ROLE} overrides all three.",
+                    bucket.name, rule.destination, rule.remote
+                );
+                return Err(Error::with(Code::AccessDenied, message));
+            }
+        }
+    }
+    Ok(of_owner)
+}
+
+async fn authority(
+    ctx: &Context,
+    call: &Call,
+    bucket: &Bucket,
+    rule: &ReplicationRule,
+) -> Result<Option<Authority>, Error> {
+    let role = role_resource(&rule.remote);
+    let refusal = account::refusal(ctx, call, AccountAction::new(PASS_ROLE, &role)).await?;
+    if matches!(refusal, Some(Refusal::Denied { .. })) {
+        return Ok(None);
+    }
+
+    if access::allows_on_cluster(ctx, call, OPERATE).await? {
+        return Ok(Some(Authority::Operator));
+    }
+
+    // An unrestricted user has every permission, but only in its own buckets.
+    if refusal.is_none() && call.identity.is_restricted() {
+        return Ok(Some(Authority::PassRole));
+    }
+
+    // Only the owner could lift a Deny in the policies of the buckets.
+    if call.identity.user != Some(bucket.owner) {
+        return Ok(None);
+    }
+    if has_every_permission(ctx, call, bucket, rule).await? {
+        return Ok(Some(Authority::Owner));
+    }
+    Ok(refusal.is_none().then_some(Authority::PassRole))
+}
+
+/// Refuses a rule that would let its author read a copy of what is denied in the source, or change through the
+/// source what is denied in the destination.
+async fn check_denies(
+    ctx: &Context,
+    call: &Call,
+    bucket: &Bucket,
+    rule: &ReplicationRule,
+) -> Result<(), Error> {
+    // `regions/owner_rights.rs` applies the owner's policies to each version.
+    let is_owner = call.identity.user == Some(bucket.owner);
+    if rule.destination == bucket.name
+        || is_owner && call.identity.narrowing_policies().next().is_none()
+    {
+        return Ok(());
+    }
+
+    let prefix = rule.filter.prefix.as_deref().unwrap_or_default();
+    let source = format!("arn:aws:s3:::{}/{prefix}", bucket.name);
+    let destination = format!("arn:aws:s3:::{}/{prefix}", rule.destination);
+
+    let mut actions = vec![
+        ("s3:GetObject", &source, &destination),
+        ("s3:GetObjectVersion", &source, &destination),
+        ("s3:PutObject", &destination, &source),
+    ];
+    actions.extend(rule.sends_markers.then_some(("s3:DeleteObject", &destination, &source)));
+
+    for (action, limited, other) in actions {
+        if access::denies_only_below(ctx, bucket, Wanted::of(call), action, (limited, other))
+            .await?
+        {
             let message = format!(
-                "Access Denied: this rule needs an operator, the bucket's owner with s3:* on buckets {} and {} and no Deny, or {PASS_ROLE} on arn:aws:iam::*:role/{}. A Deny of {PASS_ROLE} overrides all three.",
-                bucket.name, rule.destination, rule.remote
+                "Access Denied: a policy denies you {action} on objects in {limited}*, and this rule would bypass it. Choose a narrower prefix, or ask an operator to add the rule."
             );
             return Err(Error::with(Code::AccessDenied, message));
         }
     }
     Ok(())
-}
-
-async fn may_add(
-    ctx: &Context,
-    call: &Call,
-    bucket: &Bucket,
-    rule: &ReplicationRule,
-) -> Result<bool, Error> {
-    let is_owner = call.identity.user == Some(bucket.owner);
-    let role = role_resource(&rule.remote);
-
-    // An unrestricted user has every permission, but only in its own buckets.
-    let has_own_permissions = is_owner || call.identity.is_restricted();
-    match account::refusal(ctx, call, AccountAction::new(PASS_ROLE, &role)).await? {
-        Some(Refusal::Denied { .. }) => return Ok(false),
-        None => return Ok(has_own_permissions),
-        Some(_) => {}
-    }
-
-    // Only the owner could lift a Deny in the policies of the buckets.
-    Ok(access::allows_on_cluster(ctx, call, OPERATE).await?
-        || is_owner && has_every_permission(ctx, call, bucket, rule).await?)
 }
 
 async fn has_every_permission(

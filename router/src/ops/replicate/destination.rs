@@ -8,6 +8,7 @@ use std::sync::Arc;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::{MIRROR_LEVEL, SITES_LEVEL, TOMBSTONES_LEVEL};
 use vaultaire_proto::object::VersionEntry;
+use vaultaire_proto::policy::actions::PASS_ROLE;
 use vaultaire_proto::region::{FarBucket, TierPrice, USER_PREFIX};
 use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
 use vaultaire_proto::site::change::SiteQuery;
@@ -20,6 +21,7 @@ use crate::access::{self, Wanted, rules};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::regions::owner_rights::{self, Write};
 use crate::{limits, sites};
 
 #[derive(Debug)]
@@ -32,6 +34,8 @@ pub struct Destination<'a> {
     pub is_from_site: bool,
     /// Whether the sender has applied the same default retention already.
     pub shares_retention: bool,
+    /// Whether a client's rule sends, and not an operator's.
+    acts_as_owner: bool,
 }
 
 pub fn unfit(message: impl Into<String>) -> Error {
@@ -84,7 +88,7 @@ impl<'a> Destination<'a> {
         call: &'a Call,
         far: FarBucket,
     ) -> Result<Self, Error> {
-        let FarBucket { name, owner, site_epoch } = far;
+        let FarBucket { name, owner, site_epoch, acts_as_owner } = far;
         let bucket =
             access::read(ctx, &name).await?.filter(|bucket| bucket.phase != BucketPhase::Deleted);
         let bucket = bucket.ok_or_else(|| {
@@ -105,7 +109,9 @@ impl<'a> Destination<'a> {
             && entry.is_some_and(|entry| entry.is_set(field::SHARES_RETENTION));
 
         match bucket.versioning {
-            Versioning::Enabled => Ok(Self { ctx, call, bucket, is_from_site, shares_retention }),
+            Versioning::Enabled => {
+                Ok(Self { ctx, call, bucket, is_from_site, shares_retention, acts_as_owner })
+            }
             Versioning::Off | Versioning::Suspended => {
                 Err(unfit("Destination bucket must have versioning enabled."))
             }
@@ -118,6 +124,14 @@ impl<'a> Destination<'a> {
         storage_classes: &[String],
         needs_lock: bool,
     ) -> Result<Vec<TierPrice>, Error> {
+        if self.acts_as_owner && !Box::pin(owner_rights::may_write(self.ctx, &self.bucket)).await? {
+            let message = format!(
+                "Access Denied: the owner of bucket {} is not allowed to write and delete all its objects in this region. Allow that, or add the rule with {PASS_ROLE} or as an operator.",
+                self.bucket.name
+            );
+            return Err(Error::with(Code::AccessDenied, message));
+        }
+
         if needs_lock {
             self.check_locks()?;
         }
@@ -145,6 +159,22 @@ impl<'a> Destination<'a> {
         let wanted = Wanted::of(self.call).with(actions, key);
         access::check(self.ctx, &self.bucket, wanted).await?;
         Ok(wanted)
+    }
+
+    /// Refuses a client's rule a write that the bucket's owner is denied here.
+    pub async fn check_owner(
+        &self,
+        key: &ObjectKey,
+        write: Write,
+        tags: &[(String, String)],
+    ) -> Result<(), Error> {
+        if !self.acts_as_owner {
+            return Ok(());
+        }
+
+        let obstacle =
+            owner_rights::obstacle_at_destination(self.ctx, &self.bucket, key, (write, tags));
+        Box::pin(obstacle).await?.map_or(Ok(()), |why| Err(Error::with(Code::AccessDenied, why)))
     }
 
     /// The tier that a storage class means. None: where new objects lie.

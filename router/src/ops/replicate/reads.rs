@@ -120,7 +120,12 @@ pub async fn fetch(
     for bucket in sending.map(|link| link.bucket).collect::<Vec<_>>() {
         let row = queries::bucket_by_id(&*ctx.catalog, Consistency::Stale, bucket).await?;
         let Some(row) = row.filter(|row| row.name != of.name) else { continue };
-        let other = FarBucket { name: row.name, owner: of.owner.clone(), site_epoch: 0 };
+        let other = FarBucket {
+            name: row.name,
+            owner: of.owner.clone(),
+            site_epoch: 0,
+            acts_as_owner: false,
+        };
         let answer = fetch_from(ctx, call, other, wanted).await;
         if !is_elsewhere(&answer) {
             return answer;

@@ -11,6 +11,7 @@ use super::notes::Sender;
 use super::versions::{self, MARKER, OBJECT};
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::regions::owner_rights::Write;
 use crate::{commit, request_id};
 
 pub async fn remove(
@@ -38,6 +39,9 @@ pub async fn remove(
 
     let actions = if removal.is_of_marker() || mirrored.is_some() { MARKER } else { OBJECT };
     to.allow(actions, &key).await?;
+    if removal.is_of_marker() {
+        to.check_owner(&key, Write::DeleteMarker, &[]).await?;
+    }
 
     let command = versions::command(to, &key, actions, request_id::fresh());
     let committed = commit::on_object(to.ctx, command, |target| {

@@ -32,6 +32,7 @@ use crate::error::code::Code;
 use crate::field_hasher::FieldHasher;
 use crate::new_version::{NewVersion, Source};
 use crate::ops::put_object::finish_write;
+use crate::regions::owner_rights::Write;
 use crate::request_id::{self, ScopedRequestId};
 use crate::{access, encryption, limits, lookup, lost_parts};
 
@@ -87,6 +88,9 @@ async fn take_without_bytes(to: &Destination<'_>, replica: &Replica) -> Result<b
                 && own.mirror().revivals >= sent.mirror.revivals =>
         {
             return Ok(true);
+        }
+        (_, VersionEntry::DeleteMarker(_)) => {
+            to.check_owner(&replica.key, Write::DeleteMarker, &[]).await?;
         }
         _ => {}
     }
@@ -259,6 +263,7 @@ async fn new_version<'a>(
 ) -> Result<(Version, NewVersion<'a>), Error> {
     to.allow(actions(&replica.entry), &replica.key).await?;
     let mut version = to.adopt(replica.entry.clone())?.object().ok_or_else(malformed)?;
+    to.check_owner(&replica.key, Write::Object, &version.attributes.tags).await?;
 
     let sent_retention = version.attributes.guards.retention;
     let source = Source::Replica {

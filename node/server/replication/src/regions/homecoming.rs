@@ -33,7 +33,7 @@ use vaultaire_proto::region::{FarLag, RegionRequest};
 use vaultaire_proto::row::replication::{MarkNote, Remote, ReplicationRule, SILENCE_MIN_MS};
 use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::site::membership::SiteMembership;
-use vaultaire_proto::{BucketId, Consistency, TimeMs};
+use vaultaire_proto::{BucketId, Consistency, LinkId, TimeMs};
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::error::code::Code;
 use vaultaire_router::regions::Regions;
@@ -280,9 +280,14 @@ impl Homecoming {
 
 #[async_trait]
 impl Regions for Homecoming {
-    async fn check_rules(&self, bucket: &Bucket, rules: &[ReplicationRule]) -> Result<(), S3Error> {
+    async fn check_rules(
+        &self,
+        bucket: &Bucket,
+        rules: &[ReplicationRule],
+        of_owner: &[LinkId],
+    ) -> Result<(), S3Error> {
         foreign::check_rules_of_client(self.proposer.catalog(), bucket, rules).await?;
-        rules::check(self.proposer.catalog(), &self.clients, bucket, rules).await
+        rules::check(self.proposer.catalog(), &self.clients, bucket, rules, of_owner).await
     }
 
     fn check_current(&self, bucket: &Bucket) -> Result<(), S3Error> {

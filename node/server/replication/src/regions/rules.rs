@@ -45,6 +45,7 @@ pub async fn check(
     clients: &RegionClients,
     bucket: &Bucket,
     rules: &[ReplicationRule],
+    of_owner: &[LinkId],
 ) -> Result<(), S3Error> {
     let former = queries::bucket_extras(catalog, FRESH, bucket.id).await?.replication.rules;
     let mut changed: BTreeMap<LinkId, Vec<&ReplicationRule>> = BTreeMap::new();
@@ -70,8 +71,8 @@ pub async fn check(
         let message = format!("A cluster replicates to at most {LINKS_MAX} destination buckets.");
         return Err(S3Error::with(Code::InvalidRequest, message));
     }
-    for rules in changed.values() {
-        inspect(catalog, clients, bucket, rules).await?;
+    for (link, rules) in &changed {
+        inspect(catalog, clients, bucket, rules, of_owner.contains(link)).await?;
     }
     Ok(())
 }
@@ -81,13 +82,14 @@ async fn inspect(
     clients: &RegionClients,
     bucket: &Bucket,
     rules: &[&ReplicationRule],
+    acts_as_owner: bool,
 ) -> Result<(), S3Error> {
     let Some(ReplicationRule { remote, destination, .. }) = rules.first() else { return Ok(()) };
     let region = clients.named(remote).await.map_err(to_s3)?;
     let to =
         region_clients::far_bucket(catalog, bucket.id, destination.clone()).await.map_err(to_s3)?;
     let site_epoch = shared_epoch(catalog, bucket.id, remote, destination).await?;
-    let to = FarBucket { site_epoch, ..to };
+    let to = FarBucket { site_epoch, acts_as_owner, ..to };
     let storage_classes = rules.iter().map(|rule| rule.storage_class.clone()).collect();
     let request = RegionRequest::Inspect {
         to: to.clone(),
@@ -100,6 +102,11 @@ async fn inspect(
         Err(RegionError::OlderRelease) => return Ok(()),
         Err(RegionError::Refused { code, message }) if code == Code::InvalidBucketState.name() => {
             return Err(S3Error::with(Code::InvalidRequest, message));
+        }
+        Err(RegionError::Refused { code, message })
+            if acts_as_owner && code == Code::AccessDenied.name() =>
+        {
+            return Err(S3Error::with(Code::AccessDenied, format!("{remote} refuses: {message}")));
         }
         Ok(other) => return Err(unchecked(remote, &RegionError::unexpected(&other))),
         Err(error) => return Err(unchecked(remote, &error)),
@@ -176,7 +183,7 @@ async fn replicate(
     let wanted = new_rule(remote.name.clone(), destination(&bucket, &request.destination)?);
     let link = wanted.link();
     let new = with_rule(former.clone(), wanted, &request)?;
-    let checked = check(catalog, &ctx.regions, &bucket, &new.rules).await;
+    let checked = check(catalog, &ctx.regions, &bucket, &new.rules, &[]).await;
     checked.map_err(|error| Error::Unmet(error.message().to_owned()))?;
     let mut answer = admin::ReplicateBucketResponse::default();
 
@@ -284,7 +291,7 @@ fn with_rule(
 }
 
 /// A rule that was set over S3 can have such an ID from an earlier release.
-fn is_of_site(rule: &ReplicationRule) -> bool {
+pub(super) fn is_of_site(rule: &ReplicationRule) -> bool {
     rule.id.starts_with(RULE_PREFIX) && rule.xml.is_empty()
 }
 

@@ -79,7 +79,8 @@ impl Transfer {
         let to = to.map_err(|error| Outcome::Failed(error.to_string()))?;
 
         let site_epoch = shared_epoch(catalog, self.bucket, &self.remote, &to.name).await?;
-        Ok(FarBucket { site_epoch, ..to })
+        let acts_as_owner = permission::acts_as_owner(&self.rules().await?);
+        Ok(FarBucket { site_epoch, acts_as_owner, ..to })
     }
 
     /// The version of a row. This node's rows are at least as new as that row. None: it was removed.

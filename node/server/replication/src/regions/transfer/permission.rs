@@ -9,6 +9,14 @@ use vaultaire_router::regions::owner_rights::RuleChange;
 
 use super::Transfer;
 use crate::regions::board::Outcome;
+use crate::regions::rules::is_of_site;
+
+/// Whether the owner's access limits a link with these rules. Only a client's rule has a document, and a
+/// transfer can outlast one. A site gets every version anyway.
+pub(super) fn acts_as_owner(rules: &[ReplicationRule]) -> bool {
+    let is_of_client = rules.is_empty() || rules.iter().any(|rule| !rule.xml.is_empty());
+    is_of_client && !rules.iter().any(is_of_site)
+}
 
 impl Transfer {
     pub(super) async fn check_owner(
@@ -26,16 +34,11 @@ impl Transfer {
         let removed = || Outcome::Failed("the rule was removed".to_owned());
         let bucket = bucket.ok_or_else(removed)?;
 
-        let mut rules = self.rules(Consistency::Stale).await?;
-        if rules.is_empty() {
-            rules = self.rules(Consistency::Linearizable).await?;
-        }
-
-        // A transfer can outlast its rule, which may have been a client's. Only those have a document.
+        let rules = self.rules().await?;
         if rules.is_empty() && bucket.name != self.destination {
             return Err(removed());
         }
-        if !rules.is_empty() && rules.iter().all(|rule| rule.xml.is_empty()) {
+        if !acts_as_owner(&rules) {
             return Ok(());
         }
 
@@ -54,7 +57,18 @@ impl Transfer {
         }
     }
 
-    async fn rules(&self, consistency: Consistency) -> Result<Vec<ReplicationRule>, CatalogError> {
+    pub(super) async fn rules(&self) -> Result<Vec<ReplicationRule>, CatalogError> {
+        let rules = self.read_rules(Consistency::Stale).await?;
+        if rules.is_empty() {
+            return self.read_rules(Consistency::Linearizable).await;
+        }
+        Ok(rules)
+    }
+
+    async fn read_rules(
+        &self,
+        consistency: Consistency,
+    ) -> Result<Vec<ReplicationRule>, CatalogError> {
         let extras =
             queries::bucket_extras(self.proposer.catalog(), consistency, self.bucket).await?;
 
