@@ -47,6 +47,9 @@ const LOW_PART: u64 = 20;
 /// A disk without room for this has none for most uploads.
 const SMALL_OBJECT_BYTES: u64 = 256 * 1024;
 
+/// Smaller writes cannot fill a disk between two measurements, and need not share a lock.
+const EXPECTED_BYTES_MIN: u64 = 64 * 1024;
+
 /// Why a backend is avoided, and until when.
 #[derive(Clone, Debug)]
 struct Suspicion {
@@ -403,6 +406,20 @@ impl BackendSelector {
             }
             (true, None) => tracing::info!(%backend, "a backend has free space again"),
             (false, None) | (true, Some(_)) => {}
+        }
+    }
+
+    /// Counts a write against its disks until they are measured again, so that a burst does not fill those that
+    /// were the emptiest. The estimate only changes the order of the disks, and refuses no write.
+    pub fn expect_write(&self, backends: &[BackendId], size_bytes: u64) {
+        if size_bytes < EXPECTED_BYTES_MIN {
+            return;
+        }
+
+        let mut candidates = self.candidates.write();
+        let chosen = candidates.iter_mut().filter(|one| backends.contains(&one.backend));
+        for space in chosen.filter_map(|one| one.disk.space.as_mut()) {
+            space.free_bytes = space.free_bytes.saturating_sub(size_bytes);
         }
     }
 

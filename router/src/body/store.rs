@@ -49,6 +49,9 @@ pub struct UncommittedBlob {
 /// has to repeat it.
 const REMEMBERED_BYTES_MAX: u64 = 1024 * 1024;
 
+/// Disks fill at the same pace, so the next attempt can meet another full one.
+const ATTEMPTS_MAX: usize = 4;
+
 /// A body that can be stored once more, as long as it is small or little of it was read.
 struct RememberedBody {
     /// Without its bytes.
@@ -233,15 +236,16 @@ pub async fn write_in(
     attributes: &BlobAttributes,
     mut source: BlobSource,
 ) -> Result<UncommittedBlob, Error> {
-    let again = source.remember();
-    let failed = match try_write(ctx, object, tier, attributes, source).await? {
-        Ok(written) => return Ok(written),
-        Err(failed) => failed,
-    };
-    match again.source() {
-        Some(source) => try_write(ctx, object, tier, attributes, source).await?,
-        None => Err(failed),
+    for _ in 1..ATTEMPTS_MAX {
+        let again = source.remember();
+        let failed = match try_write(ctx, object, tier, attributes, source).await? {
+            Ok(written) => return Ok(written),
+            Err(failed) => failed,
+        };
+        source = again.source().ok_or(failed)?;
     }
+
+    try_write(ctx, object, tier, attributes, source).await?
 }
 
 /// Whether a disk that has just failed is passed over now, since others can take its place.
@@ -324,6 +328,7 @@ async fn try_write(
     let ids: Vec<BackendId> = backends.iter().map(|backend| backend.id()).collect();
     let storing = Box::pin(replicate::put(&backends, &key, attributes, stored_bytes, stream));
     let targets = &ctx.settings.targets;
+    targets.expect_write(&ids, size_bytes.unwrap_or_default());
     let stored = tokio::select! {
         biased;
         stored = targets.watch(&ids, storing) => stored,

@@ -284,6 +284,33 @@ async fn another_disk_takes_a_small_body_and_the_sender_repeats_a_large_one() {
 }
 
 #[tokio::test]
+async fn an_upload_that_meets_several_full_disks_uses_another() {
+    let world = World::with_bucket("photos").await;
+    let mut backends = Vec::new();
+    for name in ["first", "second", "third"] {
+        let id = add_backend(&world.catalog, name).await;
+        let disk = FaultyBackend::filling(Memory::new(id, name));
+        disk.full.store(true, Ordering::SeqCst);
+        world.registry.insert(Arc::new(disk)).unwrap();
+        backends.push(id);
+    }
+
+    backends.push(BackendId(1));
+    let candidates = backends.into_iter().enumerate().map(|(pool, backend)| Candidate {
+        backend,
+        pool,
+        home: None,
+        local: true,
+        disk: Disk::default(),
+        takes: Accepts::NewObjects,
+    });
+    world.service.context().settings.targets.replace(candidates.collect());
+
+    world.put("/photos/k").body("x").await.expect(200);
+    assert_eq!(world.get("/photos/k").await.expect(200).bytes(), "x");
+}
+
+#[tokio::test]
 async fn a_refused_body_is_read_away_or_the_connection_closed() {
     let world = World::new().await;
     let short = world.put("/nowhere/k").body("x".repeat(1000)).await.refused(404, "NoSuchBucket");
