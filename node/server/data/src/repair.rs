@@ -193,13 +193,15 @@ impl Repairer {
 
         self.checkpoints.save_if_due(self.shards.iter().map(|(id, shard)| (*id, &shard.scan)));
 
-        let problems =
-            self.shards.values().map(|shard| shard.scan.problems() + shard.damage.problems());
-        context
-            .metrics
-            .repair_counted(problems.fold(RepairCounts::default(), |sum, one| sum + one));
+        context.metrics.repair_counted(self.problems_without(None));
         self.publish_counts(context);
         has_changed
+    }
+
+    fn problems_without(&self, excluded: Option<GroupId>) -> RepairCounts {
+        let shards = self.shards.iter().filter(|(id, _)| Some(**id) != excluded);
+        let problems = shards.map(|(_, shard)| shard.scan.problems() + shard.damage.problems());
+        problems.fold(RepairCounts::default(), |sum, one| sum + one)
     }
 
     /// Names the backends that the counts rely on, because another node may learn of a failure first.
@@ -237,6 +239,7 @@ impl Repairer {
             has_uneven_tier,
             retention: context.retention().await?,
         };
+        let of_other_shards = self.problems_without(Some(shard));
         let progress = self.shards.entry(shard).or_default();
         progress.follow(BackendConditions::of(context, &rows));
         progress.follow_retention(repair).await?;
@@ -248,7 +251,12 @@ impl Repairer {
         if progress.damage.take_retained_change() {
             progress.scan.count_again();
         }
-        progress.scan.advance(repair).await
+
+        let others = of_other_shards + progress.damage.problems();
+        progress
+            .scan
+            .advance(repair, |of_scan| context.metrics.repair_counted(others + of_scan))
+            .await
     }
 }
 

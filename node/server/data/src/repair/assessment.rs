@@ -161,8 +161,12 @@ impl<'step> Assessment<'step> {
         // The planner keeps a blob that already has as many copies as the remaining disks allow.
         let is_rebuild_due = is_degraded && held.iter().any(|id| targets.down().contains(id));
         let is_blocked = match step {
-            // With all its copies, a blob only waits to be spread over the node or disk that is out.
-            Step::Wait(_) => reachable < copies.count as usize || targets.out().is_empty(),
+            // With all its copies, a blob only waits to be spread over the node or disk that is out. One
+            // that is leaving will never take a copy.
+            Step::Wait(_) => {
+                reachable < copies.count as usize
+                    || targets.out().is_subset(&self.repair.states.leaving)
+            }
             Step::Keep | Step::Rebalance(_) => is_rebuild_due,
             Step::Change(_) => false,
         };

@@ -153,7 +153,12 @@ impl Scan {
     }
 
     /// Takes a turn. Returns whether it has changed copies, so that the next turn should follow at once.
-    pub async fn advance(&mut self, repair: ShardRepair<'_>) -> Result<bool, Error> {
+    /// A batch can take minutes, so the problems of a page are published before its blobs are copied.
+    pub async fn advance(
+        &mut self,
+        repair: ShardRepair<'_>,
+        publish: impl Fn(RepairCounts),
+    ) -> Result<bool, Error> {
         if self.is_retry_wanted && !Rest::lasts(self.retry_rest) {
             self.is_retry_wanted = false;
             self.retry_rest = Some(Rest::after(self.retry_rest, BACKOFF));
@@ -180,6 +185,8 @@ impl Scan {
             if !self.pass.has_tasks() {
                 self.read_page(repair, &mut balances).await?;
             }
+            publish(self.problems());
+
             if !self.pass.queue.is_empty() {
                 repair
                     .run_batch(&mut self.pass.queue, &mut balances, &mut self.pass.tally.results)

@@ -555,3 +555,18 @@ async fn a_scan_resumes_at_its_checkpoint_and_then_covers_the_skipped_blobs() {
     pool.step().await;
     assert!(!pool.live().await.contains(&skipped));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_rebuild_is_a_problem_from_its_first_batch() {
+    let mut pool = Pool::new().await;
+    for key in ["a", "b", "c"] {
+        pool.put(key).await;
+    }
+    pool.set(0, BackendState::Lost).await;
+    pool.repairer = Repairer::new(Arc::new(Throttle::new(1)));
+
+    let step = tokio::time::timeout(Duration::from_secs(5), pool.step()).await;
+
+    assert!(step.is_err(), "the throttle delays the first batch");
+    assert_eq!(pool.problems(), [Code::CopiesUnreachable]);
+}
