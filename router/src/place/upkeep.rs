@@ -133,7 +133,7 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
     fn rebuild(&self) -> Option<UpkeepStep> {
         let is_up = |one: &Candidate| (self.health)(one.backend) < Health::Failing;
         let has_source = self.all().any(|one| (self.health)(one.backend) != Health::Down);
-        if self.own.iter().all(is_up) || !has_source {
+        if self.own.iter().chain(&self.outside).all(is_up) || !has_source {
             return None;
         }
 
@@ -145,11 +145,23 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
             return self.rebuild_outside(is_up);
         }
 
+        // Another node's disk in a hotter tier is safer than a second disk of the same node in this one.
+        if possible.nodes < offered(&self.own, self.copies).nodes {
+            if let step @ Some(UpkeepStep::Add(_)) = self.rebuild_outside(is_up) {
+                return step;
+            }
+
+            let reachable = Vec::from_iter(self.kept().into_iter().filter(is_up));
+            if self.safety(&reachable).covers_disks(possible) {
+                return None;
+            }
+        }
+
         let target = self.place_with_room(&disks, &held);
         Some(target.map_or(UpkeepStep::Wait, |target| UpkeepStep::Add(target.backend)))
     }
 
-    /// A colder tier with too few disks left uses those of new objects. A cloud would cost money unasked.
+    /// A colder tier with too few disks or nodes left uses those of new objects. A cloud would cost money unasked.
     fn rebuild_outside(&self, is_up: impl Fn(&Candidate) -> bool) -> Option<UpkeepStep> {
         if !self.own.iter().any(|one| one.takes == Accepts::Copies) {
             return None;
@@ -160,7 +172,13 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
         let disks = Vec::from_iter(disks);
         let has = self.safety(&held);
         let possible = self.safety(&[held.as_slice(), disks.as_slice()].concat());
-        if has.copies >= self.wanted.min(possible.copies) {
+
+        // A copy that already stands in for a lost disk of the tier is rebuilt too.
+        let wanted = offered(&self.own, self.copies);
+        let had = self.safety(&self.kept());
+        if has.copies >= wanted.copies.max(had.copies).min(possible.copies)
+            && has.nodes >= wanted.nodes.max(had.nodes).min(possible.nodes)
+        {
             return None;
         }
 

@@ -179,7 +179,7 @@ impl Identity {
     /// The error for a place without an identity.
     pub fn missing(&self, place: &IdentityPlace, reason: &'static str) -> Error {
         let advice = match place.kind {
-            BackendKind::Disk => "the disk may be unmounted or have failed; mount the correct disk, or use an empty directory for a new backend".to_owned(),
+            BackendKind::Disk => "the disk may be unmounted or have failed; mount the correct disk, or declare it lost with `vaultaire backend remove NAME --lost` before you replace it".to_owned(),
             BackendKind::S3 | BackendKind::Azure | BackendKind::Google => format!(
                 "the location may be wrong or its data lost; point to the correct bucket and \
                  prefix, or to an empty prefix for a new backend; if only {NAME} was deleted, \

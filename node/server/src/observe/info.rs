@@ -226,7 +226,9 @@ async fn disk_warnings(ctx: &StatusContext) -> Result<Vec<String>, Error> {
 
         let uses_default = buckets.iter().any(|row| row.copies.is_none());
         let tiers = ctx.backends.targets.tiers();
-        let shrunk = tiers.iter().filter_map(|tier| redundancy::last_disk(&rows, tier));
+        let shrunk = tiers.iter().filter_map(|tier| {
+            redundancy::last_disk(&rows, tier).or_else(|| redundancy::last_node(&rows, tier))
+        });
         warnings.extend(shrunk.filter(|_| uses_default));
     }
     Ok(warnings)

@@ -143,6 +143,25 @@ fn a_cold_tier_with_too_few_disks_uses_a_hot_disk_until_its_own_returns() {
 }
 
 #[test]
+fn a_cold_tier_with_one_node_left_uses_a_hot_disk_of_another() {
+    let cold = |id, node| Candidate { pool: 1, takes: Accepts::Copies, ..directory(id, node, id) };
+    let all = [cold(1, 1), cold(2, 2), cold(3, 2), directory(4, 2, 4), directory(5, 3, 5)];
+    let step = |held: &[u32]| next(&all, kept(&ids(held)), TWO, well_but(&[1], Health::Down), 0);
+
+    assert_eq!(step(&[1, 2]), UpkeepStep::Add(BackendId(5)));
+    assert_eq!(step(&[1, 2, 5]), UpkeepStep::Keep);
+}
+
+#[test]
+fn a_cold_copy_on_a_hot_disk_is_rebuilt() {
+    let cold = Candidate { pool: 1, takes: Accepts::Copies, ..directory(1, 1, 1) };
+    let all = [cold, directory(2, 1, 2), directory(3, 1, 3)];
+
+    let step = next(&all, kept(&ids(&[1, 2])), TWO, well_but(&[2], Health::Down), 0);
+    assert_eq!(step, UpkeepStep::Add(BackendId(3)));
+}
+
+#[test]
 fn a_rebuilt_copy_stays_while_its_disk_is_suspect() {
     let all = listed(&[(1, 1), (1, 2), (1, 3)]);
     let health = |id: BackendId| [Health::Down, Health::Well, Health::Suspect][id.0 as usize - 1];

@@ -75,6 +75,20 @@ pub fn shortfall(rows: &[BackendRow], tier: &str, bucket: &Bucket) -> Option<Str
     })
 }
 
+/// A sentence if a tier that had several nodes has disks on only one of the cluster's nodes.
+pub fn last_node(rows: &[BackendRow], tier: &str) -> Option<String> {
+    let all_time = DiskCount::of(rows.iter().filter(|row| row.tier() == tier));
+    let now = DiskCount::of_tier(rows, tier);
+    let in_cluster = DiskCount::of(rows.iter().filter(|row| row.state == BackendState::Active));
+
+    (now.nodes == 1 && all_time.nodes > 1 && in_cluster.nodes > 1).then(|| {
+        format!(
+            "tier {tier} has disks on only one node now, so its objects may not survive the loss of that node: \
+             add a disk to the tier on another node"
+        )
+    })
+}
+
 /// A sentence if a tier that was able to keep two copies has one disk left.
 pub fn last_disk(rows: &[BackendRow], tier: &str) -> Option<String> {
     let all_time = DiskCount::of(rows.iter().filter(|row| row.tier() == tier));

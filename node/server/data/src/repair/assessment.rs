@@ -171,7 +171,12 @@ impl<'step> Assessment<'step> {
             Step::Change(_) => false,
         };
 
+        // A drain replaces a copy that still counts.
+        let is_drained = |copy: &Location| self.repair.states.leaving.contains(&copy.backend);
+        let lacks_copy = matches!(&step, Step::Change(change) if !change.add.is_empty() && !change.remove.iter().any(is_drained));
+
         let problems = RepairCounts {
+            in_repair: (lacks_copy && !is_degraded).into(),
             without_backend: is_blocked.into(),
             degraded: (is_degraded && !is_blocked).into(),
             unavailable: (reachable == 0).into(),

@@ -123,6 +123,9 @@ impl<'step> ShardRepair<'step> {
             };
             let step =
                 self.plan(&blob, policies.of(self.context, task.owner.bucket()).await?, balances);
+            if let Step::Change(change) = &step {
+                self.context.targets.expect_write(&change.add, blob.size_bytes);
+            }
             runs.push(Box::pin(self.prepare(task, blob, step)));
         }
 

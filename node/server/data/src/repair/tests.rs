@@ -570,3 +570,20 @@ async fn a_slow_rebuild_is_a_problem_from_its_first_batch() {
     assert!(step.is_err(), "the throttle delays the first batch");
     assert_eq!(pool.problems(), [Code::CopiesUnreachable]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_copy_is_a_problem_until_it_is_made() {
+    let mut pool = Pool::new().await;
+    for key in ["a", "b", "c"] {
+        pool.put(key).await;
+    }
+    pool.copies(3).await;
+    pool.repairer = Repairer::new(Arc::new(Throttle::new(1)));
+
+    assert!(tokio::time::timeout(Duration::from_secs(5), pool.step()).await.is_err());
+    assert_eq!(pool.problems(), [Code::CopiesInRepair]);
+
+    pool.repairer = Repairer::new(Arc::new(Throttle::new(u64::MAX)));
+    pool.steps(2).await;
+    assert_eq!(pool.problems(), []);
+}

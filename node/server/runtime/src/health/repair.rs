@@ -12,6 +12,8 @@ pub struct RepairCounts {
     pub without_backend: u64,
     /// Other blobs with too few reachable copies.
     pub degraded: u64,
+    /// Other blobs that are about to get another copy, or one in another failure domain.
+    pub in_repair: u64,
     /// All their copies are on unreachable backends, or damaged.
     pub unavailable: u64,
     /// All their copies were on lost backends.
@@ -53,6 +55,11 @@ impl RepairCounts {
             ),
             (Code::CopiesUnreachable, self.degraded, "blob(s) have copies that cannot be reached"),
             (
+                Code::CopiesInRepair,
+                self.in_repair,
+                "blob(s) have too few copies or failure domains, and are being copied",
+            ),
+            (
                 Code::CopiesDamaged,
                 self.damaged_copies,
                 "corrupt or missing copies of blobs could not be replaced",
@@ -87,6 +94,7 @@ impl RepairCounts {
     fn combine(self, other: Self, with: fn(u64, u64) -> u64) -> Self {
         Self {
             without_backend: with(self.without_backend, other.without_backend),
+            in_repair: with(self.in_repair, other.in_repair),
             degraded: with(self.degraded, other.degraded),
             unavailable: with(self.unavailable, other.unavailable),
             lost: with(self.lost, other.lost),

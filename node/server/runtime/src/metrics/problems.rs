@@ -85,7 +85,9 @@ impl Metrics {
     }
 
     pub fn repair_counted(&self, counts: RepairCounts) {
-        self.short_blobs.set(counts.without_backend + counts.degraded + counts.damaged_copies);
+        self.short_blobs.set(
+            counts.without_backend + counts.degraded + counts.in_repair + counts.damaged_copies,
+        );
         self.unreadable_blobs.set(counts.lost + counts.corrupt + counts.undecryptable);
         self.health.set("repair", counts.describe());
     }
