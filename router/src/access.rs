@@ -12,7 +12,7 @@ pub mod links;
 pub mod new_object;
 pub mod object;
 pub mod rules;
-mod evaluation;
+pub(crate) mod evaluation;
 
 use tokio::time::Instant;
 use vaultaire_proto::catalog::queries;
@@ -24,7 +24,6 @@ use vaultaire_proto::{BucketName, Consistency, ObjectKey};
 
 use self::account::AccountAction;
 use self::evaluation::Evaluation;
-pub use self::evaluation::denies_only_below;
 use crate::auth::{self, Identity};
 use crate::call::{Call, Context};
 use crate::error::Error;

@@ -1,32 +1,27 @@
 //! `vaultaire evacuate`: moves everything from one tier to another, and keeps a record of it here.
+//! The cluster does the work as a `stored` operation. Until all nodes are upgraded, the command moves the `pages` itself.
 
 pub mod check;
 pub mod manifest;
+mod node;
+mod pages;
+mod stored;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use indicatif::ProgressBar;
 use serde_json::{Value, json};
-use tokio::time::Instant;
-use tonic::{Code, Status};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_runtime::admin;
-use vaultaire_runtime::grpc::method::Method;
 use vaultaire_runtime::grpc::names::TIERS;
 
 use self::manifest::{Manifest, ManifestHeader};
+use self::node::Node;
+use self::pages::Work;
 use crate::applied;
-use crate::client::{Client, Target, refused};
-use crate::output::{Output, bytes, dollars, print_note};
-
-/// How long a call is repeated while nodes are restarted, and how often.
-const RETRY_FOR: Duration = Duration::from_secs(600);
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
-
-/// How many versions one call moves.
-const BATCH: usize = 1000;
+use crate::client::Target;
+use crate::output::{Output, bytes, dollars};
 
 const HOUR_S: u64 = 3600;
 
@@ -36,7 +31,7 @@ const RESTORED_DAYS: u32 = 7;
 ///
 /// Objects remain available throughout. The source tier keeps its data until every object has been
 /// moved, read back and recorded in the manifest, a local file that `vaultaire verify-manifest`
-/// checks offline. To resume after an interruption, run the command again with the same manifest.
+/// checks offline. The cluster continues if the command is interrupted: run it again to write the manifest.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// The tier to empty.
@@ -78,7 +73,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
 async fn evacuate(args: Args, output: Output) -> Result<(), Error> {
     let tier = |name: &str| format!("{TIERS}{name}");
     let (from, to, speed) = (tier(&args.from), tier(&args.to), args.speed.clone());
-    let mut node = Node { target: args.target.clone(), client: None };
+    let mut node = Node::new(args.target.clone());
     let request = admin::PlanEvacuationRequest { from: from.clone(), to: to.clone(), speed };
     let plan = output.while_showing("reading all versions", node.call(&request)).await?;
     let takes = duration(&plan);
@@ -93,39 +88,15 @@ async fn evacuate(args: Args, output: Output) -> Result<(), Error> {
         from: args.from.clone(),
         to: args.to.clone(),
     };
-    let mut manifest = Manifest::open(&path, &header)?;
-    let keep = |kept| admin::KeepBytesRequest { tier: from.clone(), kept };
-    node.call(&keep(true)).await?;
+    let manifest = Manifest::open(&path, &header)?;
     let bar = output.bar("{wide_bar} {pos} of {len} versions, {eta} left", plan.versions);
-    let mut work = Work { node, to, speed: args.speed.clone(), bar };
-    if plan.archived_versions > 0 {
-        work.restore_all(&from, restored_days(&plan)).await?;
-    }
-    let left = manifest.take_left();
-    work.move_all(&mut manifest, left).await?;
-    // What was written by rules or by hand meanwhile is found by another round.
-    loop {
-        let (mut page_token, mut found) = (String::new(), 0);
-        loop {
-            let request = admin::ListEvacueesRequest { tier: from.clone(), page_token };
-            let page = work.node.call(&request).await?;
-            found += page.versions.len();
-            manifest.note_leaving(&page.versions)?;
-            work.move_all(&mut manifest, page.versions).await?;
-            page_token = page.next_page_token;
-            if page_token.is_empty() {
-                break;
-            }
-        }
-        if found == 0 {
-            break;
-        }
-    }
-    let request = admin::MoveBackupsRequest { from: from.clone(), to: work.to.clone() };
-    let backups = work.node.call_unless_older(&request).await?.unwrap_or_default().moved;
-    work.bar.finish_and_clear();
-    let total = manifest.finish()?;
-    work.node.call(&keep(false)).await?;
+    let mut work = Work { node, from, to, speed: args.speed.clone(), bar };
+    let (total, backups) = if plan.can_start {
+        stored::evacuate(&mut work, manifest, restored_days(&plan)).await?
+    } else {
+        work.evacuate(manifest, (plan.archived_versions > 0).then(|| restored_days(&plan))).await?
+    };
+
     // The evacuation is complete, so no later error may ask to continue it.
     applied::clear();
 
@@ -163,131 +134,6 @@ async fn evacuate(args: Args, output: Output) -> Result<(), Error> {
             path.display()
         )
     })
-}
-
-/// The node that is asked. It may be restarted meanwhile.
-struct Node {
-    target: Target,
-    client: Option<Client>,
-}
-
-impl Node {
-    async fn call<M: Method>(&mut self, request: &M) -> Result<M::Answer, Error> {
-        self.call_unless_older(request).await?.ok_or_else(|| refused(Status::unimplemented("")))
-    }
-
-    /// Repeats a call until the node answers. `None`: its release does not know the call.
-    async fn call_unless_older<M: Method>(
-        &mut self,
-        request: &M,
-    ) -> Result<Option<M::Answer>, Error> {
-        let until = Instant::now() + RETRY_FOR;
-        loop {
-            let error = match &self.client {
-                None => match self.target.connect().await {
-                    Ok(client) => {
-                        self.client = Some(client);
-                        continue;
-                    }
-                    Err(error) => error,
-                },
-                Some(client) => match client.try_call(request).await {
-                    Ok(answer) => return Ok(Some(answer.into_inner())),
-                    Err(status) if status.code() == Code::Unimplemented => return Ok(None),
-                    Err(status) => {
-                        let may_pass = matches!(
-                            status.code(),
-                            Code::Unavailable
-                                | Code::Unknown
-                                | Code::Aborted
-                                | Code::Cancelled
-                                | Code::ResourceExhausted
-                                | Code::DeadlineExceeded
-                        );
-                        if !may_pass {
-                            return Err(refused(status));
-                        }
-                        // After a restart the node may have another address.
-                        self.client = None;
-                        refused(status)
-                    }
-                },
-            };
-            if matches!(error, Error::Usage(_)) || Instant::now() > until {
-                return Err(error);
-            }
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
-    }
-}
-
-struct Work {
-    node: Node,
-    to: String,
-    speed: String,
-    bar: ProgressBar,
-}
-
-impl Work {
-    /// Asks for everything that is in an archive at once: one restore after the other would take years.
-    async fn restore_all(&mut self, from: &str, days: u32) -> Result<(), Error> {
-        let mut page_token = String::new();
-        loop {
-            let request = admin::ListEvacueesRequest { tier: from.to_owned(), page_token };
-            let page = self.node.call(&request).await?;
-            for versions in page.versions.chunks(BATCH) {
-                let names =
-                    versions.iter().map(|one| admin::Evacuee { parts: Vec::new(), ..one.clone() });
-                let speed = self.speed.clone();
-                let request =
-                    admin::RestoreEvacueesRequest { versions: names.collect(), speed, days };
-                // An older node restores each page when its turn comes.
-                if self.node.call_unless_older(&request).await?.is_none() {
-                    return Ok(());
-                }
-            }
-            page_token = page.next_page_token;
-            if page_token.is_empty() {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Moves versions, and records where they are then.
-    async fn move_all(
-        &mut self,
-        manifest: &mut Manifest,
-        mut versions: Vec<admin::Evacuee>,
-    ) -> Result<(), Error> {
-        let mut reported = String::new();
-
-        while !versions.is_empty() {
-            versions.truncate(BATCH);
-            // The node needs no parts.
-            let names =
-                versions.iter().map(|one| admin::Evacuee { parts: Vec::new(), ..one.clone() });
-            let request = admin::MoveEvacueesRequest {
-                to: self.to.clone(),
-                versions: names.collect(),
-                speed: self.speed.clone(),
-            };
-            let moved = self.node.call(&request).await?;
-            manifest.note_arrived(&versions, &moved)?;
-            let settled = moved.arrived.len() + moved.gone.len();
-            self.bar.inc(u64::try_from(settled).unwrap_or(u64::MAX));
-            if !moved.problem.is_empty() && moved.problem != reported {
-                let note = format!("some versions cannot be moved yet: {}", moved.problem);
-                self.bar.suspend(|| print_note(&note));
-                reported.clone_from(&moved.problem);
-            }
-            if settled == 0 && !moved.problem.is_empty() {
-                tokio::time::sleep(RETRY_PAUSE * 10).await;
-            }
-            // Those of this page that were not asked for are left too.
-            versions = manifest.take_left();
-        }
-        Ok(())
-    }
 }
 
 /// How long restored copies are kept: a week longer than it takes to move all of them.

@@ -12,7 +12,7 @@ use crate::output::{Output, bare, print_note, table};
 
 const BAR: &str = "{msg} {wide_bar} {pos}/{len} {prefix}, {per_sec}, {eta} left";
 
-/// List or wait for membership changes, backend changes and verifications in progress.
+/// List, wait for or cancel long-running operations.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -30,7 +30,7 @@ enum Command {
         /// The operation, as shown by `list`, such as nodes/4.
         name: String,
     },
-    /// Stop a verification.
+    /// Stop a verification, an evacuation or a cutover.
     Cancel {
         /// The operation, as shown by `list`, such as verifications/81.
         name: String,
@@ -43,6 +43,13 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         None | Some(Command::List) => list(client, output).await,
         Some(Command::Wait { name }) => {
             let operation = wait(client, output, &format!("{OPERATIONS}{name}")).await?;
+            if !operation.problem.is_empty() {
+                return Err(Error::Unmet(format!("{name}: {}", operation.problem)));
+            }
+
+            if !note(&operation).is_empty() {
+                print_note(note(&operation));
+            }
             if name.starts_with("verifications/") {
                 print_note("`vaultaire verify --attach` shows the result of the last verification");
             }
@@ -72,9 +79,10 @@ async fn list(client: Client, output: Output) -> Result<(), Error> {
                 bare(&operation.subject).to_owned(),
                 operation.left.map_or_else(|| "-".to_owned(), |left| left.to_string()),
                 unit(operation).to_owned(),
+                note(operation).to_owned(),
             ]
         });
-        table(&["OPERATION", "TYPE", "RESOURCE", "REMAINING", ""], rows)
+        table(&["OPERATION", "TYPE", "RESOURCE", "REMAINING", "", ""], rows)
     })
 }
 
@@ -119,8 +127,17 @@ fn kind(operation: &admin::Operation) -> &'static str {
         admin::OperationKind::Drain => "drain",
         admin::OperationKind::CopyAgain => "rebuild",
         admin::OperationKind::Verify => "verification",
+        admin::OperationKind::Evacuate => "evacuation",
+        admin::OperationKind::CutOver => "cutover",
         admin::OperationKind::Unspecified => "-",
     }
+}
+
+fn note(operation: &admin::Operation) -> &str {
+    if operation.done && operation.kind() == admin::OperationKind::Evacuate {
+        return "repeat `vaultaire evacuate` to write the manifest and free the source tier";
+    }
+    &operation.problem
 }
 
 fn unit(operation: &admin::Operation) -> &'static str {
@@ -139,5 +156,6 @@ fn to_json(operation: &admin::Operation) -> Value {
         "done": operation.done,
         "left": operation.left,
         "unit": unit(operation),
+        "problem": operation.problem,
     })
 }

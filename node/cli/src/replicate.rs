@@ -73,7 +73,7 @@ pub async fn run(client: Client, args: Args, output: Output) -> Result<(), Error
         validate_only: *dry_run,
         restore_removed: args.restore_removed,
     };
-    let admin::ReplicateBucketResponse { objects, size_bytes, cost, store } =
+    let admin::ReplicateBucketResponse { objects, size_bytes, cost, store, limits } =
         output.while_showing("reading the bucket", client.call(request)).await?;
 
     // A plain S3 service gets the replicas too.
@@ -83,20 +83,31 @@ pub async fn run(client: Client, args: Args, output: Output) -> Result<(), Error
         // The rule is in effect, so a failure of this query must not fail the command.
         replication::other_sources(&client, name, Some(to)).await.ok()
     };
-    let value = json!({ "bucket": name, "other_sources": others, "remote": to, "objects": objects, "size_bytes": size_bytes, "dry_run": dry_run, "cost": cost.as_ref().map(cost::json), "store": store.as_ref().map(provider::to_json) });
+    let value = json!({ "bucket": name, "other_sources": others, "remote": to, "objects": objects, "size_bytes": size_bytes, "dry_run": dry_run, "limits": limits, "cost": cost.as_ref().map(cost::json), "store": store.as_ref().map(provider::to_json) });
     output.print(&value, || {
         let held = format!("{objects} object(s), {}", bytes(size_bytes));
+        let of_all = if limits.is_empty() { "" } else { "those that the rules select of " };
         let outcome = match (dry_run, existing, objects) {
             (true, ..) => {
                 let cost = cost.map(|cost| cost::text(&cost, to) + "\n").unwrap_or_default();
                 format!("dry run succeeded; {name} holds {held}\n{cost}nothing was changed")
             }
-            (false, true, _) => format!("{name} replicates to {to}, including existing objects: {held}; `vaultaire replication status` shows the progress"),
+            (false, true, _) => format!("{name} replicates to {to}, including existing objects: {of_all}{held}; `vaultaire replication status` shows the progress"),
             (false, false, 0) => format!("{name} replicates to {to}"),
-            (false, false, _) => format!("{name} replicates to {to} from now on; add --existing to also replicate existing objects: {held}"),
+            (false, false, _) => format!("{name} replicates to {to} from now on; add --existing to also replicate existing objects: {of_all}{held}"),
         };
-        outcome + &provider::notes(to, store.as_ref()) + &forwarding_note(others.as_deref(), to)
+        outcome + &limits_note(&limits) + &provider::notes(to, store.as_ref()) + &forwarding_note(others.as_deref(), to)
     })
+}
+
+fn limits_note(limits: &[String]) -> String {
+    if limits.is_empty() {
+        return String::new();
+    }
+    format!(
+        "\nnote: {}. To replicate the whole bucket, run the command with --stop, and then with --existing alone",
+        limits.join("; ")
+    )
 }
 
 fn forwarding_note(sources: Option<&[String]>, to: &str) -> String {

@@ -90,7 +90,7 @@ pub const EVALUATOR_LEVEL: u32 = 23;
 /// From this level on, switchovers are stored, and can cover a whole site.
 pub const SWITCHOVER_LEVEL: u32 = 23;
 
-/// From this level on, a long verification outlasts its call.
+/// From this level on, a long verification or an evacuation outlasts its call.
 pub const STORED_OPERATION_LEVEL: u32 = 23;
 
 /// From this level on, sites mirror their buckets, and no quota refuses their replicas.

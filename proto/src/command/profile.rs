@@ -683,6 +683,7 @@ fn level_of_bucket(change: &BucketChange) -> u32 {
             22
         }
         BucketChange::AllowStaleReads(_) | BucketChange::Import { .. } => 22,
+        BucketChange::Replication(new) if new.rules.iter().any(|rule| rule.is_delegated) => 23,
         BucketChange::Replication(new) if new.rules.iter().any(|rule| rule.skips_kms) => 22,
         BucketChange::Packing(_) | BucketChange::SetFunction { .. } => 20,
         BucketChange::Compression(_) => 19,

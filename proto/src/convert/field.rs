@@ -317,7 +317,7 @@ plain_enum! {
     RestoreSpeed { Bulk, Standard, Expedited } or Unspecified;
     SubjectKind { Member, Group, User, Key, Role, Bucket, BlockedAccount } or Unspecified;
     JoinPhase { Receiving, Publishing, Joined } or Unspecified;
-    StoredOperationKind { Verification } or Unspecified;
+    StoredOperationKind { Verification, Evacuation } or Unspecified;
     StoredOperationPhase { Running, Completed, Failed, Cancelled } or Unspecified;
     SwitchoverPhase { CatchingUp, Confirming, Succeeded, Failed, Cancelled } or Unspecified;
     NodeRole { Voter, Learner, Gateway };

@@ -65,7 +65,7 @@ record!(
     ReplicationRule, "replication rule",
     {
         id, is_enabled, priority, filter, remote, destination, storage_class, sends_markers,
-        sends_existing, restores_archives, sends_replica_changes, xml, key_id, skips_kms,
+        sends_existing, restores_archives, sends_replica_changes, xml, key_id, skips_kms, is_delegated,
     }
 );
 record!(ShardReplication, "replication rules of a shard", { generation, rules, is_mirrored });

@@ -80,11 +80,14 @@ impl Version {
     /// Whether it lacks a legal hold or some active retention that `former` has.
     pub(crate) fn has_weaker_locks_than(&self, former: &Self, now: TimeMs) -> bool {
         let is_lifted = former.attributes.guards.legal_hold && !self.attributes.guards.legal_hold;
+        is_lifted || self.has_shorter_retention_than(former, now)
+    }
+
+    pub fn has_shorter_retention_than(&self, former: &Self, now: TimeMs) -> bool {
         let active = former.shared_retention().filter(|retention| retention.until > now);
-        let is_shortened = active.is_some_and(|active| {
+        active.is_some_and(|active| {
             self.shared_retention().is_none_or(|new| !is_stronger(new, active))
-        });
-        is_lifted || is_shortened
+        })
     }
 
     /// Takes newer locks from another region's copy. Without `has_history`, the sender may have

@@ -83,6 +83,9 @@ pub struct ReplicationRule {
     pub key_id: String,
     /// From level 22 on: whether SSE-KMS objects stay in this region.
     pub skips_kms: bool,
+    /// From level 23 on: whether an operator, or a user with `iam:PassRole`, has added it over S3. As AWS's role,
+    /// it then does not depend on the owner's access to the destination.
+    pub is_delegated: bool,
 }
 
 impl ReplicationRule {

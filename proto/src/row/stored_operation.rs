@@ -14,6 +14,7 @@ pub const STORED_MAX: usize = 16;
 pub struct StoredOperation {
     pub id: u32,
     pub kind: StoredOperationKind,
+    /// Where it began. A verification stays there, and an evacuation follows the control group's leader.
     pub node: NodeId,
     pub phase: StoredOperationPhase,
     pub began: TimeMs,
@@ -26,6 +27,7 @@ pub struct StoredOperation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoredOperationKind {
     Verification,
+    Evacuation,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,6 +8,7 @@ use vaultaire_proto::command::changes::{BucketChange, Guard, SetGuard};
 use vaultaire_proto::object::guards::{Acl, Grantee};
 use vaultaire_proto::row::Versioning;
 use vaultaire_proto::row::lifecycle::LifecycleRule;
+use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::row::rules::ObjectOwnership;
 
 use crate::access::rules;
@@ -55,6 +56,9 @@ fn of_setting(command: &Command) -> Option<Value> {
             change: BucketChange::Lifecycle(rules) | BucketChange::TieringLifecycle(rules),
             ..
         } => json!({ "rules": bounded(rules.iter().map(of_rule).collect()) }),
+        Command::ChangeBucket { change: BucketChange::Replication(replication), .. } => {
+            json!({ "rules": bounded(replication.rules.iter().map(of_replication_rule).collect()) })
+        }
         Command::DeleteVersion { mode: DeleteMode::Governed, .. } => {
             json!({ "bypass_governance": true })
         }
@@ -93,6 +97,19 @@ fn of_rule(rule: &LifecycleRule) -> Value {
         "expiration_days": rule.expire_days,
         "expiration_date": rule.expire_at.map(http_date::iso8601),
         "noncurrent_days": rule.noncurrent_days,
+    })
+}
+
+fn of_replication_rule(rule: &ReplicationRule) -> Value {
+    json!({
+        "id": rule.id,
+        "enabled": rule.is_enabled,
+        "remote": rule.remote,
+        "destination": rule.destination.as_str(),
+        "prefix": rule.filter.prefix,
+        "tags": rule.filter.tags,
+        "delete_markers": rule.sends_markers,
+        "existing_objects": rule.sends_existing,
     })
 }
 

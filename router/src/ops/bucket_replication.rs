@@ -44,7 +44,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             operators::keep(&mut new, operators::rules(ctx, &former).await?)?;
             check_limits(&new.rules)?;
             let of_owner =
-                permission::check(ctx, &call, &bucket, (&former.rules, &new.rules)).await?;
+                permission::check(ctx, &call, &bucket, (&former.rules, &mut new.rules)).await?;
             if bucket.versioning != Versioning::Enabled {
                 return Err(Rejection::Unversioned.into());
             }
@@ -94,6 +94,7 @@ fn keep_unchanged(new: &mut [ReplicationRule], former: &[ReplicationRule]) {
             rule.clone_from(same);
         } else {
             rule.restores_archives = same.restores_archives;
+            rule.is_delegated = same.is_delegated;
         }
     }
 }
@@ -102,7 +103,13 @@ fn keep_unchanged(new: &mut [ReplicationRule], former: &[ReplicationRule]) {
 pub fn as_s3_shows(rule: &ReplicationRule) -> ReplicationRule {
     let prefix = rule.filter.prefix.clone().filter(|prefix| !prefix.is_empty());
     let filter = LifecycleFilter { prefix, ..rule.filter.clone() };
-    ReplicationRule { filter, restores_archives: false, xml: String::new(), ..rule.clone() }
+    ReplicationRule {
+        filter,
+        restores_archives: false,
+        is_delegated: false,
+        xml: String::new(),
+        ..rule.clone()
+    }
 }
 
 /// The role that names a remote.
@@ -222,6 +229,7 @@ fn stored(
         xml: String::from_utf8_lossy(&xml).replace('\r', "&#13;"),
         key_id: encryption::key_id(key_id.as_bytes())?.to_owned(),
         skips_kms,
+        is_delegated: false,
     })
 }
 

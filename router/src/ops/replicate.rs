@@ -6,6 +6,7 @@
 
 pub mod destination;
 pub mod lag;
+mod locks;
 pub mod notes;
 pub mod reads;
 pub mod removals;

@@ -2,7 +2,7 @@
 //! its own users and policies.
 //!
 //! As at AWS, the rule itself is the permission to copy, so only an explicit Deny stops it. Nothing here stops a
-//! change of tags or locks, which may be what protects the replica.
+//! change of tags or a stronger lock, which may be what protects the replica.
 
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::policy::condition::EXISTING_TAG;
@@ -30,8 +30,7 @@ pub struct RuleChange<'a> {
     pub remote: &'a str,
     pub destination: &'a BucketName,
     pub key: &'a ObjectKey,
-    /// None: a delete marker is removed.
-    pub entry: Option<&'a VersionEntry>,
+    pub entry: &'a VersionEntry,
 }
 
 /// The effect of a change on the destination.
@@ -64,8 +63,8 @@ pub async fn obstacle(
     change: RuleChange<'_>,
 ) -> Result<Option<String>, Error> {
     let version = match change.entry {
-        Some(VersionEntry::Object(version)) => Some(version),
-        Some(VersionEntry::DeleteMarker(_)) | None => None,
+        VersionEntry::Object(version) => Some(version),
+        VersionEntry::DeleteMarker(_) => None,
     };
     let write = if version.is_some() { Write::Object } else { Write::DeleteMarker };
     let tags = version.map_or(&[][..], |version| &version.attributes.tags);
@@ -129,6 +128,17 @@ pub async fn obstacle_at_destination(
 
     let action = write.client_action();
     Ok(owner.denies(action, &bucket.name, None).await?.then(|| denial(action, &bucket.name)))
+}
+
+/// Whether the owner of a destination is disabled, or denied an action on a key.
+pub async fn is_denied(
+    ctx: &Context,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    action: &str,
+) -> Result<bool, Error> {
+    let owner = Owner::of(ctx, bucket, key.as_str()).await?;
+    Ok(owner.call.identity.is_revoked || owner.denies(action, &bucket.name, None).await?)
 }
 
 /// Whether the owner's policies allow all that a new rule can do to this destination.
@@ -205,7 +215,9 @@ impl<'a> Owner<'a> {
 
         let resource = format!("arn:aws:s3:::{bucket}/{}", self.key);
         let is_denied = |signer: &SignerPolicies, request: &Request<'_>| {
-            signer.all().any(|policy| policy.denies_by_name(request, READ_RULES))
+            signer
+                .all()
+                .any(|policy| policy.deferring(is_of_request).denies_by_name(request, READ_RULES))
         };
         account::evaluate(self.ctx, &self.call, self.action(action, &resource, tags), is_denied)
             .await

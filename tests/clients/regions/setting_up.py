@@ -432,7 +432,51 @@ def owner_at_destination(case):
     us.cli("user", "enable", "ann")
     wait_for(5, ["public"])
 
+    [limit] = eu.cli("bucket", "replicate", "diary", "--to", "us", "--dry-run")["limits"]
+    check("was set over S3" in limit, f"the operator is told: {limit}")
+
+    # As AWS's role, a rule that PassRole has authorized does not depend on the owner's access to the destination.
+    set_policy(eu, ["s3:*", "iam:PassRole"])
+    set_rules(ann[eu], rules(bucket="diary", Filter={"Prefix": "named-"}), "diary")
+    put(ann[eu], "named-there", b"x", "diary")
+    eventually(lambda: "named-there" in keys(ann[us], "diary"), "the copy by the delegated rule")
+
     ann[eu].s3.delete_bucket_replication(Bucket="diary")
     eu.replicate(us, bucket="diary")
     put(ann[eu], "there", b"x", "diary")
     eventually(lambda: "there" in keys(ann[us], "diary"), "the copy by the operator's rule")
+
+
+def owner_denied_removals(case):
+    """A client's rule lifts no hold that the owner may not lift there. A refused delete marker can be removed."""
+    eu, us = case.pair(versioned=False)
+    ann = {region: user_of(region, "ann") for region in (eu, us)}
+    for user in ann.values():
+        user.s3.create_bucket(Bucket="diary", ObjectLockEnabledForBucket=True)
+    set_rules(ann[eu], rules(bucket="diary"), "diary")
+    at = {"Bucket": "diary", "Key": "k"}
+    put(ann[eu], "k", b"x", "diary")
+    ann[eu].s3.put_object_legal_hold(**at, LegalHold={"Status": "ON"})
+    eu.wait("diary")
+
+    def deny(*actions):
+        statements = [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}, {"Effect": "Deny", "Action": actions, "Resource": "*"}]
+        us.cli("user", "policy", "ann", "--file", us.file("policy.json", json.dumps({"Version": "2012-10-17", "Statement": statements})))
+
+    def hold():
+        return ann[us].s3.get_object_legal_hold(**at)["LegalHold"]["Status"]
+
+    deny("s3:PutObjectLegalHold")
+    ann[eu].s3.put_object_legal_hold(**at, LegalHold={"Status": "OFF"})
+    eventually(lambda: eu.sending("diary")["parked"] == 1, "the refusal of the release")
+    equal(hold(), "ON", "the hold of the replica")
+
+    deny("s3:BypassGovernanceRetention", "s3:DeleteObject")
+    eu.cli("replication", "retry", "diary")
+    eventually(lambda: hold() == "OFF", "the release")
+
+    marker = ann[eu].s3.delete_object(**at)["VersionId"]
+    eventually(lambda: eu.sending("diary")["parked"] == 1, "the refusal of the marker")
+    ann[eu].s3.delete_object(**at, VersionId=marker)
+    eu.wait("diary")
+    equal(keys(ann[us], "diary"), ["k"], "the objects")

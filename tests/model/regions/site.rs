@@ -483,6 +483,7 @@ fn rule(to: usize) -> ReplicationRule {
         restores_archives: false,
         sends_replica_changes: true,
         skips_kms: false,
+        is_delegated: false,
         xml: String::new(),
         key_id: String::new(),
     }

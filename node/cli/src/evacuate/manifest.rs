@@ -1,8 +1,8 @@
-//! The record of an evacuation: a file with one JSON value on each line. A version is written to it
-//! before it may move, and again once it has arrived. So whatever is interrupted can be continued.
+//! The record of an evacuation: a file with one JSON value on each line. A version has one line
+//! for its former place, and another once it has arrived. So whatever is interrupted can be continued.
 //! The last line has the digest of all others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, BufWriter, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -56,6 +56,19 @@ pub struct Record {
     pub parts: Vec<PartRecord>,
 }
 
+type MoveDigest = [u8; 16];
+
+impl Record {
+    /// A version that returns to the source tier gets other keys there.
+    fn move_digest(&self) -> MoveDigest {
+        let first_key = self.parts.iter().flat_map(|part| &part.old).map(|place| &place.key).min();
+        let mut digest = Context::new(&SHA256);
+        digest.update(format!("{:?} {first_key:?}", self.name).as_bytes());
+
+        digest.finish().as_ref().first_chunk().copied().unwrap_or_default()
+    }
+}
+
 /// Bytes as they are stored, which may be encrypted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartRecord {
@@ -89,6 +102,8 @@ pub struct Manifest {
     total: Total,
     /// Versions that may have moved, and have not arrived as far as the record knows.
     left: BTreeMap<RecordName, Record>,
+    /// The moves that earlier commands have recorded.
+    recorded: BTreeSet<MoveDigest>,
 }
 
 impl Manifest {
@@ -104,6 +119,7 @@ impl Manifest {
             digest: Context::new(&SHA256),
             total: Total::default(),
             left: BTreeMap::new(),
+            recorded: BTreeSet::new(),
         };
         let mut lines = Lines::new(path, file);
         let mut whole_bytes = 0;
@@ -129,6 +145,9 @@ impl Manifest {
             };
             whole_bytes += text.len() as u64;
             manifest.digest.update(&text);
+            if let Line::Arrived(record) = &line {
+                manifest.recorded.insert(record.move_digest());
+            }
             manifest.follow(line);
             next = lines.next_line()?;
         }
@@ -174,6 +193,33 @@ impl Manifest {
     pub fn note_leaving(&mut self, versions: &[admin::Evacuee]) -> Result<(), Error> {
         let lines: Vec<Line> =
             versions.iter().map(|version| Line::Leaving(of_proto(version))).collect();
+        self.write(&lines)?;
+        lines.into_iter().for_each(|line| self.follow(line));
+        Ok(())
+    }
+
+    /// Records versions that the cluster has moved, unless they are recorded already.
+    pub fn note_moved(&mut self, versions: &[admin::Evacuee]) -> Result<(), Error> {
+        let mut lines = Vec::new();
+        for version in versions {
+            let now = of_proto(version);
+            let mut leaving = now.clone();
+            for (part, stored) in leaving.parts.iter_mut().zip(&version.parts) {
+                if !stored.former_copies.is_empty() {
+                    part.old = stored.former_copies.iter().map(place).collect();
+                }
+            }
+            if self.recorded.contains(&leaving.move_digest()) {
+                continue;
+            }
+
+            let mut arrived = leaving.clone();
+            for (part, new) in arrived.parts.iter_mut().zip(now.parts) {
+                part.new = new.old;
+            }
+            lines.extend([Line::Leaving(leaving), Line::Arrived(arrived)]);
+        }
+
         self.write(&lines)?;
         lines.into_iter().for_each(|line| self.follow(line));
         Ok(())
@@ -260,13 +306,12 @@ fn of_name(name: &RecordName) -> admin::Evacuee {
     }
 }
 
+fn place(copy: &admin::StoredCopy) -> Place {
+    Place { backend: copy.backend.clone(), backend_id: copy.backend_id, key: copy.key.clone() }
+}
+
 /// The places of the version are in `old`.
 fn of_proto(version: &admin::Evacuee) -> Record {
-    let place = |copy: &admin::StoredCopy| Place {
-        backend: copy.backend.clone(),
-        backend_id: copy.backend_id,
-        key: copy.key.clone(),
-    };
     let parts = version.parts.iter().map(|part| PartRecord {
         size_bytes: part.size_bytes,
         crc64nvme: part.crc64nvme,
@@ -301,7 +346,12 @@ mod tests {
             key: key.to_owned(),
             version_id: "01".to_owned(),
             size_bytes: 5,
-            parts: vec![admin::StoredBytes { size_bytes: 5, crc64nvme: 7, copies }],
+            parts: vec![admin::StoredBytes {
+                size_bytes: 5,
+                crc64nvme: 7,
+                copies,
+                ..Default::default()
+            }],
             ..admin::Evacuee::default()
         }
     }

@@ -1,24 +1,31 @@
-//! `vaultaire evacuate`: the calls by which the command empties a tier, a page of `evacuees` at a time.
+//! Empties a tier. An evacuation is `stored`, and its `worker` moves a page of `evacuees` at a time. The
+//! cluster records the former copies of a moved version for as long as they exist, and the source tier keeps them,
+//! so the manifest can be written afterwards. Callers can also move the pages themselves.
 
 pub mod evacuees;
+pub mod stored;
+pub mod worker;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::object::Location;
 use vaultaire_proto::{BackendId, BucketId, ObjectKey, VersionId};
 use vaultaire_runtime::admin::{
-    self, KeepBytesRequest, KeepBytesResponse, ListEvacueesRequest, ListEvacueesResponse,
-    MoveBackupsRequest, MoveBackupsResponse, MoveEvacueesRequest, MoveEvacueesResponse,
-    PlanEvacuationRequest, PlanEvacuationResponse, RestoreEvacueesRequest, RestoreEvacueesResponse,
+    self, FinishEvacuationRequest, GetEvacuationRequest, KeepBytesRequest, KeepBytesResponse,
+    ListEvacuatedVersionsRequest, ListEvacuatedVersionsResponse, ListEvacueesRequest,
+    ListEvacueesResponse, MoveBackupsRequest, MoveBackupsResponse, MoveEvacueesRequest,
+    MoveEvacueesResponse, PlanEvacuationRequest, PlanEvacuationResponse, RestoreEvacueesRequest,
+    RestoreEvacueesResponse, StartEvacuationRequest,
 };
 use vaultaire_runtime::grpc::handler::{Effect, reads};
 use vaultaire_runtime::grpc::{names, pages};
 use vaultaire_runtime::handlers;
 
 use crate::archives;
-use crate::backup::stored;
+use crate::backup;
 use crate::evacuation::evacuees::{
     Cursor, Evacuation, Evacuee, MoveResult, NamedVersion, TierBackends, backend_names,
 };
@@ -31,6 +38,10 @@ const VERSIONS_MAX: usize = 2000;
 handlers! {
     context: TiersContext;
     PlanEvacuationRequest => plan, reads;
+    StartEvacuationRequest => start, |request| Effect::on(&request.from).running_again();
+    GetEvacuationRequest => get, reads;
+    ListEvacuatedVersionsRequest => list_evacuated, reads;
+    FinishEvacuationRequest => finish, |request| Effect::on(&names::operation_of_evacuation(request.id));
     KeepBytesRequest => keep_bytes, |request| {
         Effect::on(&format!("{} {}", request.tier, if request.kept { "kept" } else { "let go" }))
     };
@@ -40,11 +51,68 @@ handlers! {
     MoveBackupsRequest => move_backups, |request| Effect::on(&request.from);
 }
 
+async fn start(
+    ctx: &TiersContext,
+    request: StartEvacuationRequest,
+) -> Result<admin::Evacuation, Error> {
+    let (from, to) = checked_tiers(ctx, &request.from, &request.to).await?;
+    archives::speed(&request.speed)?;
+
+    stored::start(ctx, StartEvacuationRequest { from, to, ..request }).await
+}
+
+async fn get(
+    ctx: &TiersContext,
+    request: GetEvacuationRequest,
+) -> Result<admin::Evacuation, Error> {
+    stored::get(&ctx.proposer, request.id).await
+}
+
+async fn finish(
+    ctx: &TiersContext,
+    request: FinishEvacuationRequest,
+) -> Result<admin::Evacuation, Error> {
+    stored::finish(&ctx.control, request.id).await
+}
+
+async fn list_evacuated(
+    ctx: &TiersContext,
+    request: ListEvacuatedVersionsRequest,
+) -> Result<ListEvacuatedVersionsResponse, Error> {
+    ctx.control.ensure_groups()?;
+    let evacuation = stored::get(&ctx.proposer, request.id).await?;
+    stored::ensure_moved(&evacuation)?;
+
+    let cursor = Cursor::parse(&request.page_token).ok_or_else(pages::bad_token)?;
+    let from = TierBackends::of(&ctx.proposer, &evacuation.from).await?;
+    let to = TierBackends::of(&ctx.proposer, &evacuation.to).await?;
+    let (versions, next) = evacuees::list(ctx, &to, cursor).await?;
+    let former = evacuees::former_copies(ctx, &from, &versions).await?;
+
+    let names = backend_names(ctx).await?;
+    let mut moved = Vec::new();
+    for (version, of_parts) in versions.iter().zip(former) {
+        if of_parts.iter().all(Vec::is_empty) {
+            continue;
+        }
+
+        let mut version = to_proto(ctx, version, &names);
+        for (part, copies) in version.parts.iter_mut().zip(of_parts) {
+            part.former_copies = stored_copies(ctx, &copies, &names);
+        }
+        moved.push(version);
+    }
+
+    let next_page_token = next.map_or_else(String::new, |next| next.to_text());
+    Ok(ListEvacuatedVersionsResponse { versions: moved, next_page_token })
+}
+
 async fn keep_bytes(
     ctx: &TiersContext,
     request: KeepBytesRequest,
 ) -> Result<KeepBytesResponse, Error> {
-    evacuees::keep_bytes(ctx, names::within(names::TIERS, &request.tier)?, request.kept).await?;
+    evacuees::keep_bytes(&ctx.control, names::within(names::TIERS, &request.tier)?, request.kept)
+        .await?;
     Ok(KeepBytesResponse {})
 }
 
@@ -67,7 +135,7 @@ async fn move_backups(
     let (from, to) =
         (names::tier(&ctx.targets, &request.from)?, names::tier(&ctx.targets, &request.to)?);
     Ok(MoveBackupsResponse {
-        moved: stored::move_all(&ctx.proposer, &ctx.registry, &from, &to).await?,
+        moved: backup::stored::move_all(&ctx.proposer, &ctx.registry, &from, &to).await?,
     })
 }
 
@@ -75,10 +143,21 @@ async fn plan(
     ctx: &TiersContext,
     request: PlanEvacuationRequest,
 ) -> Result<PlanEvacuationResponse, Error> {
+    let (from, to) = checked_tiers(ctx, &request.from, &request.to).await?;
+    evacuees::plan(ctx, (&from, &to), archives::speed(&request.speed)?).await
+}
+
+/// The names of two tiers, if the first can be emptied into the second.
+async fn checked_tiers(
+    ctx: &TiersContext,
+    from: &str,
+    to: &str,
+) -> Result<(String, String), Error> {
     ctx.control.ensure_groups()?;
     ctx.backend_sync.catch_up(&ctx.proposer).await?;
-    let (from, to) =
-        (names::tier(&ctx.targets, &request.from)?, names::tier(&ctx.targets, &request.to)?);
+    let from = names::tier(&ctx.targets, from)?;
+    let to = names::tier(&ctx.targets, to)?;
+
     if from == to {
         return Err(Error::Usage(format!("everything in {from} is there already")));
     }
@@ -95,7 +174,7 @@ async fn plan(
     }
     let fits = ctx.targets.choose_in_tier(&ctx.registry, &to, &[], Default::default());
     fits.map_err(|unfit| Error::Unmet(unfit.to_string()))?;
-    evacuees::plan(ctx, (&from, &to), archives::speed(&request.speed)?).await
+    Ok((from, to))
 }
 
 async fn list(
@@ -103,7 +182,7 @@ async fn list(
     request: ListEvacueesRequest,
 ) -> Result<ListEvacueesResponse, Error> {
     ctx.control.ensure_groups()?;
-    let tier = TierBackends::of(ctx, names::within(names::TIERS, &request.tier)?).await?;
+    let tier = TierBackends::of(&ctx.proposer, names::within(names::TIERS, &request.tier)?).await?;
     let cursor = Cursor::parse(&request.page_token).ok_or_else(pages::bad_token)?;
     let (versions, next) = evacuees::list(ctx, &tier, cursor).await?;
     let names = backend_names(ctx).await?;
@@ -157,19 +236,11 @@ fn to_proto(
     names: &BTreeMap<BackendId, String>,
 ) -> admin::Evacuee {
     let Evacuee { bucket, key, version } = evacuee;
-    let cluster = ctx.proposer.catalog().cluster().cluster;
     let parts = blobs_of(version.clone()).into_iter().map(|blob| admin::StoredBytes {
         size_bytes: blob.size_bytes,
         crc64nvme: blob.crc64nvme,
-        copies: blob
-            .copies
-            .iter()
-            .map(|copy| admin::StoredCopy {
-                backend_id: copy.backend.0,
-                backend: names.get(&copy.backend).cloned().unwrap_or_default(),
-                key: copy.key.backend_key(cluster).to_string(),
-            })
-            .collect(),
+        copies: stored_copies(ctx, &blob.copies, names),
+        former_copies: Vec::new(),
     });
     admin::Evacuee {
         bucket: format!("{}{}", names::BUCKETS, bucket.name),
@@ -181,4 +252,18 @@ fn to_proto(
         etag: version.etag.to_string(),
         parts: parts.collect(),
     }
+}
+
+fn stored_copies(
+    ctx: &TiersContext,
+    copies: &[Location],
+    names: &BTreeMap<BackendId, String>,
+) -> Vec<admin::StoredCopy> {
+    let cluster = ctx.proposer.catalog().cluster().cluster;
+    let stored = copies.iter().map(|copy| admin::StoredCopy {
+        backend_id: copy.backend.0,
+        backend: names.get(&copy.backend).cloned().unwrap_or_default(),
+        key: copy.key.backend_key(cluster).to_string(),
+    });
+    stored.collect()
 }

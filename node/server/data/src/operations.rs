@@ -1,5 +1,7 @@
 //! Long-running operations, derived from the rows: changes of members, backends that are being
-//! emptied, and stored verifications.
+//! emptied, verifications, evacuations and cutovers.
+
+mod cutovers;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,21 +11,26 @@ use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::rejected;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::row::stored_operation::{StoredOperation, StoredOperationChange};
+use vaultaire_proto::row::stored_operation::{
+    StoredOperation, StoredOperationChange, StoredOperationKind, StoredOperationPhase,
+};
 use vaultaire_proto::row::{BackendRow, BackendState, NodePhase, NodeRole, NodeRow};
-use vaultaire_proto::{BackendId, Consistency, NodeId, Rejection};
+use vaultaire_proto::{BackendId, BucketName, Consistency, NodeId, Rejection};
 use vaultaire_runtime::grpc::handler::{Effect, reads};
 use vaultaire_runtime::grpc::labels::short_backend;
 use vaultaire_runtime::grpc::method::Answers;
 use vaultaire_runtime::grpc::{names, streams};
 use vaultaire_runtime::{admin, handlers};
 
+use crate::evacuation::evacuees::TierBackends;
 use crate::members::MembersContext;
 use crate::members::node_reports::behind;
-use crate::stored_operations;
 use crate::verify::checkpoint;
+use crate::{evacuation, stored_operations};
 
 const FRESH: Consistency = Consistency::Linearizable;
+
+const VERIFICATION: StoredOperationKind = StoredOperationKind::Verification;
 
 /// How often a watched operation is checked for changes.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -43,11 +50,13 @@ handlers! {
 }
 
 /// What an operation changes. Its name is made from it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Subject {
     Node(NodeId),
     Backend(BackendId),
     Verification(u32),
+    Evacuation(u32),
+    Cutover(BucketName),
 }
 
 impl Subject {
@@ -58,6 +67,8 @@ impl Subject {
             "nodes" => id.parse().ok().map(NodeId).map(Self::Node),
             "backends" => id.parse().ok().map(BackendId).map(Self::Backend),
             "verifications" => id.parse().ok().map(Self::Verification),
+            "evacuations" => id.parse().ok().map(Self::Evacuation),
+            "cutovers" => BucketName::parse_stored(id).ok().map(Self::Cutover),
             _ => None,
         };
         subject.ok_or_else(|| {
@@ -82,15 +93,23 @@ async fn list(
     for row in backends.iter().filter(|row| backend_kind(row).is_some()) {
         operations.push(backend_operation(ctx, row, &backends).await?);
     }
-    for row in stored_operations::all(&ctx.proposer, FRESH).await? {
+    for row in stored_operations::all(&ctx.proposer, FRESH, VERIFICATION).await? {
         operations.push(verification(&row));
     }
+    operations.extend(cutovers::all(&ctx.proposer).await?);
     operations.retain(|operation| !operation.done);
+
+    // One that awaits its manifest still keeps the data of its source tier.
+    for stored in evacuation::stored::all(&ctx.proposer, FRESH).await? {
+        if evacuation::stored::is_running(&stored) {
+            operations.push(evacuation_operation(ctx, stored).await?);
+        }
+    }
     Ok(admin::ListOperationsResponse { operations })
 }
 
-async fn get(ctx: &MembersContext, subject: Subject) -> Result<admin::Operation, Error> {
-    match subject {
+async fn get(ctx: &MembersContext, subject: &Subject) -> Result<admin::Operation, Error> {
+    match *subject {
         Subject::Node(node) => {
             let nodes = queries::nodes(ctx.proposer.catalog(), FRESH).await?;
             match nodes.iter().find(|row| row.id == node) {
@@ -106,13 +125,40 @@ async fn get(ctx: &MembersContext, subject: Subject) -> Result<admin::Operation,
             }
         }
         Subject::Verification(id) => {
-            Ok(verification(&stored_operations::get(&ctx.proposer, id).await?))
+            Ok(verification(&stored_operations::get(&ctx.proposer, VERIFICATION, id).await?))
         }
+        Subject::Evacuation(id) => {
+            evacuation_operation(ctx, evacuation::stored::get(&ctx.proposer, id).await?).await
+        }
+        Subject::Cutover(ref bucket) => cutovers::get(&ctx.proposer, bucket).await,
     }
+}
+
+async fn evacuation_operation(
+    ctx: &MembersContext,
+    stored: admin::Evacuation,
+) -> Result<admin::Operation, Error> {
+    let tier = TierBackends::of(&ctx.proposer, &stored.from).await?;
+    let kind = evacuation::stored::is_running(&stored).then_some(admin::OperationKind::Evacuate);
+
+    Ok(admin::Operation {
+        name: names::operation_of_evacuation(stored.id),
+        kind: kind.unwrap_or_default().into(),
+        subject: format!("{}{}", names::TIERS, stored.from),
+        done: !evacuation::stored::is_moving(&stored),
+        left: Some(tier.live_blobs(ctx.proposer.catalog()).await?),
+        unit: admin::OperationUnit::Blobs.into(),
+        problem: stored.problem,
+    })
 }
 
 fn verification(row: &StoredOperation) -> admin::Operation {
     let kind = row.is_running().then_some(admin::OperationKind::Verify);
+    let problem = match row.phase {
+        StoredOperationPhase::Running | StoredOperationPhase::Completed => String::new(),
+        StoredOperationPhase::Failed => format!("the verification has failed: {}", row.failure),
+        StoredOperationPhase::Cancelled => "the verification was cancelled".to_owned(),
+    };
 
     admin::Operation {
         name: names::operation_of_verification(row.id),
@@ -121,6 +167,7 @@ fn verification(row: &StoredOperation) -> admin::Operation {
         done: !row.is_running(),
         left: checkpoint::decode(row).ok().map(|saved| checkpoint::remaining_blobs(&saved)),
         unit: admin::OperationUnit::Blobs.into(),
+        problem,
     }
 }
 
@@ -128,15 +175,23 @@ async fn cancel(
     ctx: &MembersContext,
     request: admin::CancelOperationRequest,
 ) -> Result<admin::CancelOperationResponse, Error> {
-    let Subject::Verification(id) = Subject::parse(&request.name)? else {
-        let rule =
-            "only a verification can be cancelled; `vaultaire backend activate` ends a drain";
-        return Err(Error::Usage(rule.to_owned()));
+    let was_running = match Subject::parse(&request.name)? {
+        Subject::Verification(id) => {
+            stored_operations::get(&ctx.proposer, VERIFICATION, id).await?;
+            stored_operations::change(&ctx.proposer, id, StoredOperationChange::Cancel).await?
+        }
+        Subject::Evacuation(id) => evacuation::stored::cancel(&ctx.control, id).await?,
+        Subject::Cutover(bucket) => cutovers::cancel(&ctx.proposer, &bucket).await?,
+        Subject::Node(_) | Subject::Backend(_) => {
+            let rule = "only a verification, an evacuation or a cutover can be cancelled; \
+                        `vaultaire backend activate` ends a drain";
+            return Err(Error::Usage(rule.to_owned()));
+        }
     };
-    stored_operations::get(&ctx.proposer, id).await?;
 
-    if !stored_operations::change(&ctx.proposer, id, StoredOperationChange::Cancel).await? {
-        return Err(Error::Unmet(format!("verification {id} has ended already")));
+    if !was_running {
+        let name = names::within(names::OPERATIONS, &request.name)?;
+        return Err(Error::Unmet(format!("{name} has ended already")));
     }
     Ok(admin::CancelOperationResponse {})
 }
@@ -163,6 +218,7 @@ async fn node_operation(ctx: &MembersContext, row: &NodeRow) -> admin::Operation
         done: kind.is_none(),
         left,
         unit: admin::OperationUnit::Entries.into(),
+        problem: String::new(),
     }
 }
 
@@ -198,6 +254,7 @@ async fn backend_operation(
         done,
         left: Some(left),
         unit: admin::OperationUnit::Blobs.into(),
+        problem: String::new(),
     })
 }
 
@@ -208,7 +265,7 @@ async fn watch(
 ) -> Result<Answers<admin::Operation>, Error> {
     let subject = Subject::parse(&request.name)?;
     // An unknown operation is an error of the call, not of the stream.
-    let first = get(ctx, subject).await?;
+    let first = get(ctx, &subject).await?;
     let shared = Arc::clone(ctx);
 
     // A stop is no failure of the operation, which continues. The last update says whether it is done.
@@ -232,7 +289,7 @@ async fn send_updates(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
         is_new = false;
-        match get(ctx, subject).await {
+        match get(ctx, &subject).await {
             Ok(now) => {
                 (failures, is_new) = (0, now != last);
                 last = now;
@@ -248,7 +305,7 @@ async fn get_named(
     ctx: &MembersContext,
     request: admin::GetOperationRequest,
 ) -> Result<admin::Operation, Error> {
-    get(ctx, Subject::parse(&request.name)?).await
+    get(ctx, &Subject::parse(&request.name)?).await
 }
 
 #[cfg(test)]
@@ -259,13 +316,19 @@ mod tests {
 
     #[test]
     fn operations_are_named_after_what_they_change() {
-        for subject in
-            [Subject::Node(NodeId(4)), Subject::Backend(BackendId(7)), Subject::Verification(8)]
-        {
+        for subject in [
+            Subject::Node(NodeId(4)),
+            Subject::Backend(BackendId(7)),
+            Subject::Verification(8),
+            Subject::Evacuation(9),
+            Subject::Cutover(BucketName::parse("photos").unwrap()),
+        ] {
             let name = match subject {
                 Subject::Node(node) => names::operation_of_node(node),
                 Subject::Backend(backend) => names::operation_of_backend(backend),
                 Subject::Verification(id) => names::operation_of_verification(id),
+                Subject::Evacuation(id) => names::operation_of_evacuation(id),
+                Subject::Cutover(ref bucket) => names::operation_of_cutover(bucket),
             };
             assert_eq!(Subject::parse(&name).unwrap(), subject);
         }

@@ -4,8 +4,17 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::STORED_OPERATION_LEVEL;
-use vaultaire_proto::row::stored_operation::{StoredOperation, StoredOperationChange};
+use vaultaire_proto::row::stored_operation::{
+    StoredOperation, StoredOperationChange, StoredOperationKind,
+};
 use vaultaire_proto::{Consistency, GroupId, Operation, Response};
+use vaultaire_router::request_id;
+
+pub fn new_id() -> u32 {
+    let [.., a, b, c, d] = request_id::fresh().0;
+
+    u32::from_be_bytes([a, b, c, d]).max(1)
+}
 
 pub async fn are_supported(proposer: &Proposer, consistency: Consistency) -> Result<bool, Error> {
     let status = queries::cluster_status(proposer.catalog(), consistency).await?;
@@ -16,6 +25,7 @@ pub async fn are_supported(proposer: &Proposer, consistency: Consistency) -> Res
 pub async fn all(
     proposer: &Proposer,
     consistency: Consistency,
+    kind: StoredOperationKind,
 ) -> Result<Vec<StoredOperation>, Error> {
     if !are_supported(proposer, consistency).await? {
         return Ok(Vec::new());
@@ -23,16 +33,20 @@ pub async fn all(
 
     let now = proposer.clock().now();
     let mut rows = queries::stored_operations(proposer.catalog(), consistency).await?;
-    rows.retain(|row| !row.is_expired(now));
+    rows.retain(|row| row.kind == kind && !row.is_expired(now));
     Ok(rows)
 }
 
-pub async fn get(proposer: &Proposer, id: u32) -> Result<StoredOperation, Error> {
-    let rows = all(proposer, Consistency::Linearizable).await?;
+pub async fn get(
+    proposer: &Proposer,
+    kind: StoredOperationKind,
+    id: u32,
+) -> Result<StoredOperation, Error> {
+    let rows = all(proposer, Consistency::Linearizable, kind).await?;
 
     rows.into_iter().find(|row| row.id == id).ok_or_else(|| {
         Error::Unmet(format!(
-            "verification {id} is not stored: `vaultaire operations` lists those in progress"
+            "operation {id} is not stored: `vaultaire operations` lists those in progress"
         ))
     })
 }

@@ -13,7 +13,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::prices::{Book, books};
 use vaultaire_proto::row::{BackendRow, Tier};
-use vaultaire_proto::{Consistency, Operation};
+use vaultaire_proto::{Consistency, NodeId, Operation};
 use vaultaire_router::targets::BackendSelector;
 use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_runtime::grpc::handler::{Effect, reads};
@@ -41,6 +41,7 @@ const BOOK_BYTES_MAX: usize = 128 << 10;
 /// What operators need to price tiers, and to move or restore objects.
 #[derive(Debug)]
 pub struct TiersContext {
+    pub node: NodeId,
     pub proposer: Proposer,
     pub control: ControlPlane,
     pub registry: Arc<Registry>,

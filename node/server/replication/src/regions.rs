@@ -8,6 +8,7 @@
 pub mod remotes;
 pub mod rejoin;
 pub mod rules;
+pub(crate) mod listing;
 pub(crate) mod mixing;
 pub mod cost;
 pub mod foreign;

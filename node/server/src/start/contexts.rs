@@ -104,6 +104,7 @@ pub(super) struct Contexts {
     pub recovery: Arc<RecoveryContext>,
     pub analytics: Arc<AnalyticsContext>,
     pub replication: Arc<ReplicationContext>,
+    pub tiers: Arc<TiersContext>,
 }
 
 impl NodeParts<'_> {
@@ -217,7 +218,7 @@ impl NodeParts<'_> {
             analytics: Arc::clone(&analytics),
             decommission,
         };
-        Contexts { api, status, console, members, recovery, analytics, replication }
+        Contexts { api, status, console, members, recovery, analytics, replication, tiers }
     }
 
     fn backends(&self) -> Arc<BackendsContext> {
@@ -262,6 +263,7 @@ impl NodeParts<'_> {
 
     fn tiers(&self) -> Arc<TiersContext> {
         Arc::new(TiersContext {
+            node: self.engine.pool.node(),
             proposer: self.control.proposer.clone(),
             control: self.control.clone(),
             registry: Arc::clone(&self.engine.backends.registry),

@@ -405,6 +405,7 @@ impl Node {
             data,
             status: contexts.status,
             recovery: contexts.recovery,
+            tiers: contexts.tiers,
             analytics: contexts.analytics,
             backups: Arc::clone(&self.backups),
             s3,

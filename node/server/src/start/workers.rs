@@ -32,10 +32,13 @@ use vaultaire_cluster::peer::wall_clocks;
 use vaultaire_data::backup::create::BackupSource;
 use vaultaire_data::backup::keeper::{self, BackupKeeper, KeeperContext};
 use vaultaire_data::data::DataContext;
+use vaultaire_data::evacuation;
+use vaultaire_data::evacuation::worker::EvacuationWorker;
 use vaultaire_data::recovery::relink::{self, Relinker};
 use vaultaire_data::recovery::{RecoveryContext, generations};
 use vaultaire_data::region_clients::RegionClients;
 use vaultaire_data::repair::Repairer;
+use vaultaire_data::tiers::TiersContext;
 use vaultaire_data::verify;
 use vaultaire_data::verify::compare::{self, Comparer};
 use vaultaire_identity::quotas::warnings::{self, QuotaWatch};
@@ -81,6 +84,7 @@ pub struct WorkerParts {
     pub data: DataContext,
     pub status: Arc<StatusContext>,
     pub recovery: Arc<RecoveryContext>,
+    pub tiers: Arc<TiersContext>,
     pub analytics: Arc<AnalyticsContext>,
     pub backups: Arc<BackupKeeper>,
     pub s3: LocalClient,
@@ -156,6 +160,8 @@ pub fn spawn_all(
             => |relinker, node| relinker.step(&node.recovery, &node.context);
 
         "verifications", verify::stored::PAUSE, () => |(), node| verify::stored::step(&node.recovery.verify);
+        "evacuations", evacuation::worker::PAUSE, EvacuationWorker::new(Arc::clone(&parts.tiers))
+            => |worker, node| worker.step(&node.context);
 
         "metering", metering::PAUSE, Arc::clone(&planner.meter) => |meter, _| meter.step();
         "stored-bytes", metering::PAUSE, Scanner::new(Arc::clone(&planner.meter))

@@ -70,6 +70,7 @@ fn replication() -> Replication {
         restores_archives: true,
         sends_replica_changes: true,
         skips_kms: false,
+        is_delegated: false,
         xml: "<Rule/>".to_owned(),
         key_id: String::new(),
     };

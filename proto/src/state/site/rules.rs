@@ -120,6 +120,7 @@ fn rule(remote: String, bucket: &Bucket, current: &[ReplicationRule]) -> Replica
         restores_archives: former.is_some_and(|rule| rule.restores_archives),
         sends_replica_changes: true,
         skips_kms: false,
+        is_delegated: false,
         xml: String::new(),
         key_id: String::new(),
     }

@@ -2,6 +2,7 @@
 //! every permission on both buckets, or be trusted with `iam:PassRole` as at AWS.
 
 use vaultaire_proto::LinkId;
+use vaultaire_proto::command::level::EVALUATOR_LEVEL;
 use vaultaire_proto::policy::actions::{OPERATE, PASS_ROLE};
 use vaultaire_proto::policy::{Policy, role_resource};
 use vaultaire_proto::row::Bucket;
@@ -9,7 +10,7 @@ use vaultaire_proto::row::replication::ReplicationRule;
 
 use crate::access::account::{self, AccountAction};
 use crate::access::rules::SignerPolicies;
-use crate::access::{self, Refusal, Wanted};
+use crate::access::{self, Refusal, Wanted, evaluation};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
@@ -21,18 +22,22 @@ enum Authority {
     Owner,
 }
 
-/// Returns the links whose destination must confirm that the owner may write there.
+/// Marks the delegated rules. Returns the links whose destination must confirm that the owner may write there.
 pub async fn check(
     ctx: &Context,
     call: &Call,
     bucket: &Bucket,
-    (former, new): (&[ReplicationRule], &[ReplicationRule]),
+    (former, new): (&[ReplicationRule], &mut [ReplicationRule]),
 ) -> Result<Vec<LinkId>, Error> {
     call.identity.signer()?;
 
     let mut of_owner = Vec::new();
-    for rule in new.iter().filter(|rule| rule.is_enabled && !former.contains(rule)) {
-        match authority(ctx, call, bucket, rule).await? {
+    for rule in new.iter_mut().filter(|rule| rule.is_enabled && !former.contains(rule)) {
+        let authority = authority(ctx, call, bucket, rule).await?;
+        rule.is_delegated =
+            !matches!(authority, Some(Authority::Owner)) && ctx.catalog.supports(EVALUATOR_LEVEL);
+
+        match authority {
             Some(Authority::Operator) => {}
             Some(Authority::PassRole) => check_denies(ctx, call, bucket, rule).await?,
             Some(Authority::Owner) => of_owner.push(rule.link()),
@@ -107,7 +112,7 @@ async fn check_denies(
     actions.extend(rule.sends_markers.then_some(("s3:DeleteObject", &destination, &source)));
 
     for (action, limited, other) in actions {
-        if access::denies_only_below(ctx, bucket, Wanted::of(call), action, (limited, other))
+        if evaluation::denies_only_below(ctx, bucket, Wanted::of(call), action, (limited, other))
             .await?
         {
             let message = format!(

@@ -34,8 +34,8 @@ pub struct Destination<'a> {
     pub is_from_site: bool,
     /// Whether the sender has applied the same default retention already.
     pub shares_retention: bool,
-    /// Whether a client's rule sends, and not an operator's.
-    acts_as_owner: bool,
+    /// Whether the owner's access to this bucket limits the rule that sends.
+    pub acts_as_owner: bool,
 }
 
 pub fn unfit(message: impl Into<String>) -> Error {

@@ -1,10 +1,12 @@
 //! Receives the removals of another region. `proto/src/state/removal.rs` decides their effect.
 
-use vaultaire_proto::Operation;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::command::level::TOMBSTONES_LEVEL;
 use vaultaire_proto::command::replication::RemoveReplica;
 use vaultaire_proto::region::{FarRemoval, RegionAnswer};
 use vaultaire_proto::row::tombstone::far_bucket_id;
+use vaultaire_proto::{Consistency, Operation};
 
 use super::destination::{Destination, unfit};
 use super::notes::Sender;
@@ -39,8 +41,20 @@ pub async fn remove(
 
     let actions = if removal.is_of_marker() || mirrored.is_some() { MARKER } else { OBJECT };
     to.allow(actions, &key).await?;
-    if removal.is_of_marker() {
-        to.check_owner(&key, Write::DeleteMarker, &[]).await?;
+
+    // The removal of a marker that was refused must succeed, or else it would fail for ever.
+    if removal.is_of_marker() && to.acts_as_owner {
+        let selector = Some(VersionSelector::of(row.version, null));
+        let marker = queries::version_without_parts(
+            &*to.ctx.catalog,
+            Consistency::Linearizable,
+            to.bucket.id,
+            key.clone(),
+            selector,
+        );
+        if marker.await?.is_some_and(|found| found.id() == row.version) {
+            to.check_owner(&key, Write::DeleteMarker, &[]).await?;
+        }
     }
 
     let command = versions::command(to, &key, actions, request_id::fresh());

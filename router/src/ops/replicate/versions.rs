@@ -9,7 +9,6 @@ use vaultaire_proto::command::replication::{
 use vaultaire_proto::command::{CreateUpload, PutPart};
 use vaultaire_proto::convert::Stored;
 use vaultaire_proto::object::lock_history::LockHistory;
-use vaultaire_proto::object::replication::LockRule;
 use vaultaire_proto::object::{Blob, Body, ChecksumAlgorithm, Part, Version, VersionEntry};
 use vaultaire_proto::region::{OFFERED_MAX, RegionAnswer, Replica, Verdict};
 use vaultaire_proto::row::link::Taken;
@@ -20,8 +19,7 @@ use vaultaire_proto::{
 use vaultaire_storage::backend::ByteStream;
 
 use super::destination::Destination;
-use super::tiers;
-use crate::access::Refusal;
+use super::{locks, tiers};
 use crate::accesses::{AccessKind, Arrival};
 use crate::body::store::{BlobSource, UncommittedBlob};
 use crate::checksum::AnnouncedChecksum;
@@ -39,7 +37,6 @@ use crate::{access, encryption, limits, lookup, lost_parts};
 pub(super) const OBJECT: &[&str] = &["s3:ReplicateObject"];
 pub(super) const MARKER: &[&str] = &["s3:ReplicateDelete"];
 const TAGS: &[&str] = &["s3:ReplicateObject", "s3:ReplicateTags"];
-const WEAKEN_LOCKS: &[&str] = &["s3:BypassGovernanceRetention"];
 /// Versions of one offer that are looked up or committed at a time.
 const OFFERED_AT_ONCE: usize = 64;
 /// More buckets than replicate one version.
@@ -128,14 +125,7 @@ async fn is_removed(
 }
 
 fn has_nothing_new(to: &Destination<'_>, replica: &Replica, own: &Version, sent: &Version) -> bool {
-    let rule = if !to.ctx.catalog.supports(TOMBSTONES_LEVEL) {
-        LockRule::Released
-    } else if replica.has_lock_history {
-        LockRule::WithHistory
-    } else {
-        LockRule::WithoutHistory
-    };
-    own.merged_with(sent, rule, to.ctx.clock.now()) == Ok(None)
+    own.merged_with(sent, locks::rule(to, replica), to.ctx.clock.now()) == Ok(None)
 }
 
 pub async fn put(
@@ -344,25 +334,13 @@ pub(super) fn command<'a>(
     ObjectCommand { bucket: &to.bucket, key, wanted, request: request.into(), adds_bytes: 0 }
 }
 
-/// Whether the sender must not lift legal holds or shorten retention. The stored policy of remotes
-/// predates such changes and does not name the action, so they are allowed unless a policy forbids them.
-async fn must_keep_locks(to: &Destination<'_>, replica: &Replica) -> Result<bool, Error> {
-    if to.bucket.rules.lock.is_none() || matches!(replica.entry, VersionEntry::DeleteMarker(_)) {
-        return Ok(false);
-    }
-
-    let wanted = access::Wanted::of(to.call).with(WEAKEN_LOCKS, &replica.key);
-    let refusal = access::refusal(to.ctx, &to.bucket, wanted).await?;
-    Ok(matches!(refusal, Some(Refusal::Denied { .. } | Refusal::BySession)))
-}
-
 async fn commit(
     to: &Destination<'_>,
     replica: &Replica,
     mut entry: VersionEntry,
     bytes: ReplicaBytes,
 ) -> Result<(), Error> {
-    let keeps_locks = must_keep_locks(to, replica).await?;
+    let keeps_locks = Box::pin(locks::must_be_kept(to, replica)).await?;
 
     // A late repeat gets the remembered answer, and does not bring back what was removed meanwhile.
     let mut fields = FieldHasher::default();

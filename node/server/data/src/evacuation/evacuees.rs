@@ -1,4 +1,4 @@
-//! Moves everything from one tier to another, while the caller keeps a record. The leaders of the
+//! Moves everything from one tier to another. The leaders of the
 //! shards move the bytes as always (`tiers::mover`). While the former tier keeps its
 //! garbage, they also read back what they have written, so nothing depends on the new tier alone.
 
@@ -8,23 +8,26 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ScanPosition, queries};
 use vaultaire_proto::command::{VersionSelector, shard_of};
 use vaultaire_proto::convert::Stored;
 use vaultaire_proto::object::archived::RestoreSpeed;
-use vaultaire_proto::object::{Blob, Version, VersionEntry};
+use vaultaire_proto::object::{Blob, Location, Version, VersionEntry};
 use vaultaire_proto::prices::{Book, Tier as Priced};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{
     BackendId, BucketId, Catalog, Consistency, GroupId, ObjectKey, Operation, VersionId,
 };
 use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_storage::backoff::Backoff;
 
 use crate::archives::requests::{self, RestorePrices};
 use crate::data::parking;
 use crate::pricing::gather;
+use crate::stored_operations;
 use crate::tiers::TiersContext;
 use crate::tiers::mover::version_move::blobs_of;
 use crate::tiers::transfer::{TierTransfer, selector};
@@ -44,16 +47,21 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 
 /// How long restored copies are kept for the move.
-const RESTORED_DAYS: u32 = 7;
+pub const RESTORED_DAYS: u32 = 7;
 
 /// The backends of a tier, by id.
 pub struct TierBackends(BTreeMap<BackendId, String>);
 
 impl TierBackends {
-    pub async fn of(ctx: &TiersContext, tier: &str) -> Result<Self, Error> {
-        let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
+    pub async fn of(proposer: &Proposer, tier: &str) -> Result<Self, Error> {
+        let rows = queries::backends(proposer.catalog(), FRESH).await?;
         let own = rows.into_iter().filter(|row| row.tier() == tier && !row.state.is_gone());
         Ok(Self(own.map(|row| (row.id, row.name)).collect()))
+    }
+
+    pub async fn live_blobs(&self, catalog: &dyn Catalog) -> Result<u64, Error> {
+        let live = queries::live_data(catalog, FRESH).await?;
+        Ok(self.0.keys().filter_map(|id| live.get(id)).map(|(blobs, _)| blobs).sum())
     }
 
     fn holds_some(&self, blobs: &[Blob]) -> bool {
@@ -71,6 +79,13 @@ pub struct Evacuee {
     pub key: ObjectKey,
     /// With all its parts.
     pub version: Version,
+}
+
+impl Evacuee {
+    pub fn named(self) -> NamedVersion {
+        let Self { bucket, key, version } = self;
+        NamedVersion { bucket: bucket.id, key, selector: selector(&version), id: version.id }
+    }
 }
 
 /// Where a scan over all versions of the cluster continues.
@@ -156,11 +171,35 @@ pub async fn list(
     Ok((found, Some(cursor)))
 }
 
+/// For each part of each version, its former copies that are still in the tier.
+pub async fn former_copies(
+    ctx: &TiersContext,
+    tier: &TierBackends,
+    versions: &[Evacuee],
+) -> Result<Vec<Vec<Vec<Location>>>, Error> {
+    let catalog = ctx.proposer.catalog();
+    let lookups = Vec::from_iter(versions.iter().map(|evacuee| async move {
+        let mut of_parts = Vec::new();
+        for blob in blobs_of(evacuee.version.clone()) {
+            let sources = match blob.copies.first() {
+                Some(copy) => queries::sources_of(catalog, FRESH, copy.key.shard, *copy).await?,
+                None => Vec::new(),
+            };
+
+            let copies = sources.into_iter().map(|source| source.location);
+            of_parts.push(copies.filter(|copy| tier.0.contains_key(&copy.backend)).collect());
+        }
+        Ok::<_, Error>(of_parts)
+    }));
+
+    stream::iter(lookups).buffered(MOVES_IN_FLIGHT).try_collect().await
+}
+
 /// Keeps the garbage of a tier, or lets it go.
-pub async fn keep_bytes(ctx: &TiersContext, tier: &str, kept: bool) -> Result<(), Error> {
-    for id in TierBackends::of(ctx, tier).await?.0.into_keys() {
+pub async fn keep_bytes(control: &ControlPlane, tier: &str, kept: bool) -> Result<(), Error> {
+    for id in TierBackends::of(&control.proposer, tier).await?.0.into_keys() {
         let operation = Operation::KeepGarbage { backend: id, kept };
-        ctx.control.propose(&format!("the garbage of {tier}"), operation).await?;
+        control.propose(&format!("the garbage of {tier}"), operation).await?;
     }
     Ok(())
 }
@@ -225,7 +264,7 @@ pub struct Evacuation {
 
 impl Evacuation {
     pub async fn move_all(&self, versions: Vec<NamedVersion>) -> Result<Vec<MoveResult>, Error> {
-        let there = TierBackends::of(&self.ctx, &self.to).await?;
+        let there = TierBackends::of(&self.ctx.proposer, &self.to).await?;
         // All are sent before any is waited for, so that they can fill packs.
         self.move_until(&there, Instant::now(), &versions).await?;
         self.move_until(&there, Instant::now() + WAIT_MAX, &versions).await
@@ -311,7 +350,7 @@ pub async fn plan(
     (from, to): (&str, &str),
     speed: RestoreSpeed,
 ) -> Result<admin::PlanEvacuationResponse, Error> {
-    let (catalog, tier) = (ctx.proposer.catalog(), TierBackends::of(ctx, from).await?);
+    let (catalog, tier) = (ctx.proposer.catalog(), TierBackends::of(&ctx.proposer, from).await?);
     let book = gather::cluster_book(&ctx.objects).await.ok();
     let prices = book.as_ref().and_then(|book| {
         let tier = |name: &str| book.tiers.get(book.tier(name)?);
@@ -319,6 +358,7 @@ pub async fn plan(
     });
     let mut planned = admin::PlanEvacuationResponse {
         cluster: catalog.cluster().cluster.to_string(),
+        can_start: stored_operations::are_supported(&ctx.proposer, FRESH).await?,
         bytes_per_second: ctx.move_limits.bytes.per_second(),
         ..admin::PlanEvacuationResponse::default()
     };
@@ -352,9 +392,7 @@ pub async fn plan(
     let is_priced = prices.is_some() && restores.unpriced == 0;
     let nanos = |amount: i128| i64::try_from(amount).unwrap_or(i64::MAX);
     planned.nano_usd = is_priced.then(|| nanos(nano_usd.saturating_add(i128::from(restored.0))));
-    let live = queries::live_data(catalog, FRESH).await?;
-    let live = live.iter().filter(|(id, _)| tier.0.contains_key(id)).map(|(_, (blobs, _))| blobs);
-    planned.upload_parts = live.sum::<u64>().saturating_sub(copies);
+    planned.upload_parts = tier.live_blobs(catalog).await?.saturating_sub(copies);
     let rows = queries::backends(catalog, FRESH).await?;
     let is_store = rows.iter().any(|row| tier.0.contains_key(&row.id) && row.node.is_none());
     if let Some((book, ..)) = prices.filter(|_| is_store) {

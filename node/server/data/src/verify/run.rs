@@ -11,7 +11,6 @@ use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Consistency;
 use vaultaire_proto::row::stored_operation::{StoredOperationChange, StoredOperationKind};
-use vaultaire_router::request_id;
 use vaultaire_runtime::admin::verify_response::Event as Answer;
 use vaultaire_runtime::admin::{
     VerifyCheckpoint, VerifyFinding, VerifyProgress, VerifyRequest, VerifyResponse, VerifySummary,
@@ -215,7 +214,7 @@ impl Run {
         }
 
         // The worker must know the check before it sees the row.
-        let id = new_id();
+        let id = stored_operations::new_id();
         self.ctx.running.insert(id, self.cancelled.clone());
         self.id = Some(id);
 
@@ -288,12 +287,6 @@ pub async fn end(ctx: &VerifyContext, id: u32, outcome: &Result<(), Error>) {
 }
 
 /// A collision is refused in `apply`. 0 stands for no operation.
-fn new_id() -> u32 {
-    let [.., a, b, c, d] = request_id::fresh().0;
-
-    u32::from_be_bytes([a, b, c, d]).max(1)
-}
-
 pub fn cancellation() -> Error {
     Error::Unmet("the verification was cancelled".to_owned())
 }

@@ -10,7 +10,7 @@ use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::NodePhase;
 use vaultaire_proto::row::stored_operation::{
-    StoredOperation, StoredOperationChange, StoredOperationPhase,
+    StoredOperation, StoredOperationChange, StoredOperationKind, StoredOperationPhase,
 };
 use vaultaire_runtime::admin::verify_response::Event as Answer;
 use vaultaire_runtime::admin::{VerifyProgress, VerifyResponse};
@@ -21,6 +21,8 @@ use crate::verify::run::{self, Caller, Run};
 use crate::verify::{VerifyContext, checkpoint};
 
 pub const PAUSE: Duration = Duration::from_secs(2);
+
+const KIND: StoredOperationKind = StoredOperationKind::Verification;
 
 /// A check fails if it is resumed so often without advancing.
 const ATTEMPTS_MAX: u32 = 10;
@@ -37,7 +39,7 @@ pub async fn step(ctx: &Arc<VerifyContext>) {
 }
 
 async fn review(ctx: &Arc<VerifyContext>) -> Result<(), Error> {
-    for row in stored_operations::all(&ctx.proposer, Consistency::Stale).await? {
+    for row in stored_operations::all(&ctx.proposer, Consistency::Stale, KIND).await? {
         if row.phase == StoredOperationPhase::Cancelled {
             ctx.running.cancel(row.id);
         } else if row.is_running() && row.node != ctx.node {
@@ -75,7 +77,7 @@ async fn resume(
     id: u32,
     cancelled: CancellationToken,
 ) -> Result<(), Error> {
-    let mut saved = checkpoint::decode(&stored_operations::get(&ctx.proposer, id).await?)?;
+    let mut saved = checkpoint::decode(&stored_operations::get(&ctx.proposer, KIND, id).await?)?;
     if saved.generation != ctx.proposer.catalog().cluster().generation {
         return Err(Error::Unmet("the cluster was restored or recovered meanwhile".to_owned()));
     }
@@ -97,7 +99,7 @@ async fn resume(
 }
 
 pub async fn latest(ctx: &VerifyContext) -> Result<StoredOperation, Error> {
-    let rows = stored_operations::all(&ctx.proposer, Consistency::Linearizable).await?;
+    let rows = stored_operations::all(&ctx.proposer, Consistency::Linearizable, KIND).await?;
 
     rows.into_iter().max_by_key(|row| row.began).ok_or_else(|| {
         let why = "no verification is stored: only those that took five seconds or more are, for seven days";
@@ -117,7 +119,7 @@ pub async fn report(
     while row.is_running() && !caller.is_closed() {
         sleep(REPORT_PAUSE).await;
 
-        match stored_operations::get(&ctx.proposer, row.id).await {
+        match stored_operations::get(&ctx.proposer, KIND, row.id).await {
             Ok(current) if current != row => {
                 row = current;
                 changed_at = Instant::now();

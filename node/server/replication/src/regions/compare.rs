@@ -5,22 +5,21 @@
 mod current;
 mod foreign;
 
-use std::cmp::{Ordering, Reverse};
-use std::collections::{BTreeSet, VecDeque};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
-use vaultaire_proto::catalog::{ListItem, ListPage, ListVersions, ListedVersion, queries};
-use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::catalog::{ListedVersion, queries};
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::guards::Retention;
 use vaultaire_proto::object::replication::ReplicationStatus;
-use vaultaire_proto::region::{self, FarBucket, RegionAnswer, RegionRequest};
+use vaultaire_proto::region::{self, FarBucket};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::replication::ReplicationRule;
-use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey, TimeMs, VersionId};
+use vaultaire_proto::{BucketId, Catalog, Consistency, TimeMs};
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_runtime::admin::{
     self, CompareRegionsResponse, DifferenceCause, DifferenceKind, ReplicaDifference,
@@ -29,14 +28,13 @@ use vaultaire_runtime::grpc::handler::reads;
 use vaultaire_runtime::grpc::method::Answers;
 use vaultaire_runtime::grpc::{names, streams};
 use vaultaire_runtime::handlers;
-use vaultaire_storage::region::{Region, RegionError};
+use vaultaire_storage::region::Region;
 
 use self::current::Current;
 use crate::regions::ReplicationContext;
+use crate::regions::listing::{Cursor, Entry, LocalListing, RegionListing, next_pair};
 
 const FRESH: Consistency = Consistency::Linearizable;
-/// Versions that are read here at a time, and that one answer is about.
-const PAGE: usize = 5000;
 /// An answer ends early with so many differences, so that it fits into a message.
 const DIFFERENCES_MAX: usize = 1000;
 
@@ -98,59 +96,13 @@ pub(crate) async fn send_pages(
     Ok(())
 }
 
-/// What was read of a list and is not compared yet.
-#[derive(Default)]
-struct Side {
-    versions: VecDeque<ListedVersion>,
-    after: Option<(ObjectKey, VersionId)>,
-    has_ended: bool,
-    /// Of the other region's last page: whether it has tags and locks, and its archived versions.
-    has_attributes: bool,
-    archived: BTreeSet<(ObjectKey, VersionId)>,
-    /// The versions of the last page whose master key is lost.
-    undecryptable: BTreeSet<(ObjectKey, VersionId)>,
-}
-
-impl Side {
-    fn needs_page(&self) -> bool {
-        self.versions.is_empty() && !self.has_ended
-    }
-
-    fn take(&mut self, page: ListPage<ListedVersion>) {
-        self.versions.extend(page.items.into_iter().filter_map(|item| match item {
-            ListItem::Entry(listed) => Some(listed),
-            ListItem::Prefix(_) => None,
-        }));
-        self.after = self.versions.back().map(|last| (last.key.clone(), last.entry.id()));
-        self.has_ended = !page.truncated || self.after.is_none();
-    }
-
-    /// The versions at some positions of the page that was just taken.
-    fn versions_at(&self, positions: &[u32]) -> BTreeSet<(ObjectKey, VersionId)> {
-        let listed = positions.iter().filter_map(|position| self.versions.get(*position as usize));
-        listed.map(|listed| (listed.key.clone(), listed.entry.id())).collect()
-    }
-
-    fn is_undecryptable(&self, listed: &ListedVersion) -> bool {
-        self.undecryptable.contains(&(listed.key.clone(), listed.entry.id()))
-    }
-
-    fn is_archived(&self, listed: &ListedVersion) -> bool {
-        self.archived.contains(&(listed.key.clone(), listed.entry.id()))
-    }
-
-    fn next(&self) -> Option<(&ObjectKey, Reverse<VersionId>)> {
-        self.versions.front().map(|listed| (&listed.key, Reverse(listed.entry.id())))
-    }
-}
-
 /// The difference if one region cannot decrypt a version that both have.
-fn lost_key(listed: &ListedVersion, here: &Side, there: &Side) -> Option<ReplicaDifference> {
-    if here.is_undecryptable(listed) {
-        return Some(difference(listed, DifferenceKind::UndecryptableHere));
+fn lost_key(own: &Entry, far: &Entry) -> Option<ReplicaDifference> {
+    if own.is_undecryptable {
+        return Some(difference(&own.listed, DifferenceKind::UndecryptableHere));
     }
 
-    there.is_undecryptable(listed).then(|| difference(listed, DifferenceKind::UndecryptableThere))
+    far.is_undecryptable.then(|| difference(&own.listed, DifferenceKind::UndecryptableThere))
 }
 
 struct Comparison<'a> {
@@ -170,17 +122,21 @@ impl Comparison<'_> {
         if let Some(store) = self.region.foreign() {
             return self.run_foreign(store, progress).await;
         }
-        let (mut here, mut there) = (Side::default(), Side::default());
+
+        let local = self.local_listing();
+        let remote = RegionListing::new(self.remote, &*self.region, &self.far);
+        let mut here = Cursor::new(&local);
+        let mut there = Cursor::new(&remote);
         let mut current: Option<Current> = None;
         loop {
-            tokio::try_join!(self.read_here(&mut here), self.read_there(&mut there))?;
+            tokio::try_join!(here.fill(), there.fill())?;
             let mut found = self.answer();
-            found.has_compared_attributes = there.has_attributes;
+            found.has_compared_attributes = remote.has_attributes();
 
             let mut is_done = false;
             while !is_done && !here.needs_page() && !there.needs_page() && !is_full(&found) {
                 let (own, far) = next_pair(&mut here, &mut there);
-                let key = own.as_ref().or(far.as_ref()).map(|listed| &listed.key);
+                let key = own.as_ref().or(far.as_ref()).map(|entry| &entry.listed.key);
                 if let Some(ended) = current.take_if(|current| Some(&current.key) != key) {
                     self.judge_current(ended, &mut found).await?;
                 }
@@ -188,16 +144,15 @@ impl Comparison<'_> {
                 is_done = key.is_none();
                 if let Some(key) = key {
                     let current = current.get_or_insert_with(|| Current::new(key.clone()));
-                    current.see(own.as_ref(), far.as_ref(), (&here, &there));
+                    current.see(own.as_ref(), far.as_ref());
                 }
 
-                let lost = match (&own, &far) {
-                    (Some(own), Some(_)) => lost_key(own, &here, &there),
-                    _ => None,
-                };
-                match lost {
+                match own.as_ref().zip(far.as_ref()).and_then(|(own, far)| lost_key(own, far)) {
                     Some(lost) => found.differences.push(lost),
-                    None => self.judge_version(own, far, &mut found).await?,
+                    None => {
+                        let listed = |entry: Entry| entry.listed;
+                        self.judge_version(own.map(listed), far.map(listed), &mut found).await?;
+                    }
                 }
             }
 
@@ -215,52 +170,8 @@ impl Comparison<'_> {
         }
     }
 
-    async fn read_here(&self, side: &mut Side) -> Result<(), Error> {
-        if side.needs_page() {
-            let (key, version_marker) = side
-                .after
-                .clone()
-                .map(|(key, id)| (key.to_string(), VersionSelector::Id(id)))
-                .unzip();
-            let (bucket, key_marker) = (self.bucket, key.unwrap_or_default());
-            let list = ListVersions {
-                bucket,
-                key_marker,
-                version_marker,
-                limit: PAGE,
-                ..ListVersions::default()
-            };
-            let page = queries::list_versions(self.catalog, FRESH, list).await?;
-            let undecryptable = self.reader.undecryptable(self.bucket, &page).await;
-            let undecryptable =
-                undecryptable.map_err(|error| Error::engine("checking keys", error.message()))?;
-
-            side.take(page);
-            side.undecryptable = side.versions_at(&undecryptable);
-        }
-        Ok(())
-    }
-
-    async fn read_there(&self, side: &mut Side) -> Result<(), Error> {
-        if !side.needs_page() {
-            return Ok(());
-        }
-        let error = match self
-            .region
-            .ask(RegionRequest::List { of: self.far.clone(), after: side.after.clone() }, None)
-            .await
-        {
-            Ok(RegionAnswer::Listed { page, has_attributes, archived, undecryptable }) => {
-                side.take(page);
-                side.archived = side.versions_at(&archived);
-                side.undecryptable = side.versions_at(&undecryptable);
-                side.has_attributes = has_attributes;
-                return Ok(());
-            }
-            Ok(other) => RegionError::unexpected(&other),
-            Err(error) => error,
-        };
-        Err(Error::Unmet(format!("{} {error}", self.remote)))
+    fn local_listing(&self) -> LocalListing<'_> {
+        LocalListing { catalog: self.catalog, bucket: self.bucket, reader: Some(self.reader) }
     }
 
     async fn judge_version(
@@ -363,18 +274,6 @@ impl Comparison<'_> {
         );
         Ok(found.await?.is_some_and(|entry| entry.replication() == ReplicationStatus::Pending))
     }
-}
-
-/// The next version of both lists: from one of them, or from both if it is the same.
-fn next_pair(here: &mut Side, there: &mut Side) -> (Option<ListedVersion>, Option<ListedVersion>) {
-    let order = match (here.next(), there.next()) {
-        (Some(own), Some(far)) => own.cmp(&far),
-        (Some(_), None) => Ordering::Less,
-        (None, _) => Ordering::Greater,
-    };
-    let own = here.versions.pop_front_if(|_| order.is_le());
-    let far = there.versions.pop_front_if(|_| order.is_ge());
-    (own, far)
 }
 
 fn is_full(found: &CompareRegionsResponse) -> bool {

@@ -1,6 +1,8 @@
 //! The replication rules of buckets: what is checked before they are set, over S3 or by an operator, and
 //! the operator's calls.
 
+mod limits;
+
 use std::collections::BTreeMap;
 
 use vaultaire_cluster::error::Error;
@@ -26,7 +28,8 @@ use vaultaire_storage::region::RegionError;
 
 use crate::regions;
 use crate::regions::lineage::shared_epoch;
-use crate::regions::mixing::{self, LocalListing, RegionListing};
+use crate::regions::listing::{LocalListing, RegionListing};
+use crate::regions::mixing;
 use crate::regions::{ReplicationContext, cost, status};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -128,8 +131,8 @@ async fn inspect(
     }
 
     // A rebuilt region has only newer writes, and must be accepted.
-    let here = LocalListing { catalog, bucket: bucket.id };
-    let there = RegionListing { remote, region: &*region, bucket: &to };
+    let here = LocalListing { catalog, bucket: bucket.id, reader: None };
+    let there = RegionListing::new(remote, &*region, &to);
     let misordered = mixing::first_misordered(&here, &there).await.map_err(|why| {
         let message = format!("The buckets could not be compared, and nothing was changed: {why}");
         S3Error::with(Code::ServiceUnavailable, message)
@@ -185,7 +188,8 @@ async fn replicate(
     let new = with_rule(former.clone(), wanted, &request)?;
     let checked = check(catalog, &ctx.regions, &bucket, &new.rules, &[]).await;
     checked.map_err(|error| Error::Unmet(error.message().to_owned()))?;
-    let mut answer = admin::ReplicateBucketResponse::default();
+    let limits = limits::describe(link, &former.rules, &new.rules);
+    let mut answer = admin::ReplicateBucketResponse { limits, ..Default::default() };
 
     let rule = new.rules.iter().find(|rule| rule.is_enabled && rule.link() == link);
     if let Some(rule) = rule.filter(|_| remote.foreign_region.is_some())
@@ -245,6 +249,7 @@ pub fn new_rule(remote: String, destination: BucketName) -> ReplicationRule {
         restores_archives: false,
         sends_replica_changes: true,
         skips_kms: false,
+        is_delegated: false,
         xml: String::new(),
         key_id: String::new(),
     }
@@ -291,7 +296,7 @@ fn with_rule(
 }
 
 /// A rule that was set over S3 can have such an ID from an earlier release.
-pub(super) fn is_of_site(rule: &ReplicationRule) -> bool {
+fn is_of_site(rule: &ReplicationRule) -> bool {
     rule.id.starts_with(RULE_PREFIX) && rule.xml.is_empty()
 }
 

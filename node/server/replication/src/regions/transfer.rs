@@ -107,7 +107,7 @@ impl Transfer {
             if parcel.row.removal.is_some() {
                 outcomes[place] = Outcome::Wanted;
             } else if let Some(entry) = self.find(&parcel.row, false).await? {
-                if let Err(outcome) = self.check_owner(&parcel.row, Some(&entry)).await {
+                if let Err(outcome) = self.check_owner(&parcel.row, &entry).await {
                     outcomes[place] = outcome;
                     continue;
                 }
@@ -136,9 +136,6 @@ impl Transfer {
 
     async fn send(&self, parcel: &Parcel) -> Result<Outcome, Outcome> {
         if let Some(removal) = parcel.row.removal {
-            if removal.is_of_marker() {
-                self.check_owner(&parcel.row, None).await?;
-            }
             return self.send_removal(&parcel.row, removal).await;
         }
 
@@ -163,7 +160,7 @@ impl Transfer {
         }
 
         let entry = VersionEntry::Object(version.clone());
-        self.check_owner(&parcel.row, Some(&entry)).await?;
+        self.check_owner(&parcel.row, &entry).await?;
 
         let replica = self.replica(parcel, entry).await?;
         match &replica.entry {

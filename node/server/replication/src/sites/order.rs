@@ -6,11 +6,11 @@ use async_trait::async_trait;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::BucketName;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::site::call::{SiteAnswer, SiteRequest};
+use vaultaire_proto::site::call::{DatedVersion, SiteAnswer, SiteRequest};
 use vaultaire_router::regions::had_versions;
 
-use crate::regions::ReplicationContext;
-use crate::regions::mixing::{self, Listing, LocalListing, Page, Position};
+use crate::regions::listing::{Listed, Listing, LocalListing, PAGE, Page, Position};
+use crate::regions::{ReplicationContext, mixing};
 use crate::sites::client::{SiteClient, SiteError};
 use crate::sites::entries::FRESH;
 
@@ -26,29 +26,29 @@ struct SiteListing<'a> {
 
 impl SiteListing<'_> {
     /// A page, and whether the copy has versions of unknown order.
-    async fn read(&self, after: Position) -> Result<(Page, bool), String> {
+    async fn read(&self, after: Position) -> Result<(Page<DatedVersion>, bool), Error> {
         let (name, answer) = match self.site {
-            None => {
-                let answer = list(self.ctx, self.bucket, after).await;
-                ("", answer.map_err(|error| error.to_string())?)
-            }
+            None => ("", list(self.ctx, self.bucket, after).await?),
             Some((name, client)) => {
                 let request = SiteRequest::List { bucket: self.bucket.to_owned(), after };
                 let answer = client.ask(request, ANSWER_MAX).await;
-                (name.as_str(), answer.map_err(|error| format!("site {name} {error}"))?)
+                (
+                    name.as_str(),
+                    answer.map_err(|error| Error::Unmet(format!("site {name} {error}")))?,
+                )
             }
         };
 
         let SiteAnswer::Listed { versions, has_more, has_unordered_versions } = answer else {
-            return Err(format!("site {name} {}", SiteError::unexpected()));
+            return Err(Error::Unmet(format!("site {name} {}", SiteError::unexpected())));
         };
         Ok((Page { versions, has_more }, has_unordered_versions))
     }
 }
 
 #[async_trait]
-impl Listing for SiteListing<'_> {
-    async fn page(&self, after: Position) -> Result<Page, String> {
+impl Listing<DatedVersion> for SiteListing<'_> {
+    async fn page(&self, after: Position) -> Result<Page<DatedVersion>, Error> {
         Ok(self.read(after).await?.0)
     }
 }
@@ -64,14 +64,22 @@ pub async fn list(
         BucketName::parse_stored(bucket).map_err(|invalid| Error::Usage(invalid.to_string()))?;
     let row = queries::bucket(catalog, FRESH, name).await?;
 
-    let mut page = Page::default();
+    let mut page = Page { versions: Vec::new(), has_more: false };
     let mut has_unordered_versions = false;
     if let Some(row) = row.filter(|row| row.rules.adoption.is_none()) {
-        page = LocalListing { catalog, bucket: row.id }.page(after).await.map_err(Error::Unmet)?;
+        page = LocalListing { catalog, bucket: row.id, reader: None }
+            .versions("", after, PAGE)
+            .await?;
         has_unordered_versions = had_versions(catalog, row.id).await?;
     }
+
+    let versions = page.versions.iter().map(|one| DatedVersion {
+        key: one.key.clone(),
+        id: one.id(),
+        modified: one.modified(),
+    });
     Ok(SiteAnswer::Listed {
-        versions: page.versions,
+        versions: versions.collect(),
         has_more: page.has_more,
         has_unordered_versions,
     })

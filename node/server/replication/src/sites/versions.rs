@@ -3,13 +3,14 @@
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::catalog::{ListItem, ListVersions, ListedVersion, queries};
+use vaultaire_proto::catalog::{ListVersions, ListedVersion, queries};
 use vaultaire_proto::command::replication::{ChangeMirror, MirrorChange};
-use vaultaire_proto::command::{Target, VersionSelector, shard_of};
+use vaultaire_proto::command::{Target, shard_of};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::site::digest::Position;
 use vaultaire_proto::{BucketId, ObjectKey, Operation, Rejection, Response};
 
+use crate::regions::listing::LocalListing;
 use crate::sites::entries::FRESH;
 
 const COMMITS_AT_ONCE: usize = 32;
@@ -27,23 +28,10 @@ pub async fn page(
     prefix: &str,
     after: Option<Position>,
 ) -> Result<VersionPage, Error> {
-    let list = ListVersions {
-        bucket,
-        prefix: prefix.to_owned(),
-        delimiter: String::new(),
-        key_marker: after.as_ref().map(|(key, _)| key.to_string()).unwrap_or_default(),
-        version_marker: after.map(|(_, id)| VersionSelector::Id(id)),
-        limit: queries::PAGE,
-    };
-    let page = queries::list_versions(proposer.catalog(), FRESH, list).await?;
+    let listing = LocalListing { catalog: proposer.catalog(), bucket, reader: None };
+    let page = listing.versions(prefix, after, queries::PAGE).await?;
 
-    let versions = Vec::from_iter(page.items.into_iter().filter_map(|item| match item {
-        ListItem::Entry(listed) => Some(listed),
-        ListItem::Prefix(_) => None,
-    }));
-    let last = versions.last().filter(|_| page.truncated);
-    let next = last.map(|last| (last.key.clone(), last.entry.id()));
-    Ok(VersionPage { versions, next })
+    Ok(VersionPage { next: page.next(), versions: page.versions })
 }
 
 pub async fn exist(proposer: &Proposer, bucket: BucketId) -> Result<bool, Error> {

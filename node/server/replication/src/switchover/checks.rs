@@ -222,6 +222,27 @@ impl Scope<'_> {
         })
     }
 
+    /// The block of a whole site cannot be lifted for one bucket. A plain remote, or a site of an earlier
+    /// release, has no such block and does not answer this call. The later checks notice one that is down.
+    pub async fn check_site_block(&self) -> Result<(), Obstacle> {
+        let mut is_shared = false;
+        for bucket in self.buckets().await? {
+            is_shared |= self.is_still_shared(&bucket).await?;
+        }
+        if !is_shared {
+            return Ok(());
+        }
+
+        match condition::of_site(self.ctx, self.to).await {
+            Ok(there) if there.blocking_switchover.is_some() => Err(Obstacle::Permanent(format!(
+                "{0} refuses writes since the switchover of its site: fail back with `vaultaire site \
+                 switchover --to {0}`, or run `vaultaire site switchover --cancel` there",
+                self.to
+            ))),
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
     /// An earlier switchover may have moved the clients from the destination to this site.
     pub async fn unblock_destination(&self) -> Result<(), Obstacle> {
         let there = condition::of_site(self.ctx, self.to).await?;

@@ -96,7 +96,7 @@ impl Phase<'_> {
 
     async fn check_destination(&self) -> Result<(), String> {
         if self.row.bucket.is_some() {
-            return Ok(());
+            return self.retry(|| self.scope.check_site_block()).await;
         }
         self.retry(|| self.scope.check_destination(self.row.plan.compares)).await
     }

@@ -42,6 +42,14 @@ pub fn operation_of_backend(backend: BackendId) -> String {
     format!("{OPERATIONS}{BACKENDS}{backend}")
 }
 
+pub fn operation_of_evacuation(id: u32) -> String {
+    format!("{OPERATIONS}evacuations/{id}")
+}
+
+pub fn operation_of_cutover(bucket: &BucketName) -> String {
+    format!("{OPERATIONS}cutovers/{bucket}")
+}
+
 pub fn operation_of_verification(id: u32) -> String {
     format!("{OPERATIONS}verifications/{id}")
 }

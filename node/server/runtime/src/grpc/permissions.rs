@@ -20,7 +20,8 @@ pub enum Permission {
 /// Queries that return no secrets and no content.
 #[rustfmt::skip]
 const VIEW: &[&str] = &[
-    "ExplainObject", "GetAdoptionRules", "GetArchiveRules", "GetBucket", "GetInfo", "GetKey",
+    "ExplainObject", "GetAdoptionRules", "GetArchiveRules", "GetBucket", "GetEvacuation",
+    "GetInfo", "GetKey",
     "GetKeyRing", "GetOperation", "GetPacking", "GetPriceBook", "GetQuota", "GetReplicationStatus",
     "GetSavings", "GetShareSettings", "GetSiteStatus", "GetStatus", "GetStoreCosts", "GetTiering",
     "GetUser", "GetUserRules", "ListAdoptions", "ListAuditRecords", "ListBackends", "ListBackups",
@@ -61,6 +62,7 @@ const OPERATE_UNNARROWED: &[&str] = &[
     "SetFunctionInput", "SetKeyManager", "SetMaintenance", "SetPacking", "SetSiteBucket",
     "SetTierWatermark", "SetUserRestricted", "StopReplication", "TakeBack", "TakeSnapshot",
     "TransferBucket", "TransferLeader", "Verify", "WriteInventories",
+    "FinishEvacuation", "ListEvacuatedVersions", "StartEvacuation",
     "MirrorSites", "PurgeDeletedVersions", "RecoverDeletedVersions", "RestoreDeletedBucket",
 ];
 

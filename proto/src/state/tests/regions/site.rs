@@ -79,6 +79,7 @@ pub fn rule(remote: &str) -> ReplicationRule {
         restores_archives: false,
         sends_replica_changes: true,
         skips_kms: false,
+        is_delegated: false,
         xml: String::new(),
         key_id: String::new(),
     }

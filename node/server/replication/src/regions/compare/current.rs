@@ -8,7 +8,8 @@ use vaultaire_runtime::admin::{
     CompareRegionsResponse, DifferenceCause, DifferenceKind, ReplicaDifference,
 };
 
-use super::{Comparison, Side, difference, facts, is_archived, is_object, lost_key};
+use super::{Comparison, difference, facts, is_archived, is_object, lost_key};
+use crate::regions::listing::Entry;
 
 /// The newest version or delete marker of one key in each region.
 pub(super) struct Current {
@@ -25,19 +26,14 @@ impl Current {
     }
 
     /// Takes the next versions of the key. The newest come first.
-    pub fn see(
-        &mut self,
-        own: Option<&ListedVersion>,
-        far: Option<&ListedVersion>,
-        (here, there): (&Side, &Side),
-    ) {
+    pub fn see(&mut self, own: Option<&Entry>, far: Option<&Entry>) {
         if self.own.is_none() {
-            self.own = own.cloned();
-            self.lost_key = own.and_then(|own| lost_key(own, here, there));
+            self.own = own.map(|own| own.listed.clone());
+            self.lost_key = own.zip(far).and_then(|(own, far)| lost_key(own, far));
         }
         if self.far.is_none() {
-            self.far = far.cloned();
-            self.is_archived_there = far.is_some_and(|far| there.is_archived(far));
+            self.far = far.map(|far| far.listed.clone());
+            self.is_archived_there = far.is_some_and(|far| far.is_archived_there);
         }
     }
 }

@@ -9,7 +9,8 @@ use vaultaire_storage::region::RegionError;
 use vaultaire_storage::region::foreign::ForeignStore;
 use vaultaire_storage::region::foreign::description::Standing;
 
-use super::{Comparison, DIFFERENCES_MAX, Progress, Side, difference, is_object};
+use super::{Comparison, DIFFERENCES_MAX, Progress, difference, is_object};
+use crate::regions::listing::{Cursor, Entry};
 
 const HEADS_AT_ONCE: usize = 32;
 /// A version can differ as a current object and in the history.
@@ -22,18 +23,17 @@ impl Comparison<'_> {
         progress: &Progress,
     ) -> Result<(), Error> {
         store.check_versioning(&self.far.name).await.map_err(|error| self.unmet(&error))?;
-        let mut here = Side::default();
+        let local = self.local_listing();
+        let mut here = Cursor::new(&local);
         let mut asked_key = None;
         // The newest entry of the key that is being listed.
         let mut current: Option<ListedVersion> = None;
-        while here.needs_page() || !here.versions.is_empty() {
-            self.read_here(&mut here).await?;
+        loop {
+            let versions = here.take(VERSIONS_IN_ANSWER).await?;
             let mut found = self.answer();
 
             let mut newest = Vec::new();
-            let count = here.versions.len().min(VERSIONS_IN_ANSWER);
-            let versions: Vec<_> = here.versions.drain(..count).collect();
-            for listed in versions {
+            for Entry { listed, is_undecryptable, .. } in versions {
                 current.take_if(|current| current.key != listed.key);
                 if current.is_none() && is_object(&listed) && !self.is_asked(&listed) {
                     found.objects.push(self.behind(&listed, false).await?);
@@ -42,19 +42,20 @@ impl Comparison<'_> {
 
                 if asked_key.as_ref() != Some(&listed.key) && self.is_asked(&listed) {
                     asked_key = Some(listed.key.clone());
-                    newest.push((listed, current.clone()));
+                    newest.push((listed, is_undecryptable, current.clone()));
                 } else {
                     found.unasked += 1;
                 }
             }
 
-            let asked = stream::iter(newest).map(|(listed, current)| async move {
-                (self.standing(store, &listed).await, listed, current)
-            });
+            let asked =
+                stream::iter(newest).map(|(listed, is_undecryptable, current)| async move {
+                    (self.standing(store, &listed).await, listed, is_undecryptable, current)
+                });
             let mut answers = asked.buffered(HEADS_AT_ONCE);
-            while let Some((standing, listed, current)) = answers.next().await {
+            while let Some((standing, listed, is_undecryptable, current)) = answers.next().await {
                 let standing = standing?;
-                if matches!(standing, Standing::Same) && here.is_undecryptable(&listed) {
+                if matches!(standing, Standing::Same) && is_undecryptable {
                     found.differences.push(difference(&listed, DifferenceKind::UndecryptableHere));
                     continue;
                 }
@@ -62,11 +63,10 @@ impl Comparison<'_> {
                 self.count_current(&standing, &listed, &current, &mut found).await?;
                 self.count(standing, &listed, &mut found).await?;
             }
-            if progress.send(Ok(found)).await.is_err() {
-                break;
+            if progress.send(Ok(found)).await.is_err() || here.has_ended() {
+                return Ok(());
             }
         }
-        Ok(())
     }
 
     /// `listed` is the newest version that the rules ask for, and `current` the newest of all.

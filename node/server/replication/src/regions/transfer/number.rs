@@ -93,6 +93,7 @@ mod tests {
             restores_archives: false,
             sends_replica_changes: true,
             skips_kms: false,
+            is_delegated: false,
             xml: String::new(),
             key_id: String::new(),
         };

@@ -9,23 +9,36 @@ use vaultaire_router::regions::owner_rights::RuleChange;
 
 use super::Transfer;
 use crate::regions::board::Outcome;
-use crate::regions::rules::is_of_site;
 
-/// Whether the owner's access limits a link with these rules. Only a client's rule has a document, and a
-/// transfer can outlast one. A site gets every version anyway.
+/// Whether a client's rule may have queued a change. Only such a rule has a document, and a transfer can outlast it.
+fn is_of_client(rules: &[ReplicationRule]) -> bool {
+    is_limited(rules, |rule| rule.xml.is_empty())
+}
+
+/// Whether the owner's access to the destination limits a link with these rules.
 pub(super) fn acts_as_owner(rules: &[ReplicationRule]) -> bool {
-    let is_of_client = rules.is_empty() || rules.iter().any(|rule| !rule.xml.is_empty());
-    is_of_client && !rules.iter().any(is_of_site)
+    is_limited(rules, |rule| rule.xml.is_empty() || rule.is_delegated)
+}
+
+/// A link has the limits of each of its rules, unless an exempt rule sends everything anyway.
+fn is_limited(rules: &[ReplicationRule], is_exempt: fn(&ReplicationRule) -> bool) -> bool {
+    let sends_all = |rule: &ReplicationRule| {
+        let prefix = rule.filter.prefix.as_deref().unwrap_or_default();
+        rule.is_enabled && !rule.withholds() && prefix.is_empty() && rule.filter.tags.is_empty()
+    };
+    let has_limited_rule = rules.is_empty() || !rules.iter().all(is_exempt);
+
+    has_limited_rule && !rules.iter().any(|rule| is_exempt(rule) && sends_all(rule))
 }
 
 impl Transfer {
     pub(super) async fn check_owner(
         &self,
         row: &Unsent,
-        entry: Option<&VersionEntry>,
+        entry: &VersionEntry,
     ) -> Result<(), Outcome> {
         // Only tags and locks are sent, for a version that the destination has already.
-        if entry.is_some() && !row.is_whole {
+        if !row.is_whole {
             return Ok(());
         }
 
@@ -38,7 +51,7 @@ impl Transfer {
         if rules.is_empty() && bucket.name != self.destination {
             return Err(removed());
         }
-        if !acts_as_owner(&rules) {
+        if !is_of_client(&rules) {
             return Ok(());
         }
 

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::catalog::{ListItem, ListVersions, ListedVersion, queries};
-use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::catalog::{ListedVersion, queries};
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::replication::ReplicationStatus;
 use vaultaire_proto::row::Bucket;
@@ -19,6 +18,7 @@ use vaultaire_proto::site::membership::RULE_PREFIX;
 use vaultaire_proto::{BucketName, GroupId, LinkId, ObjectKey, VersionId};
 
 use crate::regions::ReplicationContext;
+use crate::regions::listing::LocalListing;
 use crate::sites::entries::{FRESH, STALE};
 
 /// The rows that one call reads, and so the most keys that it may look up.
@@ -107,24 +107,17 @@ async fn markers(
     let links = working_links(ctx, bucket, to).await?;
     let counts_expirations = counts_expirations(ctx, bucket).await?;
 
-    let (key_marker, version_marker) =
-        from.after.map(|(key, id)| (key.to_string(), VersionSelector::Id(id))).unzip();
-    let list = ListVersions {
-        bucket: bucket.id,
-        key_marker: key_marker.unwrap_or_default(),
-        version_marker,
-        limit: PAGE,
-        ..ListVersions::default()
+    let listing = LocalListing { catalog, bucket: bucket.id, reader: None };
+    let page = listing.versions("", from.after, PAGE).await?;
+    let next = match page.next() {
+        after @ Some(_) => DeletionPosition { shard: from.shard, after },
+        None => DeletionPosition { shard: GroupId(1), after: None },
     };
-    let page = queries::list_versions(catalog, FRESH, list).await?;
 
     let mut deletions = Vec::new();
-    let mut last = None;
     let mut decided_key = None;
-    for item in page.items {
-        let ListItem::Entry(ListedVersion { key, entry, .. }) = item else { continue };
+    for ListedVersion { key, entry, .. } in page.versions {
         let id = entry.id();
-        last = Some((key.clone(), id));
         if decided_key.as_ref() == Some(&key) {
             continue;
         }
@@ -141,10 +134,6 @@ async fn markers(
         }
     }
 
-    let next = match last {
-        Some(last) if page.truncated => DeletionPosition { shard: from.shard, after: Some(last) },
-        Some(_) | None => DeletionPosition { shard: GroupId(1), after: None },
-    };
     Ok(SiteAnswer::Deleted { deletions, next: Some(next) })
 }
 

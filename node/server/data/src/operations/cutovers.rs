@@ -1,0 +1,85 @@
+//! The cutover of an adopted bucket as an operation. The bucket's rows store its position, and the control
+//! group's leader continues from there, so it needs no row of its own.
+
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::custody::CustodyChange;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::settle::settle_bucket;
+use vaultaire_proto::{BucketName, Consistency, GroupId, Operation};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names;
+
+use crate::buckets;
+
+pub async fn all(proposer: &Proposer) -> Result<Vec<admin::Operation>, Error> {
+    let mut operations = Vec::new();
+    for bucket in buckets::all(proposer).await?.iter().filter(|bucket| is_running(bucket)) {
+        operations.push(describe(proposer, bucket).await?);
+    }
+    Ok(operations)
+}
+
+pub async fn get(proposer: &Proposer, name: &BucketName) -> Result<admin::Operation, Error> {
+    describe(proposer, &find(proposer, name).await?).await
+}
+
+/// The source bucket has every write until the cutover, so only the index is removed. Returns false if no
+/// cutover is running.
+pub async fn cancel(proposer: &Proposer, name: &BucketName) -> Result<bool, Error> {
+    let bucket = find(proposer, name).await?;
+    if !is_running(&bucket) {
+        return Ok(false);
+    }
+
+    // The generation keeps this from following a cutover that has just ended.
+    let mode = Some(AdoptionMode::Clearing);
+    let change = CustodyChange::Mode { generation: bucket.generation, mode };
+    let operation = Operation::ChangeCustody { bucket: bucket.id, change };
+    let response =
+        proposer.commit_accepted(&format!("bucket {name}"), GroupId::CONTROL, operation).await?;
+
+    settle_bucket(proposer.catalog(), buckets::expect_bucket(response)?).await?;
+    Ok(true)
+}
+
+async fn find(proposer: &Proposer, name: &BucketName) -> Result<Bucket, Error> {
+    names::find_bucket(proposer, &format!("{}{name}", names::BUCKETS)).await
+}
+
+fn is_running(bucket: &Bucket) -> bool {
+    bucket.rules.adoption == Some(AdoptionMode::Indexing)
+}
+
+async fn describe(proposer: &Proposer, bucket: &Bucket) -> Result<admin::Operation, Error> {
+    let problem = match bucket.rules.adoption {
+        Some(AdoptionMode::Indexing) => {
+            let extras =
+                queries::bucket_extras(proposer.catalog(), Consistency::Linearizable, bucket.id)
+                    .await?;
+            extras.custody.obstacle
+        }
+        None | Some(AdoptionMode::Owned | AdoptionMode::Parting | AdoptionMode::Parted) => {
+            String::new()
+        }
+        Some(
+            AdoptionMode::ReadOnly
+            | AdoptionMode::Shared
+            | AdoptionMode::Returning
+            | AdoptionMode::Closing
+            | AdoptionMode::Clearing,
+        ) => "the cutover has not begun, or was cancelled or rolled back".to_owned(),
+    };
+
+    let kind = is_running(bucket).then_some(admin::OperationKind::CutOver);
+    Ok(admin::Operation {
+        name: names::operation_of_cutover(&bucket.name),
+        kind: kind.unwrap_or_default().into(),
+        subject: format!("{}{}", names::BUCKETS, bucket.name),
+        done: kind.is_none(),
+        problem,
+        ..admin::Operation::default()
+    })
+}

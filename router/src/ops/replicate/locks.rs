@@ -1,0 +1,95 @@
+//! Decides whether another region may lift a legal hold or shorten a retention here. The stored policy of
+//! remotes predates such changes and does not name their actions, so they are allowed unless a policy denies them.
+
+use vaultaire_proto::Consistency;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::level::TOMBSTONES_LEVEL;
+use vaultaire_proto::object::VersionEntry;
+use vaultaire_proto::object::replication::LockRule;
+use vaultaire_proto::region::Replica;
+
+use super::destination::Destination;
+use crate::access::{self, Refusal, Wanted};
+use crate::error::Error;
+use crate::regions::owner_rights;
+
+const BYPASS: &[&str] = &["s3:BypassGovernanceRetention"];
+const HOLD: &[&str] = &["s3:PutObjectLegalHold"];
+const RETENTION: &[&str] = &["s3:PutObjectRetention"];
+
+pub(super) fn rule(to: &Destination<'_>, replica: &Replica) -> LockRule {
+    if !to.ctx.catalog.supports(TOMBSTONES_LEVEL) {
+        LockRule::Released
+    } else if replica.has_lock_history {
+        LockRule::WithHistory
+    } else {
+        LockRule::WithoutHistory
+    }
+}
+
+/// Whether `apply` must reject the replica if it weakens a lock.
+pub(super) async fn must_be_kept(to: &Destination<'_>, replica: &Replica) -> Result<bool, Error> {
+    let VersionEntry::Object(sent) = &replica.entry else { return Ok(false) };
+    if to.bucket.rules.lock.is_none() {
+        return Ok(false);
+    }
+
+    // This Deny protects both kinds of locks.
+    let bypass = sender_refusal(to, replica, BYPASS).await?;
+    if matches!(bypass, Some(Refusal::Denied { .. } | Refusal::BySession)) {
+        return Ok(true);
+    }
+
+    // Sites check these permissions where the client makes the change.
+    if to.is_from_site {
+        return Ok(false);
+    }
+
+    let keeps_hold = is_denied(to, replica, HOLD).await?;
+    let keeps_retention =
+        is_denied(to, replica, BYPASS).await? || is_denied(to, replica, RETENTION).await?;
+    if keeps_hold == keeps_retention {
+        return Ok(keeps_hold);
+    }
+
+    let selector = Some(replica.entry.selector());
+    let own = queries::version_without_parts(
+        &*to.ctx.catalog,
+        Consistency::Linearizable,
+        to.bucket.id,
+        replica.key.clone(),
+        selector,
+    );
+    let Some(VersionEntry::Object(own)) = own.await? else { return Ok(true) };
+
+    let now = to.ctx.clock.now();
+    let Ok(Some(merged)) = own.merged_with(sent, rule(to, replica), now) else { return Ok(true) };
+    let lifts_hold = own.attributes.guards.legal_hold && !merged.attributes.guards.legal_hold;
+
+    Ok(if keeps_hold { lifts_hold } else { merged.has_shorter_retention_than(&own, now) })
+}
+
+async fn is_denied(
+    to: &Destination<'_>,
+    replica: &Replica,
+    actions: &'static [&'static str],
+) -> Result<bool, Error> {
+    if matches!(sender_refusal(to, replica, actions).await?, Some(Refusal::Denied { .. })) {
+        return Ok(true);
+    }
+
+    for action in actions.iter().filter(|_| to.acts_as_owner) {
+        if owner_rights::is_denied(to.ctx, &to.bucket, &replica.key, action).await? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+async fn sender_refusal(
+    to: &Destination<'_>,
+    replica: &Replica,
+    actions: &'static [&'static str],
+) -> Result<Option<Refusal>, Error> {
+    access::refusal(to.ctx, &to.bucket, Wanted::of(to.call).with(actions, &replica.key)).await
+}
