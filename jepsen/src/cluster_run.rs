@@ -105,6 +105,9 @@ pub struct Args {
     /// scenarios instead of the usual faults.
     #[arg(long, requires = "clusters", conflicts_with_all = ["nemeses", "peace"])]
     changes: bool,
+    /// Join the clusters of `--changes` as sites, which must end with the same versions.
+    #[arg(long, requires = "changes")]
+    sites: bool,
     /// The scenarios of `--changes` [default: all].
     #[arg(long = "scenario", requires = "changes")]
     scenarios: Vec<Scenario>,
@@ -145,6 +148,7 @@ impl Args {
         self.changes.then(|| changes::Plan {
             scenarios: self.scenarios.clone(),
             first_region_nodes: self.first_region_nodes,
+            are_sites: self.sites,
         })
     }
 

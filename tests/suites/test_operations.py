@@ -11,7 +11,8 @@ def operations(node):
 
 
 def keeps_old_data(node):
-    return "evacuate old" in json.dumps(node.cli("backend", "list"))
+    listed = subprocess.check_output([*node.command, "backend", "list", "--data-dir", node.data_dir], text=True)
+    return "evacuate old" in listed
 
 
 def evacuating_node(site):

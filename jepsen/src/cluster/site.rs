@@ -30,7 +30,7 @@ const ROUND_TRIPS_MAX: u32 = 20;
 
 /// How long the commands may take that go through all bytes or rows, and how they begin.
 const LONG_ANSWER_MAX: Duration = Duration::from_secs(120);
-const LONG_COMMANDS: [&[&str]; 11] = [
+const LONG_COMMANDS: [&[&str]; 12] = [
     &["verify"],
     &COMPARE,
     &["cluster", "restore"],
@@ -41,6 +41,7 @@ const LONG_COMMANDS: [&[&str]; 11] = [
     &["evacuate"],
     &["replication", "wait"],
     &["replication", "switchover"],
+    &["site", "switchover"],
     &["workers", "run"],
 ];
 

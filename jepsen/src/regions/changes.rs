@@ -10,6 +10,7 @@ pub mod judge;
 pub mod scenarios;
 mod clients;
 mod operator;
+mod sites;
 mod switchover;
 mod views;
 
@@ -50,12 +51,14 @@ pub struct Plan {
     /// Empty: all.
     pub scenarios: Vec<Scenario>,
     pub first_region_nodes: u32,
+    pub are_sites: bool,
 }
 
 /// What clients and scenarios share.
 #[derive(Debug)]
 struct World {
     seed: u64,
+    are_sites: bool,
     clients: u32,
     period_operations: u64,
     regions: Vec<Region>,
@@ -76,6 +79,15 @@ pub async fn run(settings: &Settings, plan: &Plan) -> Result<Report, Error> {
 
 async fn run_to_end(settings: &Settings, plan: &Plan) -> Result<Report, Error> {
     let Settings { seed, dir, .. } = settings;
+    let mut scenarios = plan.scenarios.clone();
+    if scenarios.is_empty() {
+        scenarios
+            .extend(Scenario::value_variants().iter().filter(|one| one.applies(plan.are_sites)));
+    }
+    if let Some(other) = scenarios.iter().find(|one| !one.applies(plan.are_sites)) {
+        let why = if plan.are_sites { "it does not apply to --sites" } else { "it needs --sites" };
+        return Err(Error::command(format!("the scenario {}", other.name()), why));
+    }
     eprintln!("seed {seed}, history in {}", dir.display());
 
     let mut clusters = Vec::new();
@@ -88,13 +100,9 @@ async fn run_to_end(settings: &Settings, plan: &Plan) -> Result<Report, Error> {
         clusters.push(Cluster::start(settings.program.clone(), &dir, layout).await?);
     }
 
-    let world = World::new(settings, &clusters).await?;
+    let world = World::new(settings, plan, &clusters).await?;
     world.set_up().await?;
 
-    let mut scenarios = plan.scenarios.clone();
-    if scenarios.is_empty() {
-        scenarios.extend(Scenario::value_variants());
-    }
     world.record(Event::Wanted(Goal {
         seed: *seed,
         regions: clusters.len(),
@@ -159,7 +167,7 @@ async fn work(
 }
 
 impl World {
-    async fn new(settings: &Settings, clusters: &[Cluster]) -> Result<Self, Error> {
+    async fn new(settings: &Settings, plan: &Plan, clusters: &[Cluster]) -> Result<Self, Error> {
         let seed = settings.seed;
         let clock = Clock::default();
         let mut regions = Vec::new();
@@ -168,7 +176,7 @@ impl World {
         for (number, cluster) in clusters.iter().enumerate() {
             regions.push(Region::new(&cluster.site, number, seed));
 
-            for bucket in BUCKETS {
+            for bucket in BUCKETS.into_iter().chain([sites::RECREATED_BUCKET]) {
                 let nodes = cluster.site.endpoints().into_iter();
                 let clients = nodes.map(|ready| Store::with_clock(&ready, seed, bucket, &clock));
                 stores.insert((number, bucket), clients.collect());
@@ -178,6 +186,7 @@ impl World {
         let period_operations = u64::from(settings.operations) / PERIODS_MAX;
         Ok(Self {
             seed,
+            are_sites: plan.are_sites,
             clients: settings.clients,
             period_operations: period_operations.max(PERIOD_OPERATIONS_MIN),
             links: Links::listen(&regions).await?,
@@ -193,6 +202,10 @@ impl World {
 
     /// Lets every region replicate both buckets to every other one.
     async fn set_up(&self) -> Result<(), Error> {
+        if self.are_sites {
+            return self.set_up_sites().await;
+        }
+
         for region in self.all() {
             for bucket in BUCKETS {
                 self.create_bucket(region, bucket).await?;

@@ -20,6 +20,8 @@ pub const BUCKETS: [&str; 2] = [BUCKET, LOCKED_BUCKET];
 #[serde(rename_all = "snake_case")]
 pub enum Event {
     Wanted(Goal),
+    /// The regions are sites, which share their deletions too.
+    Joined,
     Operation(Operation),
     Scenario {
         name: String,

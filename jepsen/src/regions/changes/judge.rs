@@ -41,6 +41,7 @@ pub struct Report {
 #[derive(Debug, Default)]
 struct Facts<'a> {
     operations: BTreeMap<&'a str, Vec<&'a Operation>>,
+    are_sites: bool,
     losses: Vec<Loss>,
     days: Vec<&'a DaysPassed>,
 }
@@ -69,6 +70,7 @@ pub fn judge(events: &[Event]) -> Report {
                 }
             }
             Event::Scenario { name, .. } => *report.scenarios.entry(name.clone()).or_default() += 1,
+            Event::Joined => facts.are_sites = true,
             Event::Loss(loss) => facts.losses.push(*loss),
             Event::DaysPassed(days) => facts.days.push(days),
             Event::Switchover(switchover) => {

@@ -18,11 +18,11 @@ use crate::regions::history::Outcome;
 use crate::regions::region::name;
 
 /// How long replication may take to catch up, and how much longer for each request so far.
-const CATCH_UP_MAX: Duration = Duration::from_secs(90);
+pub(super) const CATCH_UP_MAX: Duration = Duration::from_secs(90);
 const REQUEST_MAX_MS: u64 = 20;
 
 const WAIT_TIMEOUT: &str = "30s";
-const WAIT_PAUSE: Duration = Duration::from_millis(200);
+pub(super) const WAIT_PAUSE: Duration = Duration::from_millis(200);
 
 impl World {
     pub(super) async fn create_bucket(
@@ -59,7 +59,9 @@ impl World {
         let waits =
             self.all().flat_map(|region| BUCKETS.map(|bucket| self.wait(region, bucket, &[])));
 
-        try_join_all(waits).await.map(drop)
+        try_join_all(waits).await?;
+
+        if self.are_sites { self.wait_for_agreement().await } else { Ok(()) }
     }
 
     pub(super) async fn wait(

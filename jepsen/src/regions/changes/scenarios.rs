@@ -53,11 +53,27 @@ pub enum Scenario {
     RecreateBucket,
     /// A region loses everything and is created again. Clients write before its remotes exist.
     Rebuild,
+    /// A site gets a quota that is exhausted, while the writes of the others are on their way.
+    Quota,
 }
 
 impl Scenario {
     pub fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+
+    /// Sites maintain their own rules, and only they ignore quotas.
+    pub fn applies(self, are_sites: bool) -> bool {
+        match self {
+            Self::OneWay | Self::EditRules | Self::DisableRules => !are_sites,
+            Self::Quota => are_sites,
+            Self::Partition
+            | Self::Kill
+            | Self::DaysPass
+            | Self::Restore
+            | Self::RecreateBucket
+            | Self::Rebuild => true,
+        }
     }
 
     /// Whether a region loses data, so that the others send everything again.
@@ -108,8 +124,12 @@ impl<'a> Round<'a> {
             Scenario::EditRules => self.edit_rules().await?,
             Scenario::DisableRules => self.disable_rules().await?,
             Scenario::Restore => self.restore().await?,
+            Scenario::RecreateBucket if world.are_sites => {
+                world.recreate_shared_bucket(region, other).await?
+            }
             Scenario::RecreateBucket => self.recreate_bucket().await?,
             Scenario::Rebuild => self.rebuild().await?,
+            Scenario::Quota => world.exhaust_quota(number, region).await?,
         }
 
         // The destination is the region that is most likely to lack something.
@@ -269,6 +289,11 @@ impl<'a> Round<'a> {
         site.wipe(0)?;
         site.run_with_config(0, &["cluster", "init"]).await?;
         world.start_and_confirm_time(&mut self.clusters[region]).await?;
+
+        if world.are_sites {
+            self.set_links(Way::Open);
+            return world.replace_site(region, self.other).await;
+        }
 
         for bucket in BUCKETS {
             world.create_bucket(region, bucket).await?;

@@ -28,6 +28,10 @@ impl World {
         let waits = senders.map(|(other, bucket)| self.wait(other, bucket, &only_source));
         try_join_all(waits).await?;
 
+        if self.are_sites {
+            return self.try_site_switchover(round, (from, to), timeout).await;
+        }
+
         let has_ended = Cell::new(false);
         let switch = async |bucket: &'static str| {
             let command = ["replication", "switchover", bucket, "--to", &destination];
@@ -52,6 +56,35 @@ impl World {
             self.regions[from].insist(&["replication", "switchover", bucket, "--cancel"]).await?;
         }
         Ok(())
+    }
+
+    async fn try_site_switchover(
+        &self,
+        round: u32,
+        (from, to): (usize, usize),
+        timeout: &str,
+    ) -> Result<(), Error> {
+        let destination = name(to);
+        let has_ended = Cell::new(false);
+        let switch = async {
+            let line = ["site", "switchover", "--to", &destination, "--timeout", timeout];
+            let ended = self.regions[from].site.run_cli(0, &line).await;
+
+            has_ended.set(true);
+            ended
+        };
+
+        let sources = [from];
+        let is_over = || has_ended.get();
+        if let (Err(error), ()) = tokio::join!(switch, self.load_until(round, &sources, &is_over)) {
+            self.note(&error.to_string());
+            return Ok(());
+        }
+
+        for bucket in BUCKETS {
+            self.compare(round, (from, to), bucket).await?;
+        }
+        self.regions[from].insist(&["site", "switchover", "--cancel"]).await
     }
 
     /// Compares the current version of every key, and also data, tags and locks of this round's keys.

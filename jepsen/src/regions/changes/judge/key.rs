@@ -69,6 +69,18 @@ impl<'a> KeyHistory<'a> {
             violations.push(self.violation(ViolationKind::Diverged, detail));
         }
 
+        let other = all.iter().position(|shown| shown.listed != all[0].listed);
+        if let Some(other) = other.filter(|_| self.facts.are_sites) {
+            let detail = format!(
+                "{} lists {:?}, and {} lists {:?}",
+                name(0),
+                all[0].listed,
+                name(other),
+                all[other].listed
+            );
+            violations.push(self.violation(ViolationKind::Diverged, detail));
+        }
+
         for (region, shown) in all.into_iter().enumerate() {
             violations.extend(self.check_list(region, &shown.listed));
             match &shown.current {

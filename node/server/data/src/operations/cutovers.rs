@@ -8,11 +8,14 @@ use vaultaire_proto::command::custody::CustodyChange;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{BucketName, Consistency, GroupId, Operation};
+use vaultaire_proto::{BucketName, Consistency, GroupId, Operation, Rejection};
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names;
 
 use crate::buckets;
+
+/// A running cutover changes the bucket too.
+const ATTEMPTS_MAX: usize = 5;
 
 pub async fn all(proposer: &Proposer) -> Result<Vec<admin::Operation>, Error> {
     let mut operations = Vec::new();
@@ -29,6 +32,19 @@ pub async fn get(proposer: &Proposer, name: &BucketName) -> Result<admin::Operat
 /// The source bucket has every write until the cutover, so only the index is removed. Returns false if no
 /// cutover is running.
 pub async fn cancel(proposer: &Proposer, name: &BucketName) -> Result<bool, Error> {
+    for _ in 1..ATTEMPTS_MAX {
+        match try_cancel(proposer, name).await {
+            Err(Error::Rejected {
+                rejection: Rejection::StaleConfig | Rejection::OperationAborted,
+                ..
+            }) => {}
+            outcome => return outcome,
+        }
+    }
+    try_cancel(proposer, name).await
+}
+
+async fn try_cancel(proposer: &Proposer, name: &BucketName) -> Result<bool, Error> {
     let bucket = find(proposer, name).await?;
     if !is_running(&bucket) {
         return Ok(false);
@@ -46,7 +62,7 @@ pub async fn cancel(proposer: &Proposer, name: &BucketName) -> Result<bool, Erro
 }
 
 async fn find(proposer: &Proposer, name: &BucketName) -> Result<Bucket, Error> {
-    names::find_bucket(proposer, &format!("{}{name}", names::BUCKETS)).await
+    names::find_any_bucket(proposer, &format!("{}{name}", names::BUCKETS)).await
 }
 
 fn is_running(bucket: &Bucket) -> bool {
