@@ -64,8 +64,16 @@ pub fn choose(
 
     let needed = offered(&members, copies);
     let has_one = |one: &Candidate| held.contains(&one.backend);
-    let (kept, others): (Vec<Candidate>, Vec<Candidate>) =
+    let (mut kept, others): (Vec<Candidate>, Vec<Candidate>) =
         members.iter().copied().partition(has_one);
+
+    // The copies that go may be those that a rebuild has made in place of these.
+    if held.len() > kept.len().min(needed.copies) {
+        kept.retain(|one| {
+            health(one.backend).is_reachable() && health(one.backend) != Health::Failing
+        });
+    }
+
     let well = others.into_iter().filter(|one| health(one.backend) == Health::Well);
     let ordered: Vec<Candidate> = kept.into_iter().chain(preferred(well, seed)).collect();
     let chosen = spread_out(&ordered, copies.spread, needed);
@@ -117,6 +125,18 @@ mod tests {
         let well = |_| Health::Well;
         let ids = choose(&backends(all), ("cold", pool), &held, CopyPolicy::default(), well, 0)?;
         Ok(ids.into_iter().map(|id| id.0).collect())
+    }
+
+    #[test]
+    fn a_copy_on_a_dead_disk_replaces_no_other() {
+        let all = backends(&[(0, 1), (0, 2), (1, 1), (1, 2), (1, 3)]);
+        let health = |id| if id == BackendId(3) { Health::Down } else { Health::Well };
+        let chosen = |all: &[Candidate], held: [u32; 3]| {
+            choose(all, ("cold", 1), &held.map(BackendId), CopyPolicy::default(), health, 0)
+        };
+
+        assert_eq!(chosen(&all, [3, 4, 5]), Ok(vec![BackendId(4), BackendId(5)]));
+        assert!(matches!(chosen(&all[..4], [1, 3, 4]), Err(TierError::Away { .. })));
     }
 
     #[test]

@@ -224,12 +224,12 @@ async fn disk_warnings(ctx: &StatusContext) -> Result<Vec<String>, Error> {
         let buckets = buckets::all(&ctx.proposer).await?;
         warnings.extend(buckets.iter().filter_map(|row| redundancy::shortfall(&rows, &tier, row)));
 
-        let uses_default = buckets.iter().any(|row| row.copies.is_none());
+        let wants_several = buckets.iter().any(|row| row.copies.unwrap_or_default().count > 1);
         let tiers = ctx.backends.targets.tiers();
         let shrunk = tiers.iter().filter_map(|tier| {
             redundancy::last_disk(&rows, tier).or_else(|| redundancy::last_node(&rows, tier))
         });
-        warnings.extend(shrunk.filter(|_| uses_default));
+        warnings.extend(shrunk.filter(|_| wants_several));
     }
     Ok(warnings)
 }

@@ -148,8 +148,11 @@ impl<'step> RetainedRepair<'step> {
             copies,
             ..Blob::default()
         };
+        let locations = blob.copies.iter().map(|copy| copy.location);
+        let down = Vec::from_iter(locations.filter(|copy| self.down.contains(&copy.backend)));
+
         let default = CopyPolicy::default();
-        let verdict = self.plan(&placed, default);
+        let verdict = self.plan(&placed, &down, default);
         if matches!(verdict, Verdict::Keep) {
             return Ok(verdict);
         }
@@ -158,19 +161,20 @@ impl<'step> RetainedRepair<'step> {
             Some(bucket) => policies.of(self.repair.context, bucket).await?,
             None => self.policy_by_label(source.location).await?.unwrap_or(default),
         };
-        Ok(if own.count < default.count { self.plan(&placed, own) } else { verdict })
+        Ok(if own.count < default.count { self.plan(&placed, &down, own) } else { verdict })
     }
 
-    fn plan(&self, blob: &Blob, policy: CopyPolicy) -> Verdict {
+    fn plan(&self, blob: &Blob, down: &[Location], policy: CopyPolicy) -> Verdict {
         let DataContext { targets, registry, .. } = self.repair.context;
         let blocked =
             if blob.copies.len() < policy.count as usize { Verdict::Short } else { Verdict::Keep };
 
-        let target = match self.repair.plan(blob, policy, &mut []) {
-            Step::Change(change) => change.add.first().copied(),
-            Step::Keep | Step::Rebalance(_) => None,
-            Step::Wait(_) => return blocked,
-        };
+        let target =
+            match self.repair.plan(&self.with_failed_copy(blob, down, policy), policy, &mut []) {
+                Step::Change(change) => change.add.first().copied(),
+                Step::Keep | Step::Rebalance(_) => None,
+                Step::Wait(_) => return blocked,
+            };
         let Some(target) = target else { return Verdict::Keep };
 
         let space = targets.condition(target).space;
@@ -178,6 +182,19 @@ impl<'step> RetainedRepair<'step> {
             .is_some_and(|space| space.free_bytes < space.total_bytes / 100 * FREE_PERCENT_MIN);
         let is_disk = registry.get(target).is_ok_and(|backend| backend.kind().is_of_node());
         if is_disk && !is_filled { Verdict::CopyTo(target) } else { blocked }
+    }
+
+    /// The planner rebuilds only what a failed disk has held, and retained data forgets its copies on lost ones.
+    fn with_failed_copy(&self, intact: &Blob, down: &[Location], policy: CopyPolicy) -> Blob {
+        let mut blob = intact.clone();
+        blob.copies.extend(down);
+        let failed =
+            self.repair.states.gone.first().filter(|_| blob.copies.len() < policy.count as usize);
+
+        if let Some((&backend, &copy)) = failed.zip(intact.copies.first()) {
+            blob.copies.push(Location { backend, ..copy });
+        }
+        blob
     }
 
     /// For a row that names no bucket. Neither do the labels of packs and of encrypted blobs.

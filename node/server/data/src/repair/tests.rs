@@ -572,6 +572,22 @@ async fn a_slow_rebuild_is_a_problem_from_its_first_batch() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_blob_in_a_tier_of_one_node_is_a_warning() {
+    let mut pool = Pool::new().await;
+    let blob = pool.world.upload(BYTES).await;
+    pool.world.reference("a", blob).await;
+    pool.old = 1;
+    pool.tell_targets(&[]);
+
+    pool.steps(2).await;
+    assert_eq!(pool.problems(), [Code::Configuration]);
+
+    pool.copies(1).await;
+    pool.steps(2).await;
+    assert_eq!(pool.problems(), []);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_missing_copy_is_a_problem_until_it_is_made() {
     let mut pool = Pool::new().await;
     for key in ["a", "b", "c"] {

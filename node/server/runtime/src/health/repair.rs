@@ -14,6 +14,8 @@ pub struct RepairCounts {
     pub degraded: u64,
     /// Other blobs that are about to get another copy, or one in another failure domain.
     pub in_repair: u64,
+    /// They depend on one node or disk although new objects do not, and their tier offers no more.
+    pub exposed: u64,
     /// All their copies are on unreachable backends, or damaged.
     pub unavailable: u64,
     /// All their copies were on lost backends.
@@ -51,13 +53,18 @@ impl RepairCounts {
             (
                 Code::CopiesMissing,
                 self.without_backend,
-                "blob(s) have fewer copies than their replication factor, and no backend can store more",
+                "blob(s) have fewer copies than their replication factor or share a failure domain, and no backend can store more",
             ),
             (Code::CopiesUnreachable, self.degraded, "blob(s) have copies that cannot be reached"),
             (
                 Code::CopiesInRepair,
                 self.in_repair,
                 "blob(s) have too few copies or failure domains, and are being copied",
+            ),
+            (
+                Code::Configuration,
+                self.exposed,
+                "blob(s) depend on one node or disk, because their tier has no other: add a disk to it on another node, move them with `vaultaire tier move`, or accept that with `vaultaire bucket copies BUCKET 1`",
             ),
             (
                 Code::CopiesDamaged,
@@ -95,6 +102,7 @@ impl RepairCounts {
         Self {
             without_backend: with(self.without_backend, other.without_backend),
             in_repair: with(self.in_repair, other.in_repair),
+            exposed: with(self.exposed, other.exposed),
             degraded: with(self.degraded, other.degraded),
             unavailable: with(self.unavailable, other.unavailable),
             lost: with(self.lost, other.lost),
