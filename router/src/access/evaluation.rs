@@ -214,7 +214,7 @@ impl<'a> Evaluation<'a> {
             signer,
             principal,
             facts,
-            deferred: None,
+            deferred: wanted.call.ignored_keys,
             acls_count,
             needs_share_allow,
         };

@@ -4,6 +4,7 @@
 //! As at AWS, the rule itself is the permission to copy, so only an explicit Deny stops it. Nothing here stops a
 //! change of tags or a stronger lock, which may be what protects the replica.
 
+use http::HeaderValue;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::policy::condition::EXISTING_TAG;
 use vaultaire_proto::policy::{Principal, Request, account_text};
@@ -13,11 +14,12 @@ use vaultaire_proto::{BucketName, ObjectKey, UserId};
 use crate::access::account::{self, AccountAction};
 use crate::access::facts::{self, Asker};
 use crate::access::rules::SignerPolicies;
-use crate::access::{Refusal, rules};
+use crate::access::{self, Refusal, Wanted, rules};
 use crate::auth::Identity;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::local::{OF_CLUSTER, bare_call};
+use crate::object_lock;
 
 const READ_FOR_REPLICATION: &str = "s3:GetObjectVersionForReplication";
 
@@ -31,6 +33,8 @@ pub struct RuleChange<'a> {
     pub destination: &'a BucketName,
     pub key: &'a ObjectKey,
     pub entry: &'a VersionEntry,
+    /// Otherwise the rule is delegated, and only a Deny of its own actions stops it.
+    pub acts_as_owner: bool,
 }
 
 /// The effect of a change on the destination.
@@ -87,7 +91,7 @@ pub async fn obstacle(
     }
 
     // A policy applies to a bucket of the same name as it does to the source, so there is no Deny to bypass.
-    if *change.destination == source.name {
+    if *change.destination == source.name || !change.acts_as_owner {
         return Ok(None);
     }
     if owner.call.identity.is_revoked {
@@ -130,15 +134,18 @@ pub async fn obstacle_at_destination(
     Ok(owner.denies(action, &bucket.name, None).await?.then(|| denial(action, &bucket.name)))
 }
 
-/// Whether the owner of a destination is disabled, or denied an action on a key.
-pub async fn is_denied(
+/// Whether the owner of a destination could lift a hold or shorten a retention there with these actions.
+pub async fn may_weaken_lock(
     ctx: &Context,
     bucket: &Bucket,
     key: &ObjectKey,
-    action: &str,
+    actions: &'static [&'static str],
 ) -> Result<bool, Error> {
-    let owner = Owner::of(ctx, bucket, key.as_str()).await?;
-    Ok(owner.call.identity.is_revoked || owner.denies(action, &bucket.name, None).await?)
+    let mut call = bare_call(Identity::of_user(ctx, bucket.owner).await?, OF_CLUSTER);
+    call.headers.insert(object_lock::HOLD, HeaderValue::from_static("OFF"));
+    call.ignored_keys = Some(is_of_connection);
+
+    Ok(access::refusal(ctx, bucket, Wanted::of(&call).with(actions, key)).await?.is_none())
 }
 
 /// Whether the owner's policies allow all that a new rule can do to this destination.
@@ -273,5 +280,9 @@ fn is_of_request_or_tag(key: &str) -> bool {
 
 fn is_of_request(key: &str) -> bool {
     key.starts_with("s3:") && key != "s3:resourceaccount" && !key.starts_with(EXISTING_TAG)
-        || ["aws:sourceip", "aws:referer", "aws:useragent"].contains(&key)
+        || is_of_connection(key)
+}
+
+fn is_of_connection(key: &str) -> bool {
+    ["aws:sourceip", "aws:referer", "aws:useragent"].contains(&key)
 }

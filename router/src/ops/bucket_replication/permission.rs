@@ -31,16 +31,23 @@ pub async fn check(
 ) -> Result<Vec<LinkId>, Error> {
     call.identity.signer()?;
 
-    let mut of_owner = Vec::new();
-    for rule in new.iter_mut().filter(|rule| rule.is_enabled && !former.contains(rule)) {
-        let authority = authority(ctx, call, bucket, rule).await?;
-        rule.is_delegated =
-            !matches!(authority, Some(Authority::Owner)) && ctx.catalog.supports(EVALUATOR_LEVEL);
+    // Without a rule that withholds versions, the others of its link may send them.
+    let widened = former.iter().filter(|rule| rule.withholds() && !new.contains(rule));
+    let widened = Vec::from_iter(widened.map(ReplicationRule::link));
 
-        match authority {
-            Some(Authority::Operator) => {}
-            Some(Authority::PassRole) => check_denies(ctx, call, bucket, rule).await?,
-            Some(Authority::Owner) => of_owner.push(rule.link()),
+    let mut of_owner = Vec::new();
+    for rule in new.iter_mut().filter(|rule| rule.is_enabled) {
+        if former.contains(rule) && (rule.withholds() || !widened.contains(&rule.link())) {
+            continue;
+        }
+
+        let is_delegated = match authority(ctx, call, bucket, rule).await? {
+            Some(Authority::Operator) => true,
+            Some(Authority::PassRole) => may_delegate(ctx, call, bucket, rule).await?,
+            Some(Authority::Owner) => {
+                of_owner.push(rule.link());
+                false
+            }
             None => {
                 let message = format!(
                     "Access Denied: this rule needs an operator, the bucket's owner with s3:* on buckets {} and {} and no Deny, or {PASS_ROLE} on arn:aws:iam::*:role/{}. A Deny of {PASS_ROLE} overrides all three.",
@@ -48,6 +55,10 @@ pub async fn check(
                 );
                 return Err(Error::with(Code::AccessDenied, message));
             }
+        };
+
+        if !former.contains(rule) {
+            rule.is_delegated = is_delegated && ctx.catalog.supports(EVALUATOR_LEVEL);
         }
     }
     Ok(of_owner)
@@ -85,19 +96,15 @@ async fn authority(
 }
 
 /// Refuses a rule that would let its author read a copy of what is denied in the source, or change through the
-/// source what is denied in the destination.
-async fn check_denies(
+/// source what is denied in the destination. The owner's own rule is accepted, but not as a delegated one.
+async fn may_delegate(
     ctx: &Context,
     call: &Call,
     bucket: &Bucket,
     rule: &ReplicationRule,
-) -> Result<(), Error> {
-    // `regions/owner_rights.rs` applies the owner's policies to each version.
-    let is_owner = call.identity.user == Some(bucket.owner);
-    if rule.destination == bucket.name
-        || is_owner && call.identity.narrowing_policies().next().is_none()
-    {
-        return Ok(());
+) -> Result<bool, Error> {
+    if rule.destination == bucket.name {
+        return Ok(true);
     }
 
     let prefix = rule.filter.prefix.as_deref().unwrap_or_default();
@@ -115,13 +122,20 @@ async fn check_denies(
         if evaluation::denies_only_below(ctx, bucket, Wanted::of(call), action, (limited, other))
             .await?
         {
+            // `regions/owner_rights.rs` then applies the owner's policies to each version.
+            if call.identity.user == Some(bucket.owner)
+                && call.identity.narrowing_policies().next().is_none()
+            {
+                return Ok(false);
+            }
+
             let message = format!(
                 "Access Denied: a policy denies you {action} on objects in {limited}*, and this rule would bypass it. Choose a narrower prefix, or ask an operator to add the rule."
             );
             return Err(Error::with(Code::AccessDenied, message));
         }
     }
-    Ok(())
+    Ok(true)
 }
 
 async fn has_every_permission(

@@ -1,5 +1,6 @@
 //! Decides whether another region may lift a legal hold or shorten a retention here. The stored policy of
 //! remotes predates such changes and does not name their actions, so they are allowed unless a policy denies them.
+//! A rule that acts as the owner can do only what the owner could.
 
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
@@ -78,12 +79,8 @@ async fn is_denied(
         return Ok(true);
     }
 
-    for action in actions.iter().filter(|_| to.acts_as_owner) {
-        if owner_rights::is_denied(to.ctx, &to.bucket, &replica.key, action).await? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    Ok(to.acts_as_owner
+        && !owner_rights::may_weaken_lock(to.ctx, &to.bucket, &replica.key, actions).await?)
 }
 
 async fn sender_refusal(

@@ -40,10 +40,15 @@ pub async fn remove(
     }
 
     let actions = if removal.is_of_marker() || mirrored.is_some() { MARKER } else { OBJECT };
-    to.allow(actions, &key).await?;
+    let mut permission = to.allow(actions, &key).await.map(drop);
+    if permission.is_ok() && removal.is_of_marker() {
+        permission = to.check_owner(&key, Write::DeleteMarker, &[]).await;
+    }
 
     // The removal of a marker that was refused must succeed, or else it would fail for ever.
-    if removal.is_of_marker() && to.acts_as_owner {
+    if removal.is_of_marker()
+        && permission.as_ref().is_err_and(|error| error.is(Code::AccessDenied))
+    {
         let selector = Some(VersionSelector::of(row.version, null));
         let marker = queries::version_without_parts(
             &*to.ctx.catalog,
@@ -52,10 +57,11 @@ pub async fn remove(
             key.clone(),
             selector,
         );
-        if marker.await?.is_some_and(|found| found.id() == row.version) {
-            to.check_owner(&key, Write::DeleteMarker, &[]).await?;
+        if marker.await?.is_none_or(|found| found.id() != row.version) {
+            return Ok(RegionAnswer::Done);
         }
     }
+    permission?;
 
     let command = versions::command(to, &key, actions, request_id::fresh());
     let committed = commit::on_object(to.ctx, command, |target| {

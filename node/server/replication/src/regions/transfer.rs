@@ -6,6 +6,7 @@ mod number;
 mod permission;
 mod removal;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
@@ -28,6 +29,7 @@ use vaultaire_router::reader::ObjectReader;
 use vaultaire_storage::error::Class;
 use vaultaire_storage::region::{Payload, Region, RegionError};
 
+use self::permission::Authority;
 use crate::regions::board::{Job, Outcome, Parcel};
 use crate::regions::lineage::shared_epoch;
 
@@ -73,13 +75,13 @@ impl Transfer {
     }
 
     /// The destination with the bucket's present owner, which `bucket transfer` can change at any time.
-    async fn to(&self) -> Result<FarBucket, Outcome> {
+    async fn to(&self, authority: Authority) -> Result<FarBucket, Outcome> {
         let catalog = self.proposer.catalog();
         let to = far_bucket(catalog, self.bucket, self.destination.clone()).await;
         let to = to.map_err(|error| Outcome::Failed(error.to_string()))?;
 
         let site_epoch = shared_epoch(catalog, self.bucket, &self.remote, &to.name).await?;
-        let acts_as_owner = permission::acts_as_owner(&self.rules().await?);
+        let acts_as_owner = authority == Authority::Owner;
         Ok(FarBucket { site_epoch, acts_as_owner, ..to })
     }
 
@@ -101,27 +103,35 @@ impl Transfer {
     }
 
     async fn offer(&self, parcels: &[Parcel]) -> Result<Vec<Outcome>, Outcome> {
-        let (mut outcomes, mut places, mut replicas) =
-            (vec![Outcome::Arrived; parcels.len()], Vec::new(), Vec::new());
+        let mut outcomes = vec![Outcome::Arrived; parcels.len()];
+        let mut offers = BTreeMap::<Authority, Vec<(usize, Replica)>>::new();
         for (place, parcel) in parcels.iter().enumerate() {
             if parcel.row.removal.is_some() {
                 outcomes[place] = Outcome::Wanted;
             } else if let Some(entry) = self.find(&parcel.row, false).await? {
-                if let Err(outcome) = self.check_owner(&parcel.row, &entry).await {
-                    outcomes[place] = outcome;
-                    continue;
+                match self.authorize(parcel, &entry).await {
+                    Ok(authority) => {
+                        let replica = self.replica(parcel, entry).await?;
+                        offers.entry(authority).or_default().push((place, replica));
+                    }
+                    Err(outcome) => outcomes[place] = outcome,
                 }
-
-                places.push(place);
-                replicas.push(self.replica(parcel, entry).await?);
             }
         }
-        let verdicts =
-            match self.ask(RegionRequest::Offer { to: self.to().await?, replicas }, None).await? {
-                RegionAnswer::Verdicts { verdicts } if verdicts.len() == places.len() => verdicts,
+
+        let mut verdicts = Vec::new();
+        for (authority, offered) in offers {
+            let (places, replicas): (Vec<_>, Vec<_>) = offered.into_iter().unzip();
+            let offer = RegionRequest::Offer { to: self.to(authority).await?, replicas };
+            match self.ask(offer, None).await? {
+                RegionAnswer::Verdicts { verdicts: all } if all.len() == places.len() => {
+                    verdicts.extend(places.into_iter().zip(all));
+                }
                 other => return Err(self.outcome(RegionError::unexpected(&other))),
-            };
-        for (place, Verdict { is_wanted, refusal }) in places.into_iter().zip(verdicts) {
+            }
+        }
+
+        for (place, Verdict { is_wanted, refusal }) in verdicts {
             outcomes[place] = match refusal {
                 Some(why) => Outcome::Refused(format!("{} refuses: {why}", self.remote)),
                 None if is_wanted && parcels[place].row.is_whole => Outcome::Wanted,
@@ -136,7 +146,8 @@ impl Transfer {
 
     async fn send(&self, parcel: &Parcel) -> Result<Outcome, Outcome> {
         if let Some(removal) = parcel.row.removal {
-            return self.send_removal(&parcel.row, removal).await;
+            let authority = self.authority(parcel, None).await?;
+            return self.send_removal(&parcel.row, removal, authority).await;
         }
 
         let version = match self.find(&parcel.row, true).await? {
@@ -160,12 +171,12 @@ impl Transfer {
         }
 
         let entry = VersionEntry::Object(version.clone());
-        self.check_owner(&parcel.row, &entry).await?;
+        let authority = self.authorize(parcel, &entry).await?;
 
         let replica = self.replica(parcel, entry).await?;
         match &replica.entry {
             VersionEntry::Object(Version { body: Body::Parts(parts), .. }) => {
-                self.send_parts(&replica, &version, parts).await?;
+                self.send_parts(&replica, &version, parts, authority).await?;
             }
             entry => {
                 let size_bytes = match entry {
@@ -175,8 +186,11 @@ impl Transfer {
                     _ => version.size_bytes,
                 };
                 let payload = self.payload(&replica, &version, 0, size_bytes)?;
-                self.deliver(RegionRequest::Put { to: self.to().await?, replica }, Some(payload))
-                    .await?;
+                self.deliver(
+                    RegionRequest::Put { to: self.to(authority).await?, replica },
+                    Some(payload),
+                )
+                .await?;
             }
         }
         Ok(Outcome::Arrived)
@@ -188,11 +202,13 @@ impl Transfer {
         replica: &Replica,
         version: &Version,
         parts: &[Part],
+        authority: Authority,
     ) -> Result<(), Outcome> {
         self.reader
             .check_restored(version)
             .map_err(|error| Outcome::Refused(error.message().to_owned()))?;
-        let begin = RegionRequest::Begin { to: self.to().await?, replica: replica.clone() };
+        let begin =
+            RegionRequest::Begin { to: self.to(authority).await?, replica: replica.clone() };
         let arrived = match self.ask(begin, None).await? {
             RegionAnswer::Done => return Ok(()),
             RegionAnswer::Begun { parts } => parts,
@@ -205,7 +221,7 @@ impl Transfer {
             .filter(|(_, part)| arrived.binary_search(&part.number.into()).is_err());
         let sending = stream::iter(missing.collect::<Vec<_>>()).map(|(place, part)| async move {
             let payload = self.payload(replica, version, place, part.blob.size_bytes)?;
-            let to = self.to().await?;
+            let to = self.to(authority).await?;
             let key = replica.key.clone();
             self.deliver(
                 RegionRequest::PutPart { to, key, version: version.id, part },
@@ -215,7 +231,7 @@ impl Transfer {
         });
         sending.buffer_unordered(PARTS_AT_ONCE).try_collect::<()>().await?;
         self.deliver(
-            RegionRequest::Complete { to: self.to().await?, replica: replica.clone() },
+            RegionRequest::Complete { to: self.to(authority).await?, replica: replica.clone() },
             None,
         )
         .await

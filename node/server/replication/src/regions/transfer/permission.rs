@@ -1,68 +1,99 @@
-//! Keeps a client's rule from copying what the bucket's owner may not read, or to where it may not write.
+//! Applies the policies that limit a client's rule. The backlog belongs to a link, so each change is judged by
+//! the rules that select it now.
 
-use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::{CatalogError, queries};
 use vaultaire_proto::object::VersionEntry;
-use vaultaire_proto::row::link::Unsent;
+use vaultaire_proto::row::link::Lane;
 use vaultaire_proto::row::replication::ReplicationRule;
+use vaultaire_proto::{Consistency, ObjectKey};
 use vaultaire_router::regions::owner_rights::RuleChange;
 
 use super::Transfer;
-use crate::regions::board::Outcome;
+use crate::regions::board::{Outcome, Parcel};
 
-/// Whether a client's rule may have queued a change. Only such a rule has a document, and a transfer can outlast it.
-fn is_of_client(rules: &[ReplicationRule]) -> bool {
-    is_limited(rules, |rule| rule.xml.is_empty())
+/// On whose authority a change is sent, from the most limited to the least.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Authority {
+    Owner,
+    Delegated,
+    Operator,
 }
 
-/// Whether the owner's access to the destination limits a link with these rules.
-pub(super) fn acts_as_owner(rules: &[ReplicationRule]) -> bool {
-    is_limited(rules, |rule| rule.xml.is_empty() || rule.is_delegated)
-}
+impl Authority {
+    /// Only a client's rule has a document.
+    fn of(rule: &ReplicationRule) -> Self {
+        match (rule.xml.is_empty(), rule.is_delegated) {
+            (true, _) => Self::Operator,
+            (false, true) => Self::Delegated,
+            (false, false) => Self::Owner,
+        }
+    }
 
-/// A link has the limits of each of its rules, unless an exempt rule sends everything anyway.
-fn is_limited(rules: &[ReplicationRule], is_exempt: fn(&ReplicationRule) -> bool) -> bool {
-    let sends_all = |rule: &ReplicationRule| {
-        let prefix = rule.filter.prefix.as_deref().unwrap_or_default();
-        rule.is_enabled && !rule.withholds() && prefix.is_empty() && rule.filter.tags.is_empty()
-    };
-    let has_limited_rule = rules.is_empty() || !rules.iter().all(is_exempt);
+    /// A change that no rule selects any more may be from a removed rule of the owner. `entry` is `None` for
+    /// a removal.
+    fn of_change(
+        rules: &[ReplicationRule],
+        key: &ObjectKey,
+        entry: Option<&VersionEntry>,
+        lane: Lane,
+    ) -> Self {
+        let needs_existing = lane == Lane::Existing && rules.iter().any(|rule| rule.sends_existing);
+        let sends = |rule: &&ReplicationRule| {
+            let is_withheld = entry.is_some_and(|entry| {
+                rule.excludes(entry)
+                    || matches!(entry, VersionEntry::DeleteMarker(_)) && !rule.sends_markers
+            });
 
-    has_limited_rule && !rules.iter().any(|rule| is_exempt(rule) && sends_all(rule))
+            rule.matches(key, entry.map_or(&[], VersionEntry::tags))
+                && !is_withheld
+                && (rule.sends_existing || !needs_existing || rule.is_of_site())
+        };
+
+        // A disabled rule still sends its backlog, but lends nothing to an enabled one.
+        let sending = rules.iter().filter(sends).map(|rule| (rule.is_enabled, Self::of(rule)));
+        sending.max().map_or(Self::Owner, |(_, authority)| authority)
+    }
 }
 
 impl Transfer {
-    pub(super) async fn check_owner(
+    pub(super) async fn authority(
         &self,
-        row: &Unsent,
+        parcel: &Parcel,
+        entry: Option<&VersionEntry>,
+    ) -> Result<Authority, CatalogError> {
+        Ok(Authority::of_change(&self.rules().await?, &parcel.row.key, entry, parcel.lane))
+    }
+
+    /// Fails if this region's policies stop the change.
+    pub(super) async fn authorize(
+        &self,
+        parcel: &Parcel,
         entry: &VersionEntry,
-    ) -> Result<(), Outcome> {
-        // Only tags and locks are sent, for a version that the destination has already.
-        if !row.is_whole {
-            return Ok(());
+    ) -> Result<Authority, Outcome> {
+        let authority = self.authority(parcel, Some(entry)).await?;
+
+        // Without `is_whole`, only tags and locks are sent, for a version that the destination has already.
+        if authority == Authority::Operator || !parcel.row.is_whole {
+            return Ok(authority);
         }
 
         let bucket =
             queries::bucket_by_id(self.proposer.catalog(), Consistency::Stale, self.bucket).await?;
         let removed = || Outcome::Failed("the rule was removed".to_owned());
         let bucket = bucket.ok_or_else(removed)?;
-
-        let rules = self.rules().await?;
-        if rules.is_empty() && bucket.name != self.destination {
+        if bucket.name != self.destination && self.rules().await?.is_empty() {
             return Err(removed());
-        }
-        if !is_of_client(&rules) {
-            return Ok(());
         }
 
         let change = RuleChange {
             remote: &self.remote,
             destination: &self.destination,
-            key: &row.key,
+            key: &parcel.row.key,
             entry,
+            acts_as_owner: authority == Authority::Owner,
         };
         match self.reader.rule_obstacle(&bucket, change).await {
-            Ok(None) => Ok(()),
+            Ok(None) => Ok(authority),
             Ok(Some(why)) => {
                 Err(Outcome::Refused(format!("{why}; `vaultaire replication retry` tries again")))
             }
@@ -70,7 +101,7 @@ impl Transfer {
         }
     }
 
-    pub(super) async fn rules(&self) -> Result<Vec<ReplicationRule>, CatalogError> {
+    async fn rules(&self) -> Result<Vec<ReplicationRule>, CatalogError> {
         let rules = self.read_rules(Consistency::Stale).await?;
         if rules.is_empty() {
             return self.read_rules(Consistency::Linearizable).await;

@@ -9,6 +9,7 @@ use vaultaire_proto::{CatalogError, Consistency};
 use vaultaire_storage::region::RegionError;
 
 use super::Transfer;
+use super::permission::Authority;
 use crate::regions::board::Outcome;
 
 impl Transfer {
@@ -16,8 +17,9 @@ impl Transfer {
         &self,
         row: &Unsent,
         removal: Removal,
+        authority: Authority,
     ) -> Result<Outcome, Outcome> {
-        let to = self.to().await?;
+        let to = self.to(authority).await?;
         let mut mirrored = None;
         if to.site_epoch != 0 && self.is_mirrored().await? {
             // Without its tombstone, the version has been restored since the row was read.
