@@ -17,6 +17,7 @@ CAMPAIGNS = {
     "adopted": "--adopted",
     "three-regions": "--clusters 3",
     "region-recovery": "--clusters 3 --changes --first-region-nodes 3 --operations 100000",
+    "three-sites": "--clusters 3 --changes --sites",
     "200-kills": "--nodes 1 --gateways 0 --workload durable --nemesis kill --nemesis kill-starting --restarts 200",
 }
 

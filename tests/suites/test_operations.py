@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+import time
 
 from cluster import ACCESS_KEY, BUCKET, wait_until
 
@@ -58,12 +59,19 @@ def test_an_evacuation_outlasts_its_command_and_a_crash(site):
 
 
 def test_a_cancelled_evacuation_frees_its_tier_and_is_no_success(site):
-    node, objects, _, name = evacuating_node(site)
+    node, objects, line, name = evacuating_node(site)
+    time.sleep(2)
 
     node.cli("operations", "cancel", name)
 
     assert "was cancelled" in node.attempt("operations", "wait", name).stderr
+    wait_until(lambda: operations(node) == [], "the withdrawal")
     assert not keeps_old_data(node)
+
+    # The queued moves must not run once moves resume.
+    node.cli("tier", "resume")
+    node.cli("workers", "run", "transitions", "--wait")
+    assert node.cli(*line, "--dry-run")["versions"] == len(objects)
     node.assert_serves(objects)
 
 

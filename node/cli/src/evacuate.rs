@@ -66,7 +66,7 @@ fn usd(text: &str) -> Result<i64, String> {
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let step = format!("empty tier {}, and resume its garbage collection", args.from);
-    let advice = "repeat the command with the same manifest, which continues where it stopped";
+    let advice = "unless it was cancelled, repeat the command with the same manifest, which continues where it stopped";
     evacuate(args, output).await.inspect_err(|_| applied::stopped_before([step], advice))
 }
 

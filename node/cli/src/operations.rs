@@ -59,6 +59,11 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             client
                 .call(admin::CancelOperationRequest { name: format!("{OPERATIONS}{name}") })
                 .await?;
+            if name.starts_with("evacuations/") {
+                print_note(
+                    "its queued moves are withdrawn by another operation: see `vaultaire operations`",
+                );
+            }
             output.print(&json!({ "operation": name }), || format!("{name}: cancelled"))
         }
     }

@@ -61,7 +61,10 @@ async fn wait(work: &mut Work, mut evacuation: Evacuation) -> Result<(), Error> 
                 let why = "another command has finished the evacuation, and has its manifest";
                 return Err(Error::Unmet(why.to_owned()));
             }
-            EvacuationStage::Failed | EvacuationStage::Cancelled | EvacuationStage::Unspecified => {
+            EvacuationStage::Failed
+            | EvacuationStage::Cancelled
+            | EvacuationStage::Withdrawing
+            | EvacuationStage::Unspecified => {
                 return Err(Error::Unmet(evacuation.problem));
             }
         }

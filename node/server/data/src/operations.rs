@@ -180,7 +180,7 @@ async fn cancel(
             stored_operations::get(&ctx.proposer, VERIFICATION, id).await?;
             stored_operations::change(&ctx.proposer, id, StoredOperationChange::Cancel).await?
         }
-        Subject::Evacuation(id) => evacuation::stored::cancel(&ctx.control, id).await?,
+        Subject::Evacuation(id) => evacuation::stored::cancel(&ctx.proposer, id).await?,
         Subject::Cutover(bucket) => cutovers::cancel(&ctx.proposer, &bucket).await?,
         Subject::Node(_) | Subject::Backend(_) => {
             let rule = "only a verification, an evacuation or a cutover can be cancelled; \

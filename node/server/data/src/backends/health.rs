@@ -9,6 +9,7 @@ use vaultaire_cluster::blobs::client::name_with_node;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::stored_operation::{StoredOperation, StoredOperationKind};
 use vaultaire_proto::row::{BackendRow, ClusterStatus, CopyPolicy, NodePhase};
 use vaultaire_proto::{Catalog, Consistency, NodeId};
 use vaultaire_router::targets::BackendSelector;
@@ -19,6 +20,7 @@ use vaultaire_storage::backend::Backend;
 use vaultaire_storage::registry::Registry;
 
 use super::missing::MissingBackends;
+use crate::stored_operations;
 
 /// The name that a backend has on every node. Another node's disk has its node in its name already.
 pub fn full_name(backend: &dyn Backend, node: NodeId) -> String {
@@ -85,6 +87,19 @@ pub async fn of_cluster(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
              or run `vaultaire backend remove {name} --lost`"
         );
         problems.push(Problem::new(Code::DiskWithoutNode, &name, message));
+    }
+
+    let evacuations =
+        stored_operations::all(proposer, Consistency::Stale, StoredOperationKind::Evacuation)
+            .await?;
+    if !evacuations.iter().any(StoredOperation::is_running) {
+        let kept = rows.iter().filter(|row| row.keeps_garbage && !row.state.is_gone());
+        problems.extend(BTreeSet::from_iter(kept.map(BackendRow::tier)).into_iter().map(|tier| {
+            let message = format!(
+                "tier {tier} frees no space until `vaultaire evacuate {tier} --to TIER` completes"
+            );
+            Problem::new(Code::DeletionsPaused, tier, message)
+        }));
     }
 
     problems.extend(rows.iter().filter_map(|row| {

@@ -246,6 +246,30 @@ pub async fn restore_all(
     asked.try_fold(0, |sum: u64, one| std::future::ready(Ok(sum.saturating_add(one)))).await
 }
 
+/// Sends the versions that wait for a move to `to` back to `from`, where they still are, so no data moves.
+pub async fn withdraw(
+    ctx: &Arc<TiersContext>,
+    (backends, from, to): (&TierBackends, &str, &str),
+    mut versions: Vec<Evacuee>,
+) -> Result<(), Error> {
+    versions.retain(|Evacuee { version, .. }| {
+        version.tiered.as_ref().is_some_and(|sent| sent.tier == to)
+            && backends.holds_all(&blobs_of(version.clone()))
+    });
+
+    let sends =
+        Vec::from_iter(versions.into_iter().map(|Evacuee { bucket, key, version }| async move {
+            let transfer = TierTransfer {
+                ctx: Arc::clone(ctx),
+                bucket,
+                tier: from.to_owned(),
+                dry_run: false,
+            };
+            transfer.send(key, version).await.map(drop)
+        }));
+    stream::iter(sends).buffer_unordered(MOVES_IN_FLIGHT).try_collect().await
+}
+
 /// What became of a version that was to move.
 pub enum MoveResult {
     Arrived(Box<Evacuee>),

@@ -3,10 +3,11 @@
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::stored_operation::{
     STORED_MAX, StoredOperation, StoredOperationChange, StoredOperationKind, StoredOperationPhase,
 };
-use vaultaire_proto::{Consistency, Operation};
+use vaultaire_proto::{Consistency, NodeId, Operation};
 use vaultaire_runtime::admin::{
     Evacuation, EvacuationCheckpoint, EvacuationStage, StartEvacuationRequest,
 };
@@ -42,11 +43,18 @@ pub(super) async fn save(
     saved: &EvacuationCheckpoint,
 ) -> Result<bool, Error> {
     let checkpoint = method::encode(saved).to_vec();
-    stored_operations::change(proposer, id, StoredOperationChange::Save { checkpoint }).await
+    let change = match saved.evacuation.as_ref().map(Evacuation::stage) {
+        Some(EvacuationStage::Completed) => StoredOperationChange::Complete { checkpoint },
+        Some(_) | None => StoredOperationChange::Save { checkpoint },
+    };
+    stored_operations::change(proposer, id, change).await
 }
 
 pub fn is_moving(evacuation: &Evacuation) -> bool {
-    matches!(evacuation.stage(), EvacuationStage::Restoring | EvacuationStage::Moving)
+    matches!(
+        evacuation.stage(),
+        EvacuationStage::Restoring | EvacuationStage::Moving | EvacuationStage::Withdrawing
+    )
 }
 
 pub fn is_running(evacuation: &Evacuation) -> bool {
@@ -70,6 +78,14 @@ pub(super) async fn start(
     let overlaps = |other: &Evacuation| other.from == from || other.from == to || other.to == from;
     let others = all(proposer, FRESH).await?;
     let running = others.into_iter().find(|other| is_running(other) && overlaps(other));
+    if let Some(other) =
+        running.as_ref().filter(|other| other.stage() == EvacuationStage::Withdrawing)
+    {
+        return Err(Error::Unmet(format!(
+            "a cancelled evacuation is still withdrawing its moves: run `vaultaire operations wait evacuations/{}` first",
+            other.id
+        )));
+    }
     if let Some(other) = running.as_ref().filter(|other| other.from != from || other.to != to) {
         return Err(Error::Unmet(format!(
             "{0} is being evacuated to {1}: finish that with `vaultaire evacuate {0} --to {1}`, or run \
@@ -96,9 +112,17 @@ pub(super) async fn start(
         ..EvacuationCheckpoint::default()
     };
 
+    begin(proposer, ctx.node, &saved).await
+}
+
+async fn begin(
+    proposer: &Proposer,
+    node: NodeId,
+    saved: &EvacuationCheckpoint,
+) -> Result<Evacuation, Error> {
     let id = stored_operations::new_id();
-    let checkpoint = method::encode(&saved).to_vec();
-    let begin = StoredOperationChange::Begin { kind: KIND, node: ctx.node, checkpoint };
+    let checkpoint = method::encode(saved).to_vec();
+    let begin = StoredOperationChange::Begin { kind: KIND, node, checkpoint };
     if !stored_operations::change(proposer, id, begin).await? {
         return Err(Error::Unmet(format!(
             "{STORED_MAX} verifications and evacuations are running: cancel one with `vaultaire operations cancel`"
@@ -146,16 +170,36 @@ pub(super) async fn finish(control: &ControlPlane, id: u32) -> Result<Evacuation
     get(proposer, id).await
 }
 
-/// The moved versions stay in the destination. Returns false if the evacuation has ended.
-pub async fn cancel(control: &ControlPlane, id: u32) -> Result<bool, Error> {
-    let evacuation = get(&control.proposer, id).await?;
-    if !is_running(&evacuation) {
+/// The moved versions stay in the destination. A new operation withdraws the queued moves, since the worker
+/// could overwrite a change of this one's stage. Returns false if the evacuation has ended.
+pub async fn cancel(proposer: &Proposer, id: u32) -> Result<bool, Error> {
+    let row = stored_operations::get(proposer, KIND, id).await?;
+    let evacuation = describe(&row)?;
+    let is_other =
+        |other: &Evacuation| other.id != id && other.from == evacuation.from && is_running(other);
+    let is_replaced = all(proposer, FRESH).await?.iter().any(is_other);
+
+    // One that has failed, or whose cancellation was interrupted, still keeps the data of its tier.
+    let rows = queries::backends(proposer.catalog(), FRESH).await?;
+    let is_kept = rows.iter().any(|row| row.tier() == evacuation.from && row.keeps_garbage);
+    if evacuation.stage() == EvacuationStage::Withdrawing {
+        return Err(Error::Usage(format!("evacuation {id} is a cancellation, and ends by itself")));
+    }
+    if !is_running(&evacuation) && (is_replaced || !is_kept) {
         return Ok(false);
     }
 
-    // In this order, a repeat completes an interrupted call.
-    evacuees::keep_bytes(control, &evacuation.from, false).await?;
-    stored_operations::change(&control.proposer, id, StoredOperationChange::Cancel).await
+    stored_operations::change(proposer, id, StoredOperationChange::Cancel).await?;
+
+    let Evacuation { from, to, .. } = evacuation;
+    let stage = EvacuationStage::Withdrawing.into();
+    let saved = EvacuationCheckpoint {
+        evacuation: Some(Evacuation { from, to, stage, ..Evacuation::default() }),
+        generation: proposer.catalog().cluster().generation.into(),
+        speed: decode(&row)?.speed,
+        ..EvacuationCheckpoint::default()
+    };
+    begin(proposer, row.node, &saved).await.map(|_| true)
 }
 
 fn decode(row: &StoredOperation) -> Result<EvacuationCheckpoint, Error> {

@@ -136,9 +136,19 @@ async fn advance(
     }
 
     let (versions, next) = evacuees::list(ctx, &tier, cursor).await?;
-    let versions = Vec::from_iter(versions.into_iter().map(Evacuee::named));
     saved.has_found_versions |= !versions.is_empty();
     saved.page_token = next.as_ref().map_or_else(String::new, Cursor::to_text);
+
+    if evacuation.stage() == EvacuationStage::Withdrawing {
+        evacuees::withdraw(ctx, (&tier, &evacuation.from, &evacuation.to), versions).await?;
+        if next.is_none() {
+            evacuees::keep_bytes(&ctx.control, &evacuation.from, false).await?;
+            evacuation.set_stage(EvacuationStage::Completed);
+        }
+        return Ok(saved);
+    }
+
+    let versions = Vec::from_iter(versions.into_iter().map(Evacuee::named));
 
     // One restore after the other would take years, so all are requested before anything moves.
     if evacuation.stage() == EvacuationStage::Restoring {
