@@ -91,7 +91,11 @@ impl World {
     /// Applies the lifecycle rules now, instead of on the next day.
     pub(super) async fn run_lifecycle(&self, region: usize) -> Result<(), Error> {
         let site = &self.regions[region].site;
-        self.set_lifecycle(region).await?;
+
+        // Sites share their rules, and apply a bucket's once they have all changes of the others.
+        if !self.are_sites {
+            self.set_lifecycle(region).await?;
+        }
 
         // The first step checks the new rules, and the second applies them.
         for _ in 0..2 {

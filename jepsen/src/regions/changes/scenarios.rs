@@ -140,6 +140,10 @@ impl<'a> Round<'a> {
         world.try_switchover(clients_round, way, TIMEOUT).await?;
         world.wait_until_replicated().await?;
 
+        if world.are_sites && scenario == Scenario::DaysPass {
+            world.wait_for_expiration(number).await?;
+        }
+
         // Versions that were pending, or have just arrived, missed the last lifecycle run.
         if scenario.resynchronizes() || scenario == Scenario::DaysPass {
             try_join_all(world.all().map(|region| world.run_lifecycle(region))).await?;

@@ -8,11 +8,12 @@ use std::time::{Instant, UNIX_EPOCH};
 use serde_json::Value;
 
 use super::World;
-use super::history::{BUCKETS, Event, Request};
+use super::history::{BUCKETS, Class, Event, Request};
 use super::operator::{CATCH_UP_MAX, WAIT_PAUSE, failed};
 use crate::error::Error;
 use crate::regions::audit::{insist, unlisted};
 use crate::regions::calls::BUCKET;
+use crate::regions::history::Listed;
 use crate::regions::links::{Way, pairs};
 use crate::regions::region::name;
 use crate::workload::payload;
@@ -83,6 +84,23 @@ impl World {
             }
             tokio::time::sleep(WAIT_PAUSE).await;
         }
+    }
+
+    /// Expiration has waited during the partition. The judge reports whatever remains after the limit.
+    pub(super) async fn wait_for_expiration(&self, round: u32) -> Result<(), Error> {
+        let prefix = Class::Temporary.prefix_in(round);
+        let is_due = |line: &Listed| line.key.starts_with(&prefix) && line.etag.is_some();
+        let began = Instant::now();
+
+        for site in self.all() {
+            while began.elapsed() < CATCH_UP_MAX
+                && self.latest(site, Class::Temporary).await?.iter().any(is_due)
+            {
+                self.run_lifecycle(site).await?;
+                tokio::time::sleep(WAIT_PAUSE).await;
+            }
+        }
+        Ok(())
     }
 
     /// The quota replicates too, so no client writes while it is set.
