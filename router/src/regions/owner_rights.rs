@@ -4,7 +4,6 @@
 //! As at AWS, the rule itself is the permission to copy, so only an explicit Deny stops it. Nothing here stops a
 //! change of tags or a stronger lock, which may be what protects the replica.
 
-use http::HeaderValue;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::policy::condition::EXISTING_TAG;
 use vaultaire_proto::policy::{Principal, Request, account_text};
@@ -14,12 +13,11 @@ use vaultaire_proto::{BucketName, ObjectKey, UserId};
 use crate::access::account::{self, AccountAction};
 use crate::access::facts::{self, Asker};
 use crate::access::rules::SignerPolicies;
-use crate::access::{self, Refusal, Wanted, rules};
+use crate::access::{Refusal, rules};
 use crate::auth::Identity;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::local::{OF_CLUSTER, bare_call};
-use crate::object_lock;
 
 const READ_FOR_REPLICATION: &str = "s3:GetObjectVersionForReplication";
 
@@ -132,20 +130,6 @@ pub async fn obstacle_at_destination(
 
     let action = write.client_action();
     Ok(owner.denies(action, &bucket.name, None).await?.then(|| denial(action, &bucket.name)))
-}
-
-/// Whether the owner of a destination could lift a hold or shorten a retention there with these actions.
-pub async fn may_weaken_lock(
-    ctx: &Context,
-    bucket: &Bucket,
-    key: &ObjectKey,
-    actions: &'static [&'static str],
-) -> Result<bool, Error> {
-    let mut call = bare_call(Identity::of_user(ctx, bucket.owner).await?, OF_CLUSTER);
-    call.headers.insert(object_lock::HOLD, HeaderValue::from_static("OFF"));
-    call.ignored_keys = Some(is_of_connection);
-
-    Ok(access::refusal(ctx, bucket, Wanted::of(&call).with(actions, key)).await?.is_none())
 }
 
 /// Whether the owner's policies allow all that a new rule can do to this destination.
@@ -283,6 +267,6 @@ fn is_of_request(key: &str) -> bool {
         || is_of_connection(key)
 }
 
-fn is_of_connection(key: &str) -> bool {
+pub fn is_of_connection(key: &str) -> bool {
     ["aws:sourceip", "aws:referer", "aws:useragent"].contains(&key)
 }

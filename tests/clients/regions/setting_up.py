@@ -443,6 +443,8 @@ def owner_at_destination(case):
 
     ann[eu].s3.delete_bucket_replication(Bucket="diary")
     eu.replicate(us, bucket="diary")
+    with refused("AccessDenied", "omits existing objects"):
+        set_rules(ann[eu], rules(bucket="diary", ExistingObjectReplication={"Status": "Enabled"}), "diary")
     put(ann[eu], "there", b"x", "diary")
     eventually(lambda: "there" in keys(ann[us], "diary"), "the copy by the operator's rule")
 

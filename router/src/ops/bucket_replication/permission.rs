@@ -20,6 +20,9 @@ enum Authority {
     Operator,
     PassRole,
     Owner,
+    /// An unrestricted owner, with a key or session whose policy allows `iam:PassRole`. That policy can only
+    /// take permissions away.
+    NarrowedOwner,
 }
 
 /// Marks the delegated rules. Returns the links whose destination must confirm that the owner may write there.
@@ -41,10 +44,17 @@ pub async fn check(
             continue;
         }
 
-        let is_delegated = match authority(ctx, call, bucket, rule).await? {
+        let authority = authority(ctx, call, bucket, rule).await?;
+        let is_operator = matches!(authority, Some(Authority::Operator));
+        let is_delegated = match authority {
             Some(Authority::Operator) => true,
             Some(Authority::PassRole) => may_delegate(ctx, call, bucket, rule).await?,
             Some(Authority::Owner) => {
+                of_owner.push(rule.link());
+                false
+            }
+            Some(Authority::NarrowedOwner) => {
+                may_delegate(ctx, call, bucket, rule).await?;
                 of_owner.push(rule.link());
                 false
             }
@@ -60,8 +70,31 @@ pub async fn check(
         if !former.contains(rule) {
             rule.is_delegated = is_delegated && ctx.catalog.supports(EVALUATOR_LEVEL);
         }
+        if !is_operator {
+            check_existing_objects(rule, former)?;
+        }
     }
     Ok(of_owner)
+}
+
+/// The backlog does not record which rule has queued a version. So a rule with fewer limits would send the existing
+/// objects that this one has queued.
+fn check_existing_objects(rule: &ReplicationRule, former: &[ReplicationRule]) -> Result<(), Error> {
+    let has_fewer_limits = |other: &&ReplicationRule| {
+        other.link() == rule.link()
+            && (other.xml.is_empty() || other.is_delegated && !rule.is_delegated)
+            && !other.sends_existing
+            && !other.is_of_site()
+    };
+    let Some(other) = former.iter().find(has_fewer_limits).filter(|_| rule.sends_existing) else {
+        return Ok(());
+    };
+
+    let message = format!(
+        "Access Denied: rule {:?} has the same destination and more permissions, and omits existing objects. Remove it first, or ask an operator to replicate them.",
+        other.id
+    );
+    Err(Error::with(Code::AccessDenied, message))
 }
 
 async fn authority(
@@ -92,7 +125,7 @@ async fn authority(
     if has_every_permission(ctx, call, bucket, rule).await? {
         return Ok(Some(Authority::Owner));
     }
-    Ok(refusal.is_none().then_some(Authority::PassRole))
+    Ok(refusal.is_none().then_some(Authority::NarrowedOwner))
 }
 
 /// Refuses a rule that would let its author read a copy of what is denied in the source, or change through the

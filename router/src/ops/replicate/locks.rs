@@ -2,6 +2,7 @@
 //! remotes predates such changes and does not name their actions, so they are allowed unless a policy denies them.
 //! A rule that acts as the owner can do only what the owner could.
 
+use http::HeaderName;
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::TOMBSTONES_LEVEL;
@@ -11,8 +12,11 @@ use vaultaire_proto::region::Replica;
 
 use super::destination::Destination;
 use crate::access::{self, Refusal, Wanted};
+use crate::auth::Identity;
 use crate::error::Error;
+use crate::local::{OF_CLUSTER, bare_call};
 use crate::regions::owner_rights;
+use crate::{http_date, object_lock};
 
 const BYPASS: &[&str] = &["s3:BypassGovernanceRetention"];
 const HOLD: &[&str] = &["s3:PutObjectLegalHold"];
@@ -36,7 +40,8 @@ pub(super) async fn must_be_kept(to: &Destination<'_>, replica: &Replica) -> Res
     }
 
     // This Deny protects both kinds of locks.
-    let bypass = sender_refusal(to, replica, BYPASS).await?;
+    let bypass =
+        access::refusal(to.ctx, &to.bucket, Wanted::of(to.call).with(BYPASS, &replica.key)).await?;
     if matches!(bypass, Some(Refusal::Denied { .. } | Refusal::BySession)) {
         return Ok(true);
     }
@@ -75,18 +80,39 @@ async fn is_denied(
     replica: &Replica,
     actions: &'static [&'static str],
 ) -> Result<bool, Error> {
-    if matches!(sender_refusal(to, replica, actions).await?, Some(Refusal::Denied { .. })) {
+    let of_sender = refusal(to, to.call.identity.clone(), replica, actions).await?;
+    if matches!(of_sender, Some(Refusal::Denied { .. })) {
         return Ok(true);
     }
+    if !to.acts_as_owner {
+        return Ok(false);
+    }
 
-    Ok(to.acts_as_owner
-        && !owner_rights::may_weaken_lock(to.ctx, &to.bucket, &replica.key, actions).await?)
+    let owner = Identity::of_user(to.ctx, to.bucket.owner).await?;
+    Ok(refusal(to, owner, replica, actions).await?.is_some())
 }
 
-async fn sender_refusal(
+/// Why a request for the replica's retention, or for the release of its hold, would be refused.
+async fn refusal(
     to: &Destination<'_>,
+    identity: Identity,
     replica: &Replica,
     actions: &'static [&'static str],
 ) -> Result<Option<Refusal>, Error> {
-    access::refusal(to.ctx, &to.bucket, Wanted::of(to.call).with(actions, &replica.key)).await
+    let mut values = Vec::new();
+    if actions == HOLD {
+        values.push((object_lock::HOLD, "OFF".to_owned()));
+    } else if let VersionEntry::Object(version) = &replica.entry
+        && let Some(retention) = version.attributes.guards.retention
+    {
+        values.push((object_lock::MODE, object_lock::mode_name(retention.mode).to_owned()));
+        values.push((object_lock::UNTIL, http_date::iso8601(retention.until)));
+    }
+
+    let mut call = bare_call(identity, OF_CLUSTER);
+    call.ignored_keys = Some(owner_rights::is_of_connection);
+    for (name, value) in values {
+        call.headers.extend(value.parse().ok().map(|value| (HeaderName::from_static(name), value)));
+    }
+    access::refusal(to.ctx, &to.bucket, Wanted::of(&call).with(actions, &replica.key)).await
 }

@@ -5,7 +5,7 @@ use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::command::level::TOMBSTONES_LEVEL;
 use vaultaire_proto::command::replication::RemoveReplica;
 use vaultaire_proto::region::{FarRemoval, RegionAnswer};
-use vaultaire_proto::row::tombstone::far_bucket_id;
+use vaultaire_proto::row::tombstone::{Removal, far_bucket_id};
 use vaultaire_proto::{Consistency, Operation};
 
 use super::destination::{Destination, unfit};
@@ -46,7 +46,7 @@ pub async fn remove(
     }
 
     // The removal of a marker that was refused must succeed, or else it would fail for ever.
-    if removal.is_of_marker()
+    if removal == Removal::Undeleted
         && permission.as_ref().is_err_and(|error| error.is(Code::AccessDenied))
     {
         let selector = Some(VersionSelector::of(row.version, null));

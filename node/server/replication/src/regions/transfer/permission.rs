@@ -3,7 +3,6 @@
 
 use vaultaire_proto::catalog::{CatalogError, queries};
 use vaultaire_proto::object::VersionEntry;
-use vaultaire_proto::row::link::Lane;
 use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::{Consistency, ObjectKey};
 use vaultaire_router::regions::owner_rights::RuleChange;
@@ -31,26 +30,22 @@ impl Authority {
 
     /// A change that no rule selects any more may be from a removed rule of the owner. `entry` is `None` for
     /// a removal.
-    fn of_change(
-        rules: &[ReplicationRule],
-        key: &ObjectKey,
-        entry: Option<&VersionEntry>,
-        lane: Lane,
-    ) -> Self {
-        let needs_existing = lane == Lane::Existing && rules.iter().any(|rule| rule.sends_existing);
-        let sends = |rule: &&ReplicationRule| {
-            let is_withheld = entry.is_some_and(|entry| {
-                rule.excludes(entry)
-                    || matches!(entry, VersionEntry::DeleteMarker(_)) && !rule.sends_markers
-            });
+    fn of_change(rules: &[ReplicationRule], key: &ObjectKey, entry: Option<&VersionEntry>) -> Self {
+        let tags = entry.map_or(&[][..], VersionEntry::tags);
+        let matching = || rules.iter().filter(|rule| rule.matches(key, tags));
 
-            rule.matches(key, entry.map_or(&[], VersionEntry::tags))
-                && !is_withheld
-                && (rule.sends_existing || !needs_existing || rule.is_of_site())
+        // A refused or repeated change does not show whether it is for an existing object.
+        let may_be_existing = matching().any(|rule| rule.sends_existing);
+        let sends = |rule: &&ReplicationRule| {
+            let is_withheld = match entry {
+                Some(VersionEntry::Object(version)) => rule.excludes_object(version),
+                Some(VersionEntry::DeleteMarker(_)) | None => !rule.sends_markers,
+            };
+            !is_withheld && (rule.sends_existing || !may_be_existing || rule.is_of_site())
         };
 
         // A disabled rule still sends its backlog, but lends nothing to an enabled one.
-        let sending = rules.iter().filter(sends).map(|rule| (rule.is_enabled, Self::of(rule)));
+        let sending = matching().filter(sends).map(|rule| (rule.is_enabled, Self::of(rule)));
         sending.max().map_or(Self::Owner, |(_, authority)| authority)
     }
 }
@@ -61,7 +56,7 @@ impl Transfer {
         parcel: &Parcel,
         entry: Option<&VersionEntry>,
     ) -> Result<Authority, CatalogError> {
-        Ok(Authority::of_change(&self.rules().await?, &parcel.row.key, entry, parcel.lane))
+        Ok(Authority::of_change(&self.rules().await?, &parcel.row.key, entry))
     }
 
     /// Fails if this region's policies stop the change.
