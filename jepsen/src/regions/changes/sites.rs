@@ -50,7 +50,16 @@ impl World {
 
         let file = file.to_string_lossy();
         let line = ["site", "join", &file, "--name", &name(site), "--url", &self.site_url(site)];
-        self.regions[site].insist(&line).await
+        let joining = &self.regions[site].site;
+
+        // An attempt that has timed out may have succeeded.
+        let attempt = || async {
+            match joining.run_cli(0, &line).await {
+                Err(error) if !error.to_string().contains("is already site") => Err(error),
+                Ok(_) | Err(_) => Ok(true),
+            }
+        };
+        joining.retry_until("a join", attempt).await
     }
 
     fn site_url(&self, site: usize) -> String {
