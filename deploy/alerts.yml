@@ -56,6 +56,13 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} is low on space for its metadata, and stops when the disk is full"
           action: "Free space in the file system of its `data_dir`, or enlarge it."
+      - alert: VaultaireDataDirMissing
+        expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="data_dir_missing", cause=""})
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The metadata of {{ $labels.subject }} would not survive a restart"
+          action: "Run `vaultaire backup create` now. Then mount the file system of its `data_dir` again, and restart the node."
       - alert: VaultaireWritesRefused
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="writes_refused", cause=""})
         for: 2m

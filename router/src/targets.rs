@@ -617,6 +617,13 @@ impl BackendSelector {
         Some(self.redundancy(registry, &chosen))
     }
 
+    pub fn is_less_safe_than_new(&self, held: &[BackendId], copies: CopyPolicy) -> bool {
+        let candidates = self.candidates.read();
+        let is_known = |id: &BackendId| candidates.iter().any(|one| one.backend == *id);
+
+        held.iter().all(is_known) && place::tier::is_less_safe_than_new(&candidates, held, copies)
+    }
+
     pub fn own_disks(&self) -> Vec<BackendId> {
         let candidates = self.candidates.read();
         candidates

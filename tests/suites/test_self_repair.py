@@ -236,3 +236,11 @@ def test_a_bucket_that_needs_a_full_disk_is_a_problem(mounted_site):
 
     with node.volumes[0].filled():
         eventually(lambda: node.problems("writes_refused"), bool, "the problem")
+
+
+def test_a_deleted_journal_is_a_problem(site):
+    node = site.one_node(disks=1)
+    assert "data_dir_missing" not in node.attempt("info").stdout
+
+    shutil.rmtree(node.data_dir / "journal")
+    wait_until(lambda: "data_dir_missing" in node.attempt("info").stdout, "the problem")

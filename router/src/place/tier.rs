@@ -84,6 +84,25 @@ pub fn choose(
     Ok(chosen.iter().map(|one| one.backend).collect())
 }
 
+/// Whether the disks that hold a blob span fewer disks or failure domains than those of a new object would.
+pub fn is_less_safe_than_new(
+    candidates: &[Candidate],
+    held: &[BackendId],
+    copies: CopyPolicy,
+) -> bool {
+    let is_cloud = |one: &Candidate| one.home.is_none();
+    let first = written(candidates).min_by_key(|one| one.pool);
+    if first.as_ref().is_none_or(is_cloud)
+        || candidates.iter().any(|one| is_cloud(one) && held.contains(&one.backend))
+    {
+        return false;
+    }
+
+    let has = safety_of_disks(candidates, held, copies);
+    let new = safety_of_new_objects(candidates, copies);
+    has.devices < new.devices || has.nodes < new.nodes || has.domains < new.domains
+}
+
 /// The safety of the disks that hold the blob now. A pool being drained may offer less.
 fn safety_of_disks(candidates: &[Candidate], held: &[BackendId], copies: CopyPolicy) -> Safety {
     let is_one = |one: &&Candidate| one.home.is_some() && held.contains(&one.backend);

@@ -61,10 +61,26 @@ pub struct Watched {
     pub registry: Arc<Registry>,
     pub absent: Arc<MissingBackends>,
     pub data_dir: PathBuf,
+    /// `None` on a gateway.
+    pub journal: Option<PathBuf>,
     pub metrics: Arc<Metrics>,
     /// `None` unless an operator named the files.
     pub certificate: Option<Arc<RenewedCertificate>>,
     pub http_certificate: Option<Arc<RenewedCertificate>>,
+}
+
+impl Watched {
+    /// Open files stay writable after their directory was deleted or another file system was mounted over it.
+    fn missing_data_dir(&self) -> Option<String> {
+        let journal = self.journal.as_ref()?;
+
+        matches!(journal.try_exists(), Ok(false)).then(|| {
+            format!(
+                "{} no longer exists, so this node's metadata would not survive a restart",
+                journal.display()
+            )
+        })
+    }
 }
 
 #[cfg(test)]
@@ -80,6 +96,7 @@ impl Watched {
             registry: Arc::default(),
             absent: Arc::new(MissingBackends::new(&data_dir, NodeId(1))),
             data_dir,
+            journal: None,
             metrics: Arc::default(),
             certificate: None,
             http_certificate: None,
@@ -262,6 +279,7 @@ impl NodeReadiness {
             watched.clock.held().iter().map(ToString::to_string).collect(),
         );
         add(Code::DataDirFull, &node, Vec::from_iter(self.full_data_dir()));
+        add(Code::DataDirMissing, &node, Vec::from_iter(watched.missing_data_dir()));
         add(Code::KeyUnusable, CLUSTER, self.key_health.messages(Fault::Unusable));
         add(Code::KeyTokenExpiring, CLUSTER, self.key_health.messages(Fault::TokenExpiring));
         add(

@@ -196,6 +196,7 @@ impl Node {
                 registry: Arc::clone(&engine.backends.registry),
                 absent: Arc::clone(&engine.backends.absent),
                 data_dir: node.data_dir.path().to_owned(),
+                journal: Some(node.data_dir.path().join("journal")).filter(|path| path.exists()),
                 metrics: Arc::clone(&http_state.metrics),
                 certificate,
                 http_certificate,

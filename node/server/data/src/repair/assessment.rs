@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ScanPosition, queries};
 use vaultaire_proto::object::{Blob, Location, VersionEntry};
-use vaultaire_proto::row::{BlobOwner, BlobRow, BlobState, CopyPolicy, named_key};
+use vaultaire_proto::row::{BlobOwner, BlobRow, BlobState, named_key};
 use vaultaire_proto::{BackendId, BucketId, Consistency};
 use vaultaire_router::place::Redundancy;
 use vaultaire_router::place::balance::Balance;
@@ -139,16 +139,6 @@ impl<'step> Assessment<'step> {
         Ok(is_lost)
     }
 
-    fn is_less_safe_than_new_objects(&self, own: Redundancy, copies: CopyPolicy) -> bool {
-        if own.is_in_cloud || own.nodes > 1 {
-            return false;
-        }
-
-        let DataContext { targets, registry, .. } = self.repair.context;
-        let new = targets.redundancy_of_new_objects(registry, copies).unwrap_or_default();
-        new.nodes > 1 || own.devices <= 1 && new.devices > 1
-    }
-
     async fn examine(&mut self, blob: &Blob, bucket: BucketId) -> Result<Finding, Error> {
         let DataContext { targets, registry, .. } = self.repair.context;
         let copies = self.policies.of(self.repair.context, bucket).await?;
@@ -187,7 +177,7 @@ impl<'step> Assessment<'step> {
 
         let is_exposed = matches!(step, Step::Keep | Step::Rebalance(_))
             && !is_degraded
-            && self.is_less_safe_than_new_objects(redundancy, copies);
+            && targets.is_less_safe_than_new(&held, copies);
 
         let problems = RepairCounts {
             exposed: is_exposed.into(),

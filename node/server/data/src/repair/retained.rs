@@ -15,7 +15,7 @@ use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::row::{BlobRow, BlobState, CopyPolicy};
 use vaultaire_proto::{BackendId, BlobKey, BucketName, Consistency, Operation};
 use vaultaire_router::epochs::KeyLease;
-use vaultaire_router::place::plan::Step;
+use vaultaire_router::place::plan::{Step, backends_of};
 use vaultaire_runtime::health::repair::RepairCounts;
 
 use super::batch::{Policies, ShardRepair};
@@ -42,6 +42,8 @@ pub struct Findings {
 
 enum Verdict {
     Keep,
+    /// Its tier offers no safer place.
+    Exposed,
     CopyTo(BackendId),
     Short,
     Lost,
@@ -82,6 +84,7 @@ pub async fn assess(
         match retained.judge(&blob, &mut policies).await? {
             Verdict::Keep => {}
             Verdict::CopyTo(_) => found.tasks.push(*copy),
+            Verdict::Exposed => found.problems.retained_exposed += 1,
             Verdict::Short => found.problems.retained_short += 1,
             Verdict::Lost => found.problems.retained_lost += 1,
         }
@@ -175,7 +178,10 @@ impl<'step> RetainedRepair<'step> {
                 Step::Keep | Step::Rebalance(_) => None,
                 Step::Wait(_) => return blocked,
             };
-        let Some(target) = target else { return Verdict::Keep };
+        let Some(target) = target else {
+            let is_exposed = targets.is_less_safe_than_new(&backends_of(&blob.copies), policy);
+            return if is_exposed { Verdict::Exposed } else { Verdict::Keep };
+        };
 
         let space = targets.condition(target).space;
         let is_filled = space

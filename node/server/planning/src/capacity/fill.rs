@@ -33,7 +33,7 @@ impl Fill {
         // Garbage first: what is collected in between then counts twice, which only delays moves.
         let mut garbage = BTreeMap::new();
         for row in own.iter().filter(|row| !row.state.is_gone()) {
-            garbage.insert(row.id, garbage_on(context, row.id).await?);
+            garbage.insert(row.id, garbage_on(context, row.id, TimeMs(u64::MAX)).await?);
         }
 
         let open = own.iter().filter_map(|row| context.registry.get(row.id).ok());
@@ -47,6 +47,24 @@ impl Fill {
         let usage = TierUsage::of(&rows, tier, |id| spaces.get(&id).copied());
         let garbage_bytes = usage.backends.iter().map(|id| garbage.get(id).copied()).sum();
         Ok(Self { usage, garbage_bytes })
+    }
+
+    /// Whether the tier stays above its watermark once all garbage is gone that is not overdue. Overdue garbage is
+    /// what backups retain.
+    pub async fn is_held_by_backups(
+        &self,
+        context: &DataContext,
+        watermark: &Watermark,
+    ) -> Result<bool, Error> {
+        let now = context.proposer.clock().now();
+        let mut retained_bytes = 0;
+        for backend in &self.usage.backends {
+            retained_bytes += garbage_on(context, *backend, now).await?;
+        }
+
+        let draining_bytes = self.garbage_bytes.unwrap_or_default().saturating_sub(retained_bytes);
+        let staying_bytes = self.usage.space.used_bytes().saturating_sub(draining_bytes);
+        Ok(retained_bytes > 0 && staying_bytes > self.usage.bytes_at(watermark.percent))
     }
 
     /// How many bytes must leave the tier besides those that are `leaving`.
@@ -66,7 +84,11 @@ impl Fill {
     }
 }
 
-async fn garbage_on(context: &DataContext, backend: BackendId) -> Result<u64, Error> {
+async fn garbage_on(
+    context: &DataContext,
+    backend: BackendId,
+    due_by: TimeMs,
+) -> Result<u64, Error> {
     let mut bytes = 0_u64;
 
     for shard in context.proposer.shards() {
@@ -75,7 +97,7 @@ async fn garbage_on(context: &DataContext, backend: BackendId) -> Result<u64, Er
             shard,
             consistency: Consistency::Linearizable,
         };
-        let all = reader.garbage_totals(backend, TimeMs(u64::MAX)).await?;
+        let all = reader.garbage_totals(backend, due_by).await?;
         bytes = bytes.saturating_add(all.size_bytes);
     }
     Ok(bytes)

@@ -82,7 +82,7 @@ impl Round<'_> {
 
         let fill = Fill::measure(context, &watermark.tier).await?;
         if fill.excess_bytes(watermark, 0) == 0 {
-            return Ok(Err(awaiting_garbage(&status, &fill, watermark)));
+            return Ok(Err(awaiting_garbage(context, &status, &fill, watermark).await?));
         }
         if let Some(obstacle) = self.obstacle(&status).await? {
             return Ok(Err(Outcome::Blocked(obstacle)));
@@ -186,17 +186,22 @@ impl Round<'_> {
 }
 
 /// For a tier that only its garbage keeps above the watermark. More moves would free nothing sooner.
-fn awaiting_garbage(status: &ClusterStatus, fill: &Fill, watermark: &Watermark) -> Outcome {
+async fn awaiting_garbage(
+    context: &DataContext,
+    status: &ClusterStatus,
+    fill: &Fill,
+    watermark: &Watermark,
+) -> Result<Outcome, Error> {
     let why = if !fill.usage.is_above(watermark.percent) {
-        return Outcome::Underway;
+        return Ok(Outcome::Underway);
     } else if status.deletions_wait_since().is_some() {
         "garbage collection is paused, so moved and deleted objects keep their space; resume it with `vaultaire gc resume`"
-    } else if status.kept_for_backups_ms > 0 {
-        "moved objects keep their space for `gc.drain`, and deleted ones while backups refer to them; lower the watermark or `backup.keep`, or run `vaultaire backup release`"
+    } else if status.kept_for_backups_ms > 0 && fill.is_held_by_backups(context, watermark).await? {
+        "deleted objects keep their space while backups refer to them; lower the watermark or `backup.keep`, or run `vaultaire backup release`"
     } else {
-        return Outcome::Underway;
+        return Ok(Outcome::Underway);
     };
-    Outcome::Blocked(why.to_owned())
+    Ok(Outcome::Blocked(why.to_owned()))
 }
 
 /// Why no further version is sent.

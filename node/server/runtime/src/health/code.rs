@@ -59,6 +59,8 @@ codes! {
         "Replace the certificate files; the node reloads them automatically.";
     DataDirFull = "data_dir_full", Critical,
         "Free space in the file system of its `data_dir`, or enlarge it.";
+    DataDirMissing = "data_dir_missing", Critical,
+        "Run `vaultaire backup create` now. Then mount the file system of its `data_dir` again, and restart the node.";
     WritesRefused = "writes_refused", Critical,
         "Bring back failed disks or nodes, add others, or free space. `vaultaire info` shows what uses the space.";
     BackendFailed = "backend_failed", Error,

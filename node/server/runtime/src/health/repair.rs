@@ -14,7 +14,7 @@ pub struct RepairCounts {
     pub degraded: u64,
     /// Other blobs that are about to get another copy, or one in another failure domain.
     pub in_repair: u64,
-    /// They depend on one node or disk although new objects do not, and their tier offers no more.
+    /// They span fewer disks or failure domains than new objects do, and their tier offers no more.
     pub exposed: u64,
     /// All their copies are on unreachable backends, or damaged.
     pub unavailable: u64,
@@ -29,6 +29,8 @@ pub struct RepairCounts {
     pub failed: u64,
     /// Deleted blobs that backups retain, and whose last copy could not be copied.
     pub retained_short: u64,
+    /// Those that span fewer disks or nodes than new objects do.
+    pub retained_exposed: u64,
     /// Those without an intact copy on a working disk.
     pub retained_lost: u64,
     /// Those that the running rebuild is copying.
@@ -64,7 +66,7 @@ impl RepairCounts {
             (
                 Code::Configuration,
                 self.exposed,
-                "blob(s) depend on one node or disk, because their tier has no other: add a disk to it on another node, move them with `vaultaire tier move`, or accept that with `vaultaire bucket copies BUCKET 1`",
+                "blob(s) in a colder tier have fewer copies or failure domains than their bucket asks for: add disks to that tier, on other nodes if there are any. `vaultaire tier list` shows the tiers",
             ),
             (
                 Code::CopiesDamaged,
@@ -80,6 +82,11 @@ impl RepairCounts {
                 Code::CopiesMissing,
                 self.retained_short,
                 "deleted blob(s) that backups retain could not be given a second copy: `vaultaire backup release` gives them up",
+            ),
+            (
+                Code::Configuration,
+                self.retained_exposed,
+                "deleted blob(s) that backups retain depend on one node or disk until they expire, because their tier has no other",
             ),
             (
                 Code::RetainedDataLost,
@@ -111,6 +118,7 @@ impl RepairCounts {
             damaged_copies: with(self.damaged_copies, other.damaged_copies),
             failed: with(self.failed, other.failed),
             retained_short: with(self.retained_short, other.retained_short),
+            retained_exposed: with(self.retained_exposed, other.retained_exposed),
             retained_lost: with(self.retained_lost, other.retained_lost),
             retained_in_repair: with(self.retained_in_repair, other.retained_in_repair),
         }
