@@ -443,8 +443,10 @@ def owner_at_destination(case):
 
     ann[eu].s3.delete_bucket_replication(Bucket="diary")
     eu.replicate(us, bucket="diary")
+    both = ann[eu].s3.get_bucket_replication(Bucket="diary")["ReplicationConfiguration"]
+    both["Rules"] += rules(bucket="diary", Priority=9, ExistingObjectReplication={"Status": "Enabled"})["Rules"]
     with refused("AccessDenied", "omits existing objects"):
-        set_rules(ann[eu], rules(bucket="diary", ExistingObjectReplication={"Status": "Enabled"}), "diary")
+        set_rules(ann[eu], both, "diary")
     put(ann[eu], "there", b"x", "diary")
     eventually(lambda: "there" in keys(ann[us], "diary"), "the copy by the operator's rule")
 

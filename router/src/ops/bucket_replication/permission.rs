@@ -38,6 +38,8 @@ pub async fn check(
     let widened = former.iter().filter(|rule| rule.withholds() && !new.contains(rule));
     let widened = Vec::from_iter(widened.map(ReplicationRule::link));
 
+    let kept = Vec::from_iter(former.iter().filter(|rule| new.contains(rule)).cloned());
+
     let mut of_owner = Vec::new();
     for rule in new.iter_mut().filter(|rule| rule.is_enabled) {
         if former.contains(rule) && (rule.withholds() || !widened.contains(&rule.link())) {
@@ -71,7 +73,7 @@ pub async fn check(
             rule.is_delegated = is_delegated && ctx.catalog.supports(EVALUATOR_LEVEL);
         }
         if !is_operator {
-            check_existing_objects(rule, former)?;
+            check_existing_objects(rule, &kept)?;
         }
     }
     Ok(of_owner)
@@ -79,22 +81,27 @@ pub async fn check(
 
 /// The backlog does not record which rule has queued a version. So a rule with fewer limits would send the existing
 /// objects that this one has queued.
-fn check_existing_objects(rule: &ReplicationRule, former: &[ReplicationRule]) -> Result<(), Error> {
+fn check_existing_objects(rule: &ReplicationRule, kept: &[ReplicationRule]) -> Result<(), Error> {
     let has_fewer_limits = |other: &&ReplicationRule| {
         other.link() == rule.link()
+            && (prefix(other).starts_with(prefix(rule)) || prefix(rule).starts_with(prefix(other)))
             && (other.xml.is_empty() || other.is_delegated && !rule.is_delegated)
             && !other.sends_existing
             && !other.is_of_site()
     };
-    let Some(other) = former.iter().find(has_fewer_limits).filter(|_| rule.sends_existing) else {
+    let Some(other) = kept.iter().find(has_fewer_limits).filter(|_| rule.sends_existing) else {
         return Ok(());
     };
 
     let message = format!(
-        "Access Denied: rule {:?} has the same destination and more permissions, and omits existing objects. Remove it first, or ask an operator to replicate them.",
+        "Access Denied: rule {:?} has the same destination and more permissions, and omits existing objects. Ask an operator to replicate them.",
         other.id
     );
     Err(Error::with(Code::AccessDenied, message))
+}
+
+fn prefix(rule: &ReplicationRule) -> &str {
+    rule.filter.prefix.as_deref().unwrap_or_default()
 }
 
 async fn authority(
@@ -140,7 +147,7 @@ async fn may_delegate(
         return Ok(true);
     }
 
-    let prefix = rule.filter.prefix.as_deref().unwrap_or_default();
+    let prefix = prefix(rule);
     let source = format!("arn:aws:s3:::{}/{prefix}", bucket.name);
     let destination = format!("arn:aws:s3:::{}/{prefix}", rule.destination);
 

@@ -3,6 +3,7 @@
 
 use vaultaire_proto::catalog::{CatalogError, queries};
 use vaultaire_proto::object::VersionEntry;
+use vaultaire_proto::row::link::Lane;
 use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::{Consistency, ObjectKey};
 use vaultaire_router::regions::owner_rights::RuleChange;
@@ -30,12 +31,17 @@ impl Authority {
 
     /// A change that no rule selects any more may be from a removed rule of the owner. `entry` is `None` for
     /// a removal.
-    fn of_change(rules: &[ReplicationRule], key: &ObjectKey, entry: Option<&VersionEntry>) -> Self {
+    fn of_change(
+        rules: &[ReplicationRule],
+        key: &ObjectKey,
+        entry: Option<&VersionEntry>,
+        lane: Lane,
+    ) -> Self {
         let tags = entry.map_or(&[][..], VersionEntry::tags);
         let matching = || rules.iter().filter(|rule| rule.matches(key, tags));
 
-        // A refused or repeated change does not show whether it is for an existing object.
-        let may_be_existing = matching().any(|rule| rule.sends_existing);
+        // A refused change no longer shows whether it is for an existing object.
+        let may_be_existing = lane != Lane::New && matching().any(|rule| rule.sends_existing);
         let sends = |rule: &&ReplicationRule| {
             let is_withheld = match entry {
                 Some(VersionEntry::Object(version)) => rule.excludes_object(version),
@@ -56,7 +62,7 @@ impl Transfer {
         parcel: &Parcel,
         entry: Option<&VersionEntry>,
     ) -> Result<Authority, CatalogError> {
-        Ok(Authority::of_change(&self.rules().await?, &parcel.row.key, entry))
+        Ok(Authority::of_change(&self.rules().await?, &parcel.row.key, entry, parcel.lane))
     }
 
     /// Fails if this region's policies stop the change.
@@ -114,5 +120,36 @@ impl Transfer {
         let mut rules = extras.replication.rules;
         rules.retain(|rule| rule.link() == self.order.link);
         Ok(rules)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use vaultaire_proto::BucketName;
+
+    use super::*;
+    use crate::regions::rules::new_rule;
+
+    #[test]
+    fn a_rule_lends_its_authority_only_to_what_it_would_send() {
+        let mut of_operator = new_rule("us".to_owned(), BucketName::parse("photos").unwrap());
+        let of_owner = ReplicationRule {
+            xml: "<Rule/>".to_owned(),
+            sends_existing: true,
+            ..of_operator.clone()
+        };
+        of_operator.filter.prefix = Some("logs/".to_owned());
+        let both = [of_operator, of_owner];
+        let authority = |rules: &[ReplicationRule], key, lane| {
+            Authority::of_change(rules, &ObjectKey::parse(key).unwrap(), None, lane)
+        };
+
+        assert_eq!(authority(&both, "logs/a", Lane::New), Authority::Operator);
+        assert_eq!(authority(&both, "logs/a", Lane::Parked), Authority::Owner);
+        assert_eq!(authority(&both, "hr/a", Lane::New), Authority::Owner);
+        assert_eq!(authority(&both[..1], "hr/a", Lane::Parked), Authority::Owner);
+        assert_eq!(authority(&both[..1], "logs/a", Lane::Parked), Authority::Operator);
     }
 }
