@@ -62,7 +62,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The metadata of {{ $labels.subject }} would not survive a restart"
-          action: "Run `vaultaire backup create` now. Then mount the file system of its `data_dir` again, and restart the node."
+          action: "Mount the file system of its `data_dir` again, and restart the node. If the files were deleted, restart it and follow its message: a member of a cluster must join again."
       - alert: VaultaireWritesRefused
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="writes_refused", cause=""})
         for: 2m

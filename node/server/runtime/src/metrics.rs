@@ -335,7 +335,7 @@ metrics! {
         "Unix time up to which the backups on the backend have every acknowledged change; 0 without a backup";
     restorable_limit: BackendNumbers = "restorable_lag_limit_seconds",
         "Age of the restorable time at which the backups on the backend are overdue";
-    mirror_missing: Number = "log_mirror_missing", "1 if this node needs a log mirror and no data disk has one";
+    mirror_missing: Number = "log_mirror_missing", "1 if this node needs a log mirror and no other disk has one";
     secret_unsaved: Number = "recovery_secret_unsaved", "1 until an operator has saved the recovery secret";
     leader: GroupNumbers = "raft_leader", "1 if this node leads the Raft group";
     term: GroupNumbers = "raft_term", "Current term";

@@ -28,7 +28,7 @@ use vaultaire_runtime::health::Problem;
 use vaultaire_runtime::health::code::Code;
 use vaultaire_storage::backend::Backend;
 
-use crate::backends::blob_check::UnresponsiveBackends;
+use crate::backends::blob_check::{CopyStatus, UnresponsiveBackends};
 use crate::backends::failures::WorkerFailures;
 use crate::data::DataContext;
 use crate::repair::for_at_most;
@@ -49,6 +49,9 @@ const COPIES_IN_FLIGHT: usize = 2;
 const BYTES_PER_SECOND_MIN: u64 = 8 << 20;
 const RECHECK_BYTES_PER_SECOND: u64 = 64 << 20;
 const PASS_MAX: Duration = Duration::from_secs(28 * 24 * 60 * 60);
+
+/// A pass that finds so many damaged copies on a disk continues as a recheck.
+const RECHECK_DAMAGED_MIN: u64 = 10;
 
 /// What a small copy counts as, since a disk has to look for it.
 const COPY_BYTES_MIN: u64 = 64 << 10;
@@ -134,6 +137,8 @@ impl Scrubber {
             }
         }
 
+        self.report_rechecks(context);
+
         let effect = "the scrub cannot check its data";
         let problems = self.failures.problems(context, Code::ScrubFailing, effect);
         context.metrics.health.set("scrub", problems);
@@ -152,7 +157,7 @@ impl Scrubber {
 
         let problems = disks.map(|disk| {
             let message = format!(
-                "disk {} has been failing, and all its copies are being checked",
+                "disk {} has been failing or has lost many copies, and all its copies are being checked",
                 disk.name()
             );
             Problem::with_next_step(Code::CopiesInRepair, disk.name(), &message)
@@ -195,6 +200,13 @@ impl Scrubber {
         let shards = context.proposer.catalog().cluster().shards;
         let now = context.proposer.clock().now();
         pass.count(page.copies, page.bytes, page.damaged);
+
+        // More copies are then likely to be damaged, so health must not be clean between two findings.
+        if backend.kind().is_of_node() && pass.damaged >= RECHECK_DAMAGED_MIN && !pass.is_recheck {
+            pass.is_recheck = true;
+            self.throttles.remove(&backend.id());
+        }
+
         match page.after {
             Some(after) => pass.after = Some(after.key),
             None => pass.end_shard(shards, now),
@@ -269,8 +281,11 @@ async fn read_page(
         .map(|(location, row)| {
             let backends = (&*context.registry, &unresponsive);
             async move {
-                throttle.take(row.size_bytes.max(COPY_BYTES_MIN)).await;
+                throttle.take(COPY_BYTES_MIN).await;
                 let status = checks::check(backends, cluster, location, &row, true).await;
+                if !matches!(status, CopyStatus::Missing) {
+                    throttle.take(row.size_bytes.saturating_sub(COPY_BYTES_MIN)).await;
+                }
                 (location, row.size_bytes, status)
             }
         })

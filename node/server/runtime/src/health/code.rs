@@ -60,7 +60,7 @@ codes! {
     DataDirFull = "data_dir_full", Critical,
         "Free space in the file system of its `data_dir`, or enlarge it.";
     DataDirMissing = "data_dir_missing", Critical,
-        "Run `vaultaire backup create` now. Then mount the file system of its `data_dir` again, and restart the node.";
+        "Mount the file system of its `data_dir` again, and restart the node. If the files were deleted, restart it and follow its message: a member of a cluster must join again.";
     WritesRefused = "writes_refused", Critical,
         "Bring back failed disks or nodes, add others, or free space. `vaultaire info` shows what uses the space.";
     BackendFailed = "backend_failed", Error,

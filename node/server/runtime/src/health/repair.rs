@@ -66,7 +66,7 @@ impl RepairCounts {
             (
                 Code::Configuration,
                 self.exposed,
-                "blob(s) in a colder tier have fewer copies or failure domains than their bucket asks for: add disks to that tier, on other nodes if there are any. `vaultaire tier list` shows the tiers",
+                "blob(s) in a colder tier have fewer copies or failure domains than their bucket asks for: add disks to that tier, in each failure domain that the hot tier has. `vaultaire tier list` shows the tiers",
             ),
             (
                 Code::CopiesDamaged,

@@ -26,7 +26,7 @@ const SECRET_NOT_SAVED: &str = "the recovery secret is not saved. If the metadat
     objects, access keys and cloud backups need it: run `vaultaire backup secret FILE`, and keep the \
     file away from these servers";
 
-const NO_MIRROR: &str = "the latest metadata has a single copy, because no data disk has the log mirror \
+const NO_MIRROR: &str = "the latest metadata has a single copy, because no other disk has the log mirror \
     now; `vaultaire backup list` shows the state of each disk";
 
 impl BackupKeeper {
@@ -208,7 +208,11 @@ impl BackupKeeper {
     }
 
     fn lacks_mirror(&self) -> bool {
-        self.needs_mirror.load(Ordering::Relaxed) && !self.has_mirror()
+        let has_other_device = !self.separate_disks.lock().is_empty();
+        let has_mirror =
+            if has_other_device { self.has_mirror_on_other_device() } else { self.has_mirror() };
+
+        self.needs_mirror.load(Ordering::Relaxed) && !has_mirror
     }
 }
 

@@ -28,7 +28,7 @@ pub struct Pass {
     pub copies: u64,
     pub bytes: u64,
     pub damaged: u64,
-    /// The disk has been failing, so none of its copies counts as intact until the pass has ended.
+    /// The disk has been failing or has lost many copies, so none of its copies counts as intact until the pass has ended.
     #[serde(default)]
     pub is_recheck: bool,
 }

@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use tempfile::TempDir;
+use vaultaire_proto::NodeId;
 use vaultaire_proto::object::Location;
+use vaultaire_router::place::{Accepts, Candidate, Disk, NodeLocation};
 use vaultaire_runtime::config::settings::GcSettings;
 use vaultaire_runtime::health::code::Code;
 use vaultaire_storage::backend::Backend;
 
-use super::Scrubber;
+use super::{RECHECK_DAMAGED_MIN, Scrubber};
 use crate::garbage::tests::assert_reports_lasting_failure;
 use crate::world::TestCluster;
 
@@ -40,6 +42,32 @@ async fn a_missing_copy_is_found_once_a_pass_and_passes_rest() {
     assert_eq!(pass(&mut scrubber, &world).await, [lost]);
     let never = &mut Scrubber::new(Duration::ZERO, Some(folder.path()));
     assert!(pass(never, &world).await.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_missing_copies_are_a_problem_until_the_pass_ends() {
+    let world = TestCluster::new(GcSettings::default()).await;
+    world.context.targets.replace(vec![Candidate {
+        backend: world.backend.id(),
+        pool: 0,
+        takes: Accepts::NewObjects,
+        home: Some(NodeLocation { node: NodeId(1), zone: 0, region: 0 }),
+        local: true,
+        disk: Disk::default(),
+    }]);
+    for number in 0..RECHECK_DAMAGED_MIN {
+        remove(&world, world.put(&number.to_string(), b"bytes").await).await;
+    }
+
+    let mut scrubber = Scrubber::new(EVERY, None);
+    let mut problems = Vec::new();
+    for _ in 0..20 {
+        scrubber.step(&world.context).await;
+        problems.push(Vec::from_iter(world.context.metrics.problems().iter().map(|one| one.code)));
+    }
+
+    assert!(problems.contains(&vec![Code::CopiesInRepair]), "{problems:?}");
+    assert_eq!(problems.last(), Some(&Vec::new()));
 }
 
 #[tokio::test(start_paused = true)]
