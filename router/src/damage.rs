@@ -1,10 +1,11 @@
 //! Copies that a read found damaged or missing. Requests report them, and the repair worker checks
 //! and replaces them. A report is only a hint: whoever takes it looks at the rows and the bytes again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
+use vaultaire_proto::BackendId;
 use vaultaire_proto::object::Location;
 
 /// The most copies that wait for the repair worker. A scrub finds what is beyond.
@@ -17,6 +18,8 @@ pub struct DamagedCopies {
     unrecorded: Mutex<BTreeSet<Location>>,
     /// Whether the repair worker has taken reports that it has not attempted yet.
     is_in_repair: AtomicBool,
+    /// How many copies of each backend this node has replaced since the count was last reset.
+    replaced: Mutex<BTreeMap<BackendId, u64>>,
 }
 
 impl DamagedCopies {
@@ -58,6 +61,18 @@ impl DamagedCopies {
     /// Repair has made its first attempt for every report that it has taken.
     pub fn set_attempted(&self) {
         self.is_in_repair.store(false, Ordering::SeqCst);
+    }
+
+    pub fn count_replacement(&self, backend: BackendId) {
+        *self.replaced.lock().entry(backend).or_default() += 1;
+    }
+
+    pub fn replacements(&self, backend: BackendId) -> u64 {
+        self.replaced.lock().get(&backend).copied().unwrap_or_default()
+    }
+
+    pub fn reset_replacements(&self, backend: BackendId) {
+        self.replaced.lock().remove(&backend);
     }
 
     /// Whether a restart would lose a report.

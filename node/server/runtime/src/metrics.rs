@@ -318,7 +318,7 @@ metrics! {
     backend_free: BackendNumbers = "backend_free_bytes",
         "Free space for objects, on backends with limited capacity";
     short_blobs: Number = "blobs_short_of_copies",
-        "Under-replicated blobs, whose copies are unreachable or have no backend, in shards that this node leads";
+        "Under-replicated blobs, whose copies are unreachable, have no backend or are being made, in shards that this node leads";
     blobs_by_redundancy: Family<DisksLabel, Number> = "blobs_by_redundancy",
         "Blobs by the number of disks with a reachable copy, or `cloud`, at the last scan of the shards that this node leads";
     unreadable_blobs: Number = "unreadable_blobs",

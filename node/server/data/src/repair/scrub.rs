@@ -50,7 +50,7 @@ const BYTES_PER_SECOND_MIN: u64 = 8 << 20;
 const RECHECK_BYTES_PER_SECOND: u64 = 64 << 20;
 const PASS_MAX: Duration = Duration::from_secs(28 * 24 * 60 * 60);
 
-/// A pass that finds so many damaged copies on a disk continues as a recheck.
+/// After so many of a disk's copies were replaced, others are likely to be damaged too.
 const RECHECK_DAMAGED_MIN: u64 = 10;
 
 /// What a small copy counts as, since a disk has to look for it.
@@ -90,7 +90,14 @@ impl Scrubber {
     pub async fn step(&mut self, context: &DataContext) {
         let now = context.proposer.clock().now();
         for disk in context.targets.own_disks() {
-            if context.targets.is_failing(disk) {
+            let damaged = &context.targets.damaged;
+
+            // What a recheck finds must not begin it again.
+            if self.every.is_zero() || self.file.is_rechecking(disk) {
+                damaged.reset_replacements(disk);
+            }
+            if context.targets.is_failing(disk) || damaged.replacements(disk) >= RECHECK_DAMAGED_MIN
+            {
                 self.file.require_recheck(disk, now);
             }
         }
@@ -136,8 +143,6 @@ impl Scrubber {
                 }
             }
         }
-
-        self.report_rechecks(context);
 
         let effect = "the scrub cannot check its data";
         let problems = self.failures.problems(context, Code::ScrubFailing, effect);
@@ -200,13 +205,6 @@ impl Scrubber {
         let shards = context.proposer.catalog().cluster().shards;
         let now = context.proposer.clock().now();
         pass.count(page.copies, page.bytes, page.damaged);
-
-        // More copies are then likely to be damaged, so health must not be clean between two findings.
-        if backend.kind().is_of_node() && pass.damaged >= RECHECK_DAMAGED_MIN && !pass.is_recheck {
-            pass.is_recheck = true;
-            self.throttles.remove(&backend.id());
-        }
-
         match page.after {
             Some(after) => pass.after = Some(after.key),
             None => pass.end_shard(shards, now),

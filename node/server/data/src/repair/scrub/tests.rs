@@ -45,7 +45,7 @@ async fn a_missing_copy_is_found_once_a_pass_and_passes_rest() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_missing_copies_are_a_problem_until_the_pass_ends() {
+async fn many_replaced_copies_begin_a_pass_and_are_a_problem_until_it_ends() {
     let world = TestCluster::new(GcSettings::default()).await;
     world.context.targets.replace(vec![Candidate {
         backend: world.backend.id(),
@@ -55,11 +55,15 @@ async fn many_missing_copies_are_a_problem_until_the_pass_ends() {
         local: true,
         disk: Disk::default(),
     }]);
-    for number in 0..RECHECK_DAMAGED_MIN {
-        remove(&world, world.put(&number.to_string(), b"bytes").await).await;
+    let lost = world.put("lost", b"bytes").await;
+    let mut scrubber = Scrubber::new(EVERY, None);
+    assert!(pass(&mut scrubber, &world).await.is_empty());
+
+    remove(&world, lost).await;
+    for _ in 0..RECHECK_DAMAGED_MIN {
+        world.context.targets.damaged.count_replacement(lost.backend);
     }
 
-    let mut scrubber = Scrubber::new(EVERY, None);
     let mut problems = Vec::new();
     for _ in 0..20 {
         scrubber.step(&world.context).await;
@@ -68,6 +72,7 @@ async fn many_missing_copies_are_a_problem_until_the_pass_ends() {
 
     assert!(problems.contains(&vec![Code::CopiesInRepair]), "{problems:?}");
     assert_eq!(problems.last(), Some(&Vec::new()));
+    assert!(world.context.targets.damaged.is_reported(lost));
 }
 
 #[tokio::test(start_paused = true)]
