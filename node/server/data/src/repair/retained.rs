@@ -179,6 +179,11 @@ impl<'step> RetainedRepair<'step> {
                 Step::Wait(_) => return blocked,
             };
         let Some(target) = target else {
+            // The planner also keeps a blob for whose failed copy no disk is left.
+            if !down.is_empty() {
+                return blocked;
+            }
+
             let is_exposed = targets.is_less_safe_than_new(&backends_of(&blob.copies), policy);
             return if is_exposed { Verdict::Exposed } else { Verdict::Keep };
         };
