@@ -9,7 +9,7 @@ pub mod failure;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -229,6 +229,9 @@ impl FrameWriter {
 
         self.file.write_all_at(&bytes, self.end as u64)?;
         self.file.sync_data()?;
+        if self.file.metadata()?.nlink() == 0 {
+            return Err(io::Error::new(io::ErrorKind::NotFound, "its file was deleted"));
+        }
 
         self.size = self.size.max(self.end + bytes.len());
         self.end += length;
@@ -331,6 +334,23 @@ mod tests {
 
         fs::write(&file.path, &intact[..2 * BLOCK]).unwrap();
         assert_eq!(read(), (3, false, false));
+    }
+
+    #[test]
+    fn a_deleted_mirror_is_detached_by_the_next_entry() {
+        let folder = tempfile::tempdir().unwrap();
+        let journal = journal(folder.path());
+        append(&journal, 1);
+
+        let groups = vec![GroupChanges { next_index: 2, ..Default::default() }];
+        let start = StoredChanges { groups, ..Default::default() };
+        let file = MirrorFile::new(folder.path(), 1, TimeMs(5));
+        let handle = file.attach(&journal, start, None, Vec::new()).unwrap();
+        assert!(handle.is_attached());
+
+        fs::remove_dir_all(folder.path().join(FOLDER)).unwrap();
+        append(&journal, 2);
+        assert!(!handle.is_attached());
     }
 
     #[test]
