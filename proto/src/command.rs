@@ -330,6 +330,10 @@ pub enum Operation {
         backend: BackendId,
         is_failing: bool,
     },
+    /// Asks the node of a disk to check a sample of its copies.
+    NoteDiskDamage {
+        backend: BackendId,
+    },
     ChangeMirror(replication::ChangeMirror),
     /// Gives a name and an owner to a deleted bucket that still has versions.
     RestoreBucket {

@@ -4,6 +4,7 @@
 pub mod access;
 pub mod archived;
 pub mod guards;
+pub mod lock_changes;
 pub mod lock_history;
 pub mod parts;
 pub mod replication;

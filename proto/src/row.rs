@@ -294,6 +294,8 @@ pub struct BackendRow {
     pub disk: Option<ListedDisk>,
     /// Whether repair has found that the disk does not keep data intact.
     pub is_failing: bool,
+    /// When a node last reported a missing or corrupt copy on the disk.
+    pub damage_reported_at: Option<TimeMs>,
 }
 
 impl BackendRow {

@@ -304,6 +304,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::SetDiskFailing { backend, is_failing } => {
             backend::set_failing(context, *backend, *is_failing)
         }
+        Operation::NoteDiskDamage { backend } => backend::note_damage(context, *backend),
         Operation::KeepGarbage { backend, kept } => backend::keep_garbage(context, *backend, *kept),
         Operation::MoveBackend { backend, node } => backend::move_to(context, *backend, *node),
         Operation::SetMaintenance { duration_ms } => {

@@ -1,7 +1,7 @@
 //! Copies that a read found damaged or missing. Requests report them, and the repair worker checks
 //! and replaces them. A report is only a hint: whoever takes it looks at the rows and the bytes again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
@@ -18,14 +18,15 @@ pub struct DamagedCopies {
     unrecorded: Mutex<BTreeSet<Location>>,
     /// Whether the repair worker has taken reports that it has not attempted yet.
     is_in_repair: AtomicBool,
-    /// How many copies of each backend this node has replaced since the count was last reset.
-    replaced: Mutex<BTreeMap<BackendId, u64>>,
+    /// The backends with a report that their own node has not been told about.
+    suspected: Mutex<BTreeSet<BackendId>>,
 }
 
 impl DamagedCopies {
     /// Reports a copy. Returns whether it is news.
     pub fn report(&self, copy: Location) -> bool {
         insert_bounded(&self.unrecorded, copy);
+        self.suspect(copy.backend);
         self.request_repair(copy)
     }
 
@@ -63,16 +64,13 @@ impl DamagedCopies {
         self.is_in_repair.store(false, Ordering::SeqCst);
     }
 
-    pub fn count_replacement(&self, backend: BackendId) {
-        *self.replaced.lock().entry(backend).or_default() += 1;
+    /// One damaged copy may be the first sign of many.
+    pub fn suspect(&self, backend: BackendId) {
+        self.suspected.lock().insert(backend);
     }
 
-    pub fn replacements(&self, backend: BackendId) -> u64 {
-        self.replaced.lock().get(&backend).copied().unwrap_or_default()
-    }
-
-    pub fn reset_replacements(&self, backend: BackendId) {
-        self.replaced.lock().remove(&backend);
+    pub fn take_suspected(&self) -> BTreeSet<BackendId> {
+        std::mem::take(&mut self.suspected.lock())
     }
 
     /// Whether a restart would lose a report.

@@ -98,3 +98,17 @@ def test_a_cutover_can_be_watched_and_cancelled(site):
     assert node.cli("operations", "wait", "cutovers/cold")["done"]
     assert '"owned"' in node.attempt("adopt", "status", "cold").stdout
     assert node.s3.get_object(**page)["Body"].read() == b"old"
+
+
+def test_an_evacuation_names_the_rules_that_would_fill_its_tier_again(site):
+    sections = f'[backends.old]\nkind = "disk"\npath = "{site.folder / "old"}"\n'
+    node = site.one_node(disks=1, sections=sections)
+    node.fill("photo", 1)
+    dry_run = ("evacuate", "old", "--to", "hot", "--dry-run")
+    assert node.cli(*dry_run)["refilled_by"] == []
+
+    node.cli("tier", "watermark", "hot", "90", "--to", "old")
+    rule = {"Status": "Enabled", "Filter": {}, "Transitions": [{"Days": 30, "StorageClass": "old"}]}
+    node.s3.put_bucket_lifecycle_configuration(Bucket=BUCKET, LifecycleConfiguration={"Rules": [rule]})
+
+    assert node.cli(*dry_run)["refilled_by"] == ["the watermark of tier hot", f"a lifecycle rule of bucket {BUCKET}"]

@@ -21,7 +21,7 @@ use self::node::Node;
 use self::pages::Work;
 use crate::applied;
 use crate::client::Target;
-use crate::output::{Output, bytes, dollars};
+use crate::output::{Output, bytes, dollars, print_note};
 
 const HOUR_S: u64 = 3600;
 
@@ -78,6 +78,9 @@ async fn evacuate(args: Args, output: Output) -> Result<(), Error> {
     let plan = output.while_showing("reading all versions", node.call(&request)).await?;
     let takes = duration(&plan);
     ensure_within(&args, &plan, takes)?;
+    for cause in &plan.refilled_by {
+        print_note(&format!("{cause} will fill {} again: change or remove it", args.from));
+    }
     if args.dry_run {
         return output.print(&plan_to_json(&args, &plan, takes), || plan_text(&args, &plan, takes));
     }
@@ -99,6 +102,10 @@ async fn evacuate(args: Args, output: Output) -> Result<(), Error> {
 
     // The evacuation is complete, so no later error may ask to continue it.
     applied::clear();
+    print_note(&format!(
+        "tier {} still accepts objects: drain and remove its backends before you delete their storage",
+        args.from
+    ));
 
     let value = json!({
         "from": args.from,
@@ -108,6 +115,7 @@ async fn evacuate(args: Args, output: Output) -> Result<(), Error> {
         "size_bytes": total.size_bytes,
         "upload_parts": plan.upload_parts,
         "backups": backups,
+        "refilled_by": plan.refilled_by,
     });
     output.print(&value, || {
         let backups = match backups {
@@ -191,6 +199,7 @@ fn plan_to_json(args: &Args, plan: &admin::PlanEvacuationResponse, takes: Durati
         "egress_nano_usd": plan.egress_nano_usd,
         "takes_s": takes.as_secs(),
         "upload_parts": plan.upload_parts,
+        "refilled_by": plan.refilled_by,
         "dry_run": true,
     })
 }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
+use vaultaire_data::verify::tally::problem_count;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::BACKENDS;
 
@@ -81,7 +82,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     output.print(&value, || text(&summary))?;
 
     let left = summary.blobs_without_block_checksums;
-    match problems(&summary) {
+    match problem_count(&summary) {
         0 if args.add_block_checksums && !summary.counts_block_checksums => {
             Err(Error::Unmet("this node cannot add block checksums: upgrade it first".to_owned()))
         }
@@ -141,7 +142,7 @@ impl Progress {
 }
 
 fn text(summary: &admin::VerifySummary) -> String {
-    let verdict = match problems(summary) {
+    let verdict = match problem_count(summary) {
         0 => "healthy",
         _ => "NOT HEALTHY",
     };
@@ -204,7 +205,7 @@ pub fn place(finding: &admin::VerifyFinding) -> String {
 
 fn to_json(summary: &admin::VerifySummary, findings: &[admin::VerifyFinding]) -> Value {
     json!({
-        "ok": problems(summary) == 0,
+        "ok": problem_count(summary) == 0,
         "objects": summary.objects,
         "blobs": summary.blobs,
         "checked_bytes": summary.checked_bytes,
@@ -251,18 +252,4 @@ fn kind(finding: &admin::VerifyFinding) -> &'static str {
         admin::FindingKind::Inconsistent => "inconsistent",
         admin::FindingKind::Unspecified => "unknown",
     }
-}
-
-/// The number of findings, without the keys that a sweep will still delete.
-fn problems(summary: &admin::VerifySummary) -> u64 {
-    [
-        summary.orphans,
-        summary.dangling,
-        summary.checksum_mismatches,
-        summary.size_mismatches,
-        summary.unreadable,
-        summary.inconsistent,
-    ]
-    .into_iter()
-    .fold(0, u64::saturating_add)
 }

@@ -167,6 +167,7 @@ impl Operation {
             Self::SetBackendState { .. }   => row(1, Control, Harmless),
             Self::KeepGarbage { .. }       => row(9, Control, Remembered),
             Self::SetDiskFailing { .. }    => row(23, Control, Remembered),
+            Self::NoteDiskDamage { .. }    => row(23, Control, Remembered),
             Self::MoveBackend { .. }       => row(10, Control, Harmless),
             Self::KeepForBackups { .. }    => row(10, Control, Harmless),
             Self::LetUnknownGo             => row(10, Control, Remembered),
@@ -539,7 +540,9 @@ fn profile_of_replica(put: &PutReplica) -> CommandProfile<'_> {
         || put.revival != Revival::Never
         || !put.erased_in.is_empty();
     let level_min = if has_new_fields { 22 } else { 13 };
-    let is_of_site = put.ignores_quota || put.entry.mirror() != MirrorState::default();
+    let has_site_locks = matches!(&put.entry, VersionEntry::Object(version) if version.lock_history().has_site_changes());
+    let is_of_site =
+        put.ignores_quota || has_site_locks || put.entry.mirror() != MirrorState::default();
     let level_min = if is_of_site { 23 } else { level_min };
     let profile =
         row(level.max(level_min), ShardOf(&put.target), ByDigest(&put.digest)).with_bytes(bytes);

@@ -92,6 +92,7 @@ choice!(
         SetBackendState { backend, state },
         KeepGarbage { backend, kept },
         SetDiskFailing { backend, is_failing },
+        NoteDiskDamage { backend },
         RestoreBucket { bucket, name, owner },
         ForgetDeletedBucket { bucket },
         MoveBackend { backend, node },

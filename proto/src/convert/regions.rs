@@ -7,6 +7,7 @@ use crate::command::replication::{
 };
 use crate::id::VersionId;
 use crate::name::ObjectKey;
+use crate::object::lock_changes::LockChange;
 use crate::object::lock_history::LockHistory;
 use crate::object::replication::ReplicationState;
 use crate::region::{
@@ -37,8 +38,9 @@ record!(
     MirrorState, "mirroring of a version", { revivals }, renamed { deleted_at: deleted_at_ms },
     absent Some(Self::default())
 );
-record!(MirroredRemoval, "mirrored removal", { revivals, is_by_rule, hold_changed, retention_changed });
-record!(LockHistory, "lock history", { retention_changed, hold_changed, local_retention, shared_retention });
+record!(MirroredRemoval, "mirrored removal", { revivals, is_by_rule, hold_changed, retention_changed, hold_changes, retention_changes });
+record!(LockHistory, "lock history", { retention_changed, hold_changed, local_retention, shared_retention, hold_changes, retention_changes });
+record!(LockChange, "lock change", { site, id, is_active, retention });
 
 impl Field for Option<Box<LockHistory>> {
     type Wire = Option<wire::LockHistory>;

@@ -64,7 +64,8 @@ record!(
     }
 );
 record!(
-    BackendRow => wire::Backend, "backend row", { id, name, kind, generation, state, settled, node, keeps_garbage, disk, is_failing }
+    BackendRow => wire::Backend, "backend row", { id, name, kind, generation, state, settled, node, keeps_garbage, disk, is_failing },
+    renamed { damage_reported_at: damage_reported_at_ms }
 );
 record!(ShardBackend, "backend row of a shard", { generation, state, live_blobs, live_bytes });
 record!(User, "user row", { id, name }, renamed { created: created_ms });

@@ -3,15 +3,18 @@
 //! Each change has an ID, and the latest one wins in all regions. The exception is COMPLIANCE
 //! retention that was still active at the time of the latest change: the longest such retention
 //! wins. Both rules compare only stored values, so the order of arrival does not matter.
+//!
+//! Sites that mirror a bucket also keep concurrent locks, by the rules of [`lock_changes`].
 
 use crate::id::VersionId;
 use crate::object::Version;
 use crate::object::guards::{Retention, RetentionMode};
+use crate::object::lock_changes::{self, LockChange};
 use crate::object::replication::ReplicationStatus;
 use crate::rejection::Rejection;
 use crate::time::TimeMs;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LockHistory {
     /// None: it is unchanged, or was changed below command level 22.
     pub retention_changed: Option<VersionId>,
@@ -20,6 +23,21 @@ pub struct LockHistory {
     pub local_retention: Option<Retention>,
     /// The retention that other regions know. Only set together with `local_retention`.
     pub shared_retention: Option<Retention>,
+    pub hold_changes: Vec<LockChange>,
+    pub retention_changes: Vec<LockChange>,
+}
+
+impl LockHistory {
+    /// Whether it has fields of command level 23.
+    pub fn has_site_changes(&self) -> bool {
+        !self.hold_changes.is_empty() || !self.retention_changes.is_empty()
+    }
+
+    /// The retentions that sites have set and not replaced. `None`: the latest change decides alone.
+    fn site_retentions(&self) -> Option<Vec<Retention>> {
+        let active = lock_changes::active(&self.retention_changes, self.retention_changed)?;
+        Some(active.filter_map(|change| change.retention).collect())
+    }
 }
 
 /// A lock and its last change.
@@ -27,7 +45,7 @@ type Changed<T> = (T, Option<VersionId>);
 
 impl Version {
     pub fn lock_history(&self) -> LockHistory {
-        self.replication.locks.as_deref().copied().unwrap_or_default()
+        self.replication.locks.as_deref().cloned().unwrap_or_default()
     }
 
     pub fn set_lock_history(&mut self, history: LockHistory) {
@@ -49,6 +67,22 @@ impl Version {
         [self.attributes.guards.retention, history.local_retention, history.shared_retention]
             .into_iter()
             .flatten()
+            .chain(history.site_retentions().unwrap_or_default())
+    }
+
+    /// The end of the longest retention that other regions know.
+    pub fn shared_retention_end(&self) -> Option<TimeMs> {
+        let of_sites = self.lock_history().site_retentions().unwrap_or_default();
+        of_sites.into_iter().chain(self.shared_retention()).map(|one| one.until).max()
+    }
+
+    /// Only a site may name the changes of sites.
+    pub fn strip_site_changes(&mut self) {
+        self.set_lock_history(LockHistory {
+            hold_changes: Vec::new(),
+            retention_changes: Vec::new(),
+            ..self.lock_history()
+        });
     }
 
     /// Whether a migrated version needs the legal hold of its source. A client's release here stands.
@@ -114,17 +148,27 @@ impl Version {
             let sent = (other.attributes.guards.legal_hold, theirs.hold_changed);
             self.attributes.guards.legal_hold = merge_hold(own, sent);
             history.hold_changed = own.1.max(sent.1);
+
+            lock_changes::merge(&mut history.hold_changes, &theirs.hold_changes);
+            if let Some(mut active) =
+                lock_changes::active(&history.hold_changes, history.hold_changed)
+                && sent.1.is_some()
+            {
+                self.attributes.guards.legal_hold = active.next().is_some();
+            }
         }
 
         if counts(history.retention_changed, theirs.retention_changed) {
             let own = (self.shared_retention(), history.retention_changed);
             let sent = (other.attributes.guards.retention, theirs.retention_changed);
-            let shared = merge_retention(own, sent, now);
+            history.retention_changed = own.1.max(sent.1);
+            lock_changes::merge(&mut history.retention_changes, &theirs.retention_changes);
+
+            let shared = merge_retention(own, sent, history.site_retentions(), now);
             if compliance_until(shared) < compliance_until(own.0).filter(|until| *until > now) {
                 return Err(Rejection::ObjectLocked);
             }
 
-            history.retention_changed = own.1.max(sent.1);
             if shared != own.0 {
                 history.shared_retention = shared.filter(|_| history.local_retention.is_some());
                 self.attributes.guards.retention = shown(history.local_retention, shared, now);
@@ -151,6 +195,7 @@ fn merge_hold(own: Changed<bool>, sent: Changed<bool>) -> bool {
 fn merge_retention(
     own: Changed<Option<Retention>>,
     sent: Changed<Option<Retention>>,
+    of_sites: Option<Vec<Retention>>,
     now: TimeMs,
 ) -> Option<Retention> {
     let changed_at = own.1.max(sent.1).and_then(VersionId::time).unwrap_or(now);
@@ -167,6 +212,9 @@ fn merge_retention(
 
     if let Some(until) = compliance {
         return Some(Retention { mode: RetentionMode::Compliance, until });
+    }
+    if let Some(active) = of_sites {
+        return active.into_iter().max_by_key(|one| one.until);
     }
     if !is_ordered(own.1, sent.1) {
         return [own.0, sent.0].into_iter().flatten().max_by_key(|one| one.until);

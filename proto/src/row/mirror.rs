@@ -2,6 +2,7 @@
 
 use crate::id::{BucketId, VersionId};
 use crate::object::VersionEntry;
+use crate::object::lock_changes::LockChange;
 use crate::time::TimeMs;
 
 /// An operator can recover a version for so long after its deletion.
@@ -22,14 +23,16 @@ pub struct MirrorState {
     pub deleted_at: TimeMs,
 }
 
-/// What a site knew of a version when it deleted it. Other sites keep a version that has a later lock.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// What a site knew of a version when it deleted it. Other sites keep a version that has a lock that it did not know.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MirroredRemoval {
     pub revivals: u32,
     /// Whether a lifecycle rule has deleted it.
     pub is_by_rule: bool,
     pub hold_changed: Option<VersionId>,
     pub retention_changed: Option<VersionId>,
+    pub hold_changes: Vec<LockChange>,
+    pub retention_changes: Vec<LockChange>,
 }
 
 impl BucketId {

@@ -89,7 +89,7 @@ impl Tombstone {
     }
 
     pub fn revivals(&self) -> u32 {
-        self.mirrored.map_or(0, |removal| removal.revivals)
+        self.mirrored.as_ref().map_or(0, |removal| removal.revivals)
     }
 }
 

@@ -73,8 +73,8 @@ impl VersionDigest {
 
             // An earlier release may have stored a site's default retention as that of the replica.
             let is_changed = version.lock_history().retention_changed.is_some();
-            let retention = version.shared_retention().filter(|_| is_changed);
-            add(&retention.map_or(0, |retention| retention.until.0).to_be_bytes());
+            let retention_end = version.shared_retention_end().filter(|_| is_changed);
+            add(&retention_end.unwrap_or_default().0.to_be_bytes());
 
             for (name, value) in &version.attributes.tags {
                 add(name.as_bytes());

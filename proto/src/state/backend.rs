@@ -52,6 +52,7 @@ pub(crate) fn put(
             node,
             keeps_garbage: false,
             is_failing: false,
+            damage_reported_at: None,
             disk: None,
         },
     };
@@ -182,6 +183,12 @@ pub(crate) fn set_failing(context: &mut Context<'_>, id: BackendId, is_failing: 
     Ok(Response::Backend(row))
 }
 
+pub(crate) fn note_damage(context: &mut Context<'_>, id: BackendId) -> Outcome {
+    let row = BackendRow { damage_reported_at: Some(context.now), ..get(context, id)? };
+    rows::put(context.tables, key::backend(id), &row);
+    Ok(Response::Backend(row))
+}
+
 /// Records that every shard has applied `generation`. An older one changes nothing.
 pub(crate) fn settle(context: &mut Context<'_>, id: BackendId, generation: u64) -> Outcome {
     let mut row = get(context, id)?;
@@ -231,6 +238,7 @@ pub(crate) fn recover(
         node,
         keeps_garbage: false,
         is_failing: false,
+        damage_reported_at: None,
         disk: None,
     };
     rows::put(context.tables, key::backend(id), &row);

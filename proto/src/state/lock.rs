@@ -4,6 +4,7 @@
 use crate::command::Target;
 use crate::command::changes::{Guard, SetGuard};
 use crate::object::guards::{Retention, RetentionMode};
+use crate::object::lock_changes::{self, LockChange};
 use crate::object::{Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::response::Response;
@@ -11,7 +12,7 @@ use crate::row::Versioning;
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
-use crate::state::{object, original, unsent, upgrade, version};
+use crate::state::{mirror, object, original, unsent, upgrade, version};
 use crate::time::TimeMs;
 
 /// Whether a version may be removed, by somebody who may or may not bypass the governance mode.
@@ -75,7 +76,7 @@ pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> Outcome {
         }
     }
     if overrides_source || bucket.shared.is_some() && upgrade::is_complete(context.tables) {
-        note_change(context, &mut changed, &set.guard);
+        note_change(context, &mut changed, set);
     }
     version::update(context, set.target.bucket, &set.target.key, &changed);
     original::import::note_change(context, set.target.bucket, &bucket);
@@ -105,15 +106,27 @@ fn weakens(version: &Version, guard: &Guard, now: TimeMs) -> bool {
 
 /// Gives a change of a lock the ID that orders it in all regions. A retention that a client sets
 /// replaces this region's default.
-fn note_change(context: &Context<'_>, version: &mut Version, guard: &Guard) {
-    let mut history = version.lock_history();
-    match guard {
-        Guard::Acl(_) => {}
-        Guard::LegalHold(_) => {
-            history.hold_changed = Some(context.writer().id_after(history.hold_changed));
+fn note_change(context: &Context<'_>, version: &mut Version, set: &SetGuard) {
+    let is_mirrored = mirror::is_on(context.tables, set.target.bucket);
+    let record = |changes: &mut Vec<LockChange>, id, is_active, retention| {
+        if is_mirrored {
+            let change = LockChange { site: context.cluster, id, is_active, retention };
+            lock_changes::record(changes, change);
         }
-        Guard::Retention(_) => {
-            history.retention_changed = Some(context.writer().id_after(history.retention_changed));
+    };
+
+    let mut history = version.lock_history();
+    match set.guard {
+        Guard::Acl(_) => {}
+        Guard::LegalHold(is_on) => {
+            let id = context.writer().id_after(history.hold_changed);
+            record(&mut history.hold_changes, id, is_on, None);
+            history.hold_changed = Some(id);
+        }
+        Guard::Retention(retention) => {
+            let id = context.writer().id_after(history.retention_changed);
+            record(&mut history.retention_changes, id, retention.is_some(), retention);
+            history.retention_changed = Some(id);
             history.local_retention = None;
             history.shared_retention = None;
         }

@@ -444,7 +444,7 @@ pub(crate) fn allow_revival(
 pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica) -> Outcome {
     replica::versioned(context, &remove.target)?;
 
-    match remove.mirrored {
+    match remove.mirrored.clone() {
         Some(sent) => mirror::removal::receive(context, remove, sent),
         None => receive_from_region(context, remove),
     }

@@ -167,13 +167,16 @@ pub(crate) fn with_link<T>(
 pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'_>) {
     let Wanted { key, entry, rule, lane, is_whole } = wanted;
     let reports_absence = lane == Lane::Existing && !is_whole;
+
+    // A version that has won over its deletion must return to the other sites without an operator.
+    let restores = rule.restores_archives || rule.is_of_site() && entry.mirror().revivals > 0;
+
     let places = places(context.tables, link.bucket, key, entry.id());
     if let Some(place) = places.into_iter().find(|place| place.link == link.id) {
         let Some(row) = take(context.tables, link, place.lane, place.number) else { return };
         let (is_whole, revision) = (row.is_whole || is_whole, row.revision.saturating_add(1));
         let reports_absence = reports_absence || row.reports_absence;
-        let row =
-            Unsent { is_whole, revision, reports_absence, restores: rule.restores_archives, ..row };
+        let row = Unsent { is_whole, revision, reports_absence, restores, ..row };
         // The mark does not wait for what a pass has found, and has to wait for this change.
         if (place.lane, lane) != (Lane::Existing, Lane::New) {
             return insert(context.tables, link, place.lane, &row);
@@ -194,7 +197,7 @@ pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'
         is_whole,
         revision: 0,
         storage_class: rule.storage_class.clone(),
-        restores: rule.restores_archives,
+        restores,
         refusal: String::new(),
         removal: None,
         revival: Revival::Never,

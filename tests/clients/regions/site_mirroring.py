@@ -5,6 +5,7 @@ import random
 
 from botocore.exceptions import BotoCoreError, ClientError
 
+from backlog import ARCHIVE
 from case import each, equal, eventually, keys, put, refused, versions
 from cluster import BUCKET
 from harness import check
@@ -148,18 +149,31 @@ def lock_wins(case):
     """A version returns to the site that has deleted it if another site has locked it meanwhile."""
     eu, us = sites = joined(case, "eu", "us", shards=1)
     eu.s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
-    held, free = (put(eu, key, b"x", "locked") for key in ("held", "free"))
+    written = {key: put(eu, key, b"x" * 200_000, "locked") for key in ("archived", "held", "released", "free")}
     settled(*sites)
 
+    us.configure("", ARCHIVE)
+    us.cli("archive", "rules", "locked", "--allow")
+    us.cli("tier", "move", "s3://locked/archived", "--to", "deep", "--wait")
+
     partition(*sites)
-    us.s3.put_object_legal_hold(Bucket="locked", Key="held", LegalHold={"Status": "ON"})
-    for written in (held, free):
-        erase(eu, written, "locked")
+    held = ["archived", "held", "released"]
+    for key in held:
+        us.s3.put_object_legal_hold(Bucket="locked", Key=key, LegalHold={"Status": "ON"})
+    eu.s3.put_object_legal_hold(Bucket="locked", Key="released", LegalHold={"Status": "OFF"})
+    for version in written.values():
+        erase(eu, version, "locked")
     heal(*sites)
 
-    eventually(lambda: keys(eu, "locked") == keys(us, "locked") == ["held"], "the held version")
-    with refused("AccessDenied"):
-        erase(eu, held, "locked")
+    def have_returned():
+        # A version that waits for its restore is otherwise sent again after ten minutes.
+        us.cli("replication", "retry", "locked")
+        return keys(eu, "locked") == keys(us, "locked") == held
+
+    eventually(have_returned, "the held versions")
+    for key in held:
+        with refused("AccessDenied"):
+            erase(eu, written[key], "locked")
 
 
 def mirrored_bucket_deletion(case):

@@ -89,6 +89,7 @@ fn backend(id: BackendId, node: NodeId) -> BackendRow {
         settled: true,
         keeps_garbage: false,
         is_failing: false,
+        damage_reported_at: None,
         disk: None,
         node: Some(node),
     }

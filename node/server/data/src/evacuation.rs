@@ -3,6 +3,7 @@
 //! so the manifest can be written afterwards. Callers can also move the pages themselves.
 
 pub mod evacuees;
+mod refills;
 pub mod stored;
 pub mod worker;
 
@@ -144,7 +145,9 @@ async fn plan(
     request: PlanEvacuationRequest,
 ) -> Result<PlanEvacuationResponse, Error> {
     let (from, to) = checked_tiers(ctx, &request.from, &request.to).await?;
-    evacuees::plan(ctx, (&from, &to), archives::speed(&request.speed)?).await
+    let planned = evacuees::plan(ctx, (&from, &to), archives::speed(&request.speed)?).await?;
+
+    Ok(PlanEvacuationResponse { refilled_by: refills::describe(ctx, &from).await?, ..planned })
 }
 
 /// The names of two tiers, if the first can be emptied into the second.

@@ -26,6 +26,7 @@ use crate::evacuation::evacuees::TierBackends;
 use crate::members::MembersContext;
 use crate::members::node_reports::behind;
 use crate::verify::checkpoint;
+use crate::verify::tally::problem_count;
 use crate::{evacuation, stored_operations};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -154,7 +155,18 @@ async fn evacuation_operation(
 
 fn verification(row: &StoredOperation) -> admin::Operation {
     let kind = row.is_running().then_some(admin::OperationKind::Verify);
+    let saved = checkpoint::decode(row).ok();
+    let summary = saved.as_ref().and_then(|saved| saved.summary).unwrap_or_default();
+
     let problem = match row.phase {
+        StoredOperationPhase::Running | StoredOperationPhase::Completed
+            if problem_count(&summary) > 0 =>
+        {
+            format!(
+                "the verification has found {} problem(s): `vaultaire verify --attach` shows them",
+                problem_count(&summary)
+            )
+        }
         StoredOperationPhase::Running | StoredOperationPhase::Completed => String::new(),
         StoredOperationPhase::Failed => format!("the verification has failed: {}", row.failure),
         StoredOperationPhase::Cancelled => "the verification was cancelled".to_owned(),
@@ -165,7 +177,7 @@ fn verification(row: &StoredOperation) -> admin::Operation {
         kind: kind.unwrap_or_default().into(),
         subject: format!("{}{}", names::NODES, row.node),
         done: !row.is_running(),
-        left: checkpoint::decode(row).ok().map(|saved| checkpoint::remaining_blobs(&saved)),
+        left: saved.as_ref().map(checkpoint::remaining_blobs),
         unit: admin::OperationUnit::Blobs.into(),
         problem,
     }
@@ -313,6 +325,28 @@ mod tests {
     #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
     use super::*;
+
+    #[test]
+    fn a_verification_with_findings_has_a_problem() {
+        let completed = |dangling| {
+            let summary = Some(admin::VerifySummary { dangling, ..Default::default() });
+            let saved = admin::VerifyCheckpoint { summary, ..Default::default() };
+
+            verification(&StoredOperation {
+                checkpoint: vaultaire_runtime::grpc::method::encode(&saved).to_vec(),
+                phase: StoredOperationPhase::Completed,
+                id: 1,
+                kind: VERIFICATION,
+                node: NodeId(1),
+                began: Default::default(),
+                changed: Default::default(),
+                failure: String::new(),
+            })
+        };
+
+        assert_eq!(completed(0).problem, "");
+        assert!(completed(2).problem.contains("2 problem(s)"));
+    }
 
     #[test]
     fn operations_are_named_after_what_they_change() {

@@ -219,6 +219,7 @@ fn backend() -> BackendRow {
         settled: true,
         keeps_garbage: false,
         is_failing: false,
+        damage_reported_at: None,
         disk: None,
     }
 }

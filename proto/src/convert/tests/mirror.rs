@@ -8,6 +8,7 @@ use crate::command::{Operation, Target};
 use crate::id::{GroupId, LinkId, UploadId};
 use crate::name::{BucketName, ObjectKey};
 use crate::object::VersionEntry;
+use crate::object::lock_changes::LockChange;
 use crate::row::mirror::{MirrorState, MirroredRemoval};
 use crate::row::replication::ShardReplication;
 use crate::row::rules::BucketRules;
@@ -44,11 +45,23 @@ fn operations() -> Vec<(&'static str, Operation)> {
     let version = version_id();
     let upload = UploadId { shard: GroupId(1), created: version };
 
+    let lock_change = LockChange {
+        site: crate::id::ClusterId([7; 16]),
+        id: version,
+        is_active: true,
+        retention: None,
+    };
+    let with_lock_changes = MirroredRemoval {
+        hold_changes: vec![lock_change],
+        retention_changes: vec![lock_change],
+        ..MirroredRemoval::default()
+    };
     let mirrored = Some(MirroredRemoval {
         revivals: 1,
         is_by_rule: true,
         hold_changed: Some(version),
         retention_changed: Some(version),
+        ..MirroredRemoval::default()
     });
     let remove = RemoveReplica {
         target: target.clone(),
@@ -85,6 +98,13 @@ fn operations() -> Vec<(&'static str, Operation)> {
             change(MirrorChange::Destroy { version, null: true, is_forced: true }),
         ),
         ("change_mirror.discard_upload", change(MirrorChange::DiscardUpload { upload })),
+        (
+            "remove_replica.lock_changes",
+            Operation::RemoveReplica(RemoveReplica {
+                mirrored: Some(with_lock_changes),
+                ..remove.clone()
+            }),
+        ),
         ("remove_replica.mirrored", Operation::RemoveReplica(remove)),
         (
             "configure_replication.mirrored",

@@ -54,6 +54,7 @@ fn check_placement(golden: &mut Golden) {
             "set_disk_failing",
             Operation::SetDiskFailing { backend: location().backend, is_failing: true },
         ),
+        ("note_disk_damage", Operation::NoteDiskDamage { backend: location().backend }),
         ("release_retained", Operation::ReleaseRetained { until: NOW }),
         ("track_retention", Operation::TrackRetention),
         (

@@ -4,6 +4,8 @@ use super::{as_queued, find, for_each_site, is_on, leads_to_site, queue_for_site
 use crate::command::Target;
 use crate::command::replication::RemoveReplica;
 use crate::object::guards::RetentionMode;
+use crate::object::lock_changes::{LockChange, has_unknown};
+use crate::object::lock_history::LockHistory;
 use crate::object::replication::ReplicationStatus;
 use crate::object::{Version, VersionEntry};
 use crate::row::link::Lane;
@@ -31,7 +33,10 @@ pub(crate) fn queue(context: &mut Context<'_>, target: &Target, entry: &VersionE
         is_by_rule: matches!(context.cause, Some(Cause::Lifecycle)),
         hold_changed: history.hold_changed,
         retention_changed: history.retention_changed,
+        hold_changes: history.hold_changes,
+        retention_changes: history.retention_changes,
     };
+    let is_guarded = matches!(entry, VersionEntry::Object(_)) && !removal.is_by_rule;
 
     // Other regions ignore an expiration, so that kind stands for a removal that is none of their concern.
     let id = entry.id();
@@ -40,7 +45,6 @@ pub(crate) fn queue(context: &mut Context<'_>, target: &Target, entry: &VersionE
     let row = Tombstone { mirrored: Some(removal), ..row };
     tombstone::put(context.tables, *bucket, &row);
 
-    let is_guarded = matches!(entry, VersionEntry::Object(_)) && !removal.is_by_rule;
     for_each_site(context, target, entry.tags(), |context, link, rule| {
         let places = unsent::places(context.tables, *bucket, key, id);
         if let Some(place) = places.into_iter().find(|place| place.link == link.id) {
@@ -80,8 +84,8 @@ pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica, sent: M
     if entry.mirror().revivals > sent.revivals {
         return;
     }
-    if must_stay(context, target, &entry, sent) {
-        return revive(context, target, entry, sent);
+    if must_stay(context, target, &entry, &sent) {
+        return revive(context, target, entry, &sent);
     }
 
     recovery::set_aside(context, target, &entry);
@@ -92,7 +96,7 @@ pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica, sent: M
 pub(super) fn apply_earlier(context: &mut Context<'_>, target: &Target, entry: VersionEntry) {
     let removal = MirroredRemoval::default();
     if matches!(&entry, VersionEntry::Object(version) if is_locked(version, context.now)) {
-        return revive(context, target, entry, removal);
+        return revive(context, target, entry, &removal);
     }
 
     recovery::set_aside(context, target, &entry);
@@ -104,7 +108,7 @@ fn must_stay(
     context: &Context<'_>,
     Target { bucket, key, .. }: &Target,
     entry: &VersionEntry,
-    sent: MirroredRemoval,
+    sent: &MirroredRemoval,
 ) -> bool {
     // Two clusters can give one ordinary ID to different versions.
     if entry.replication() == ReplicationStatus::Unasked && entry.id().time().is_none() {
@@ -132,7 +136,7 @@ fn is_locked(version: &Version, now: TimeMs) -> bool {
 }
 
 /// Whether the version has a lock that the deleting client has neither released nor bypassed.
-fn has_unknown_lock(version: &Version, sent: MirroredRemoval, now: TimeMs) -> bool {
+fn has_unknown_lock(version: &Version, sent: &MirroredRemoval, now: TimeMs) -> bool {
     let history = version.lock_history();
     let is_held = version.attributes.guards.legal_hold && history.hold_changed >= sent.hold_changed;
 
@@ -144,10 +148,23 @@ fn has_unknown_lock(version: &Version, sent: MirroredRemoval, now: TimeMs) -> bo
             || Some(retention) == history.local_retention
     });
 
-    is_held || is_retained || version.has_unread_locks()
+    is_held || is_retained || has_concurrent_lock(&history, sent, now) || version.has_unread_locks()
 }
 
-fn revive(context: &mut Context<'_>, target: &Target, entry: VersionEntry, sent: MirroredRemoval) {
+/// Whether another site has set a lock before the deleting site's last change, which never saw it.
+fn has_concurrent_lock(own: &LockHistory, sent: &MirroredRemoval, now: TimeMs) -> bool {
+    let is_in_force = |change: &LockChange| change.retention.is_none_or(|one| one.until > now);
+
+    has_unknown(&own.hold_changes, own.hold_changed, &sent.hold_changes, is_in_force)
+        || has_unknown(
+            &own.retention_changes,
+            own.retention_changed,
+            &sent.retention_changes,
+            is_in_force,
+        )
+}
+
+fn revive(context: &mut Context<'_>, target: &Target, entry: VersionEntry, sent: &MirroredRemoval) {
     let entry = as_queued(entry).with_revivals(sent.revivals.saturating_add(1));
 
     version::update_entry(context, target.bucket, &target.key, &entry);

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::{MIRROR_LEVEL, SITES_LEVEL, TOMBSTONES_LEVEL};
 use vaultaire_proto::object::VersionEntry;
+use vaultaire_proto::object::lock_changes::SITES_MAX;
 use vaultaire_proto::policy::actions::PASS_ROLE;
 use vaultaire_proto::region::{FarBucket, TierPrice, USER_PREFIX};
 use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
@@ -223,6 +224,17 @@ impl<'a> Destination<'a> {
                 version.strip_local_retention();
                 if !self.ctx.catalog.supports(TOMBSTONES_LEVEL) {
                     version.replication.locks = None;
+                }
+
+                let history = version.lock_history();
+                if history.hold_changes.len().max(history.retention_changes.len()) > SITES_MAX {
+                    return Err(Error::with(
+                        Code::InvalidArgument,
+                        "Its locks name too many sites.",
+                    ));
+                }
+                if !self.is_from_site || !self.ctx.catalog.supports(MIRROR_LEVEL) {
+                    version.strip_site_changes();
                 }
 
                 let guards = &mut version.attributes.guards;

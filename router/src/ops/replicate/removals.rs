@@ -73,7 +73,7 @@ pub async fn remove(
             sender: far_bucket_id(sender.cluster, bucket),
             owner: to.bucket.owner,
             taken: Some(row),
-            mirrored,
+            mirrored: mirrored.clone(),
         })
     });
     committed.await?;

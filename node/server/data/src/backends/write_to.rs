@@ -90,6 +90,7 @@ mod tests {
             settled: true,
             keeps_garbage: false,
             is_failing: false,
+            damage_reported_at: None,
             disk: None,
             node: (*node > 0).then_some(NodeId(*node)),
         };

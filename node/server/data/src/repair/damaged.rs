@@ -303,7 +303,7 @@ async fn replace(
 
     if is_settled(&outcome) {
         tracing::warn!(?copy, why, "a corrupt or missing copy is replaced by an intact one");
-        context.targets.damaged.count_replacement(copy.backend);
+        context.targets.damaged.suspect(copy.backend);
     } else {
         tracing::error!(?copy, owner = ?repair.owner, why,
             "a corrupt or missing copy cannot be replaced now; it is kept unless an intact source is found");

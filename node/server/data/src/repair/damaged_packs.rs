@@ -126,6 +126,11 @@ pub fn pack_of(copy: Location) -> Location {
     }
 }
 
+/// Identifies the file in which a disk stores a copy.
+pub fn file_of(copy: Location, size_bytes: u64) -> Location {
+    if size_bytes <= pack::MEMBER_BYTES_MAX { pack_of(copy) } else { copy.stored() }
+}
+
 fn with_number(copy: Location, seq: u64) -> Location {
     Location { key: BlobKey { seq, form: BlobForm::Single, ..copy.key }, ..copy }
 }

@@ -11,12 +11,11 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::command::level::PLACEMENT_LEVEL;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::{BackendId, GroupId, Operation};
-use vaultaire_storage::backends::disk::pack;
 
 use crate::backends::blob_check::CopyStatus;
 use crate::backends::condition::is_on_disk;
 use crate::data::DataContext;
-use crate::repair::damaged_packs::pack_of;
+use crate::repair::damaged_packs::file_of;
 
 const COUNTED_FOR: Duration = Duration::from_secs(24 * 3600);
 
@@ -81,8 +80,7 @@ impl DiskErrors {
             return Ok(());
         }
 
-        let file = if size_bytes <= pack::MEMBER_BYTES_MAX { pack_of(copy) } else { copy.stored() };
-        if !self.reaches_limit(file, error) {
+        if !self.reaches_limit(file_of(copy, size_bytes), error) {
             return Ok(());
         }
 

@@ -1,7 +1,7 @@
-//! Counts the findings that decide whether deletions may begin after a recovery.
+//! Counts the findings that decide whether a check has failed, and whether deletions may begin after a recovery.
 
 use vaultaire_cluster::error::Error;
-use vaultaire_runtime::admin::{FindingKind, LetUnknownGoRequest};
+use vaultaire_runtime::admin::{FindingKind, LetUnknownGoRequest, VerifySummary};
 
 use crate::verify::Finding;
 
@@ -72,4 +72,18 @@ impl Tally {
             None => Ok(()),
         }
     }
+}
+
+/// The number of findings, without the keys that a sweep will still delete.
+pub fn problem_count(summary: &VerifySummary) -> u64 {
+    [
+        summary.orphans,
+        summary.dangling,
+        summary.checksum_mismatches,
+        summary.size_mismatches,
+        summary.unreadable,
+        summary.inconsistent,
+    ]
+    .into_iter()
+    .fold(0, u64::saturating_add)
 }

@@ -224,12 +224,6 @@ async fn restore(
         "" => bucket.owner,
         name => names::find_user(&ctx.proposer, &format!("{USERS}{name}")).await?,
     };
-    if queries::user(catalog, FRESH, owner).await?.is_none() {
-        return Err(Error::Unmet(format!(
-            "the owner of bucket {} is deleted: choose another one with --owner",
-            bucket.name
-        )));
-    }
     if name != bucket.name {
         renaming::check(catalog, &bucket.name, &name).await?;
     }
@@ -237,7 +231,15 @@ async fn restore(
     let kept = queries::bucket_extras(catalog, FRESH, bucket.id.recovery_area()).await?;
 
     let restore = Operation::RestoreBucket { bucket: bucket.id, name: name.clone(), owner };
-    ctx.control.propose(&format!("the owner or the name of bucket {name}"), restore).await?;
+    match ctx.control.propose(&format!("bucket {name}"), restore).await {
+        Err(Error::Rejected { rejection: Rejection::NoSuchUser, .. }) => {
+            return Err(Error::Unmet(format!(
+                "the owner of bucket {} is deleted: choose another one with --owner",
+                bucket.name
+            )));
+        }
+        outcome => outcome?,
+    }
     entries::settle_buckets(ctx).await?;
     Ok(admin::RestoreDeletedBucketResponse { name: name.to_string(), former_policy: kept.policy })
 }

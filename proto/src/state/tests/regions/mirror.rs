@@ -1,10 +1,13 @@
 //! Sites that mirror a bucket: deletions, their races with locks, and recovery.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crate::command::changes::{Guard, SetGuard};
 use crate::command::replication::{ChangeMirror, LinkChange, MirrorChange};
 use crate::command::{Expire, Expiring, Operation, Target, VersionSelector};
 use crate::id::VersionId;
 use crate::object::VersionEntry;
+use crate::object::guards::{Retention, RetentionMode};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::link::Lane;
@@ -50,6 +53,19 @@ fn hold(site: &mut Site, id: VersionId, is_on: bool) -> Response {
         version: Some(VersionSelector::Id(id)),
         guard: Guard::LegalHold(is_on),
         bypasses_governance: false,
+    }))
+}
+
+fn retain(site: &mut Site, id: VersionId, lock: Option<(RetentionMode, u64)>) -> Response {
+    let now = site.shard.now;
+    let retention =
+        lock.map(|(mode, hours)| Retention { mode, until: now.plus_ms(hours * HOUR_MS) });
+
+    site.shard.apply(Operation::SetGuard(SetGuard {
+        target: site.shard.target(K),
+        version: Some(VersionSelector::Id(id)),
+        guard: Guard::Retention(retention),
+        bypasses_governance: true,
     }))
 }
 
@@ -442,4 +458,131 @@ fn run(seed: u64) {
 #[test]
 fn sites_agree_and_keep_held_versions_in_whichever_order_changes_arrive() {
     run_seeds(100, run);
+}
+
+const LOCKED: Response = Response::Rejected(Rejection::ObjectLocked);
+
+#[test]
+fn a_later_change_lifts_no_lock_that_its_site_has_not_seen() {
+    type Change = fn(&mut Site, VersionId, bool) -> Response;
+    let by_retention: Change =
+        |site, id, is_on| retain(site, id, is_on.then_some((RetentionMode::Governance, 100)));
+
+    for (set, is_deleted) in
+        [hold, by_retention].into_iter().flat_map(|set| [(set, false), (set, true)])
+    {
+        let (mut eu, mut us) = pair(true);
+        let id = eu.put(K);
+        exchange(&mut eu, &mut us);
+
+        set(&mut us, id, true);
+        eu.wait_ms(1000);
+        set(&mut eu, id, true);
+        set(&mut eu, id, false);
+        if is_deleted {
+            erase(&mut eu, id);
+        }
+        exchange(&mut eu, &mut us);
+        exchange(&mut eu, &mut us);
+        assert_eq!([erase(&mut eu, id), erase(&mut us, id)], [LOCKED, LOCKED]);
+
+        set(&mut eu, id, false);
+        erase(&mut eu, id);
+        exchange(&mut eu, &mut us);
+        assert_eq!((eu.head(K), us.head(K)), (None, None));
+    }
+}
+
+#[test]
+fn a_long_governance_retention_outlasts_a_concurrent_short_compliance_retention() {
+    let (mut eu, mut us) = pair(true);
+    let id = eu.put(K);
+    exchange(&mut eu, &mut us);
+
+    retain(&mut us, id, Some((RetentionMode::Governance, 100)));
+    retain(&mut eu, id, Some((RetentionMode::Compliance, 1)));
+    exchange(&mut eu, &mut us);
+
+    for site in [&mut eu, &mut us] {
+        assert_eq!(retain(site, id, None), LOCKED);
+        site.wait_ms(2 * HOUR_MS);
+        assert_eq!(erase(site, id), LOCKED);
+    }
+}
+
+/// The model keeps every change that each site has seen, and those that a change has replaced.
+#[test]
+fn three_sites_keep_exactly_the_locks_that_no_informed_change_has_replaced() {
+    #[derive(Clone, Default)]
+    struct Model {
+        /// With the hours of its retention; 0 stands for a legal hold.
+        set: BTreeMap<u32, u64>,
+        replaced: BTreeSet<u32>,
+    }
+
+    run_seeds(300, |seed| {
+        let mut random = Random::new(seed);
+        let mut sites = NAMES.map(|name| {
+            let mut site = upgraded(name, &[]);
+            join(
+                &mut site,
+                &Vec::from_iter(NAMES.into_iter().filter(|other| *other != name)),
+                true,
+            );
+            site
+        });
+        let id = sites[0].put(K);
+        let settle = |sites: &mut [Site; 3]| {
+            for pair in [[0, 1], [0, 2], [1, 2], [0, 1], [0, 2]] {
+                let [one, other] = sites.get_disjoint_mut(pair).unwrap();
+                exchange(one, other);
+            }
+        };
+        settle(&mut sites);
+
+        let mut models = [(); 3].map(|()| Model::default());
+        for number in 0..12 {
+            let at = random.below(3) as usize;
+            if random.one_in(3) {
+                let to = (at + 1 + random.below(2) as usize) % 3;
+                let [sender, receiver] = sites.get_disjoint_mut([at, to]).unwrap();
+                offer(sender, NAMES[to], id);
+                sender.send_all(receiver);
+
+                let sent = models[at].clone();
+                models[to].set.extend(sent.set);
+                models[to].replaced.extend(sent.replaced);
+                continue;
+            }
+
+            let hours = random.below(2) * (100 + random.below(100));
+            let is_on = random.one_in(2);
+            sites[at].wait_ms(random.below(1000));
+            let response = match hours {
+                0 => hold(&mut sites[at], id, is_on),
+                _ => {
+                    retain(&mut sites[at], id, is_on.then_some((RetentionMode::Governance, hours)))
+                }
+            };
+            assert_eq!(response, Response::Done);
+
+            let Model { set, replaced } = &mut models[at];
+            let of_kind = set.iter().filter(|(_, other)| (**other == 0) == (hours == 0));
+            replaced.extend(of_kind.map(|(number, _)| *number));
+            set.extend(is_on.then_some((number, hours)));
+        }
+        settle(&mut sites);
+
+        let is_active = |number| models.iter().all(|model| !model.replaced.contains(number));
+        let all = models.iter().flat_map(|model| &model.set);
+        let active =
+            Vec::from_iter(all.filter(|(number, _)| is_active(*number)).map(|(_, hours)| *hours));
+        let expected = (active.contains(&0), active.iter().copied().max().unwrap_or_default());
+
+        for site in &sites {
+            let guards = site.versions(K).remove(0).object().unwrap().attributes.guards;
+            let left_ms = guards.retention.map_or(0, |one| one.until.since_ms(site.shard.now));
+            assert_eq!((guards.legal_hold, (left_ms + HOUR_MS / 2) / HOUR_MS), expected);
+        }
+    });
 }

@@ -262,7 +262,7 @@ impl Site {
                 sender,
                 owner: USER,
                 taken,
-                mirrored: parcel.mirrored,
+                mirrored: parcel.mirrored.clone(),
             };
             return self.shard.apply(Operation::RemoveReplica(remove));
         }

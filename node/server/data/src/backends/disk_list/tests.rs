@@ -24,6 +24,7 @@ fn row(id: u32, name: &str, path: &str) -> BackendRow {
         node: Some(NODE),
         keeps_garbage: false,
         is_failing: false,
+        damage_reported_at: None,
         disk: Some(ListedDisk { tier: "hot".to_owned(), path: path.to_owned(), device: id }),
     }
 }

@@ -37,6 +37,9 @@ pub struct Pass {
 struct Saved {
     format: u32,
     backends: BTreeMap<u32, Pass>,
+    /// The time of the damage report that each disk's last sample has answered.
+    #[serde(default)]
+    sampled_ms: BTreeMap<u32, u64>,
 }
 
 #[derive(Debug)]
@@ -116,6 +119,14 @@ impl PassFile {
     pub fn is_rechecking(&self, backend: BackendId) -> bool {
         let pass = self.saved.backends.get(&backend.0);
         pass.is_some_and(|pass| pass.is_recheck && pass.ended_ms.is_none())
+    }
+
+    pub fn is_sampled(&self, backend: BackendId, reported_at: TimeMs) -> bool {
+        self.saved.sampled_ms.get(&backend.0) == Some(&reported_at.0)
+    }
+
+    pub fn set_sampled(&mut self, backend: BackendId, reported_at: TimeMs) {
+        self.saved.sampled_ms.insert(backend.0, reported_at.0);
     }
 
     pub fn set(&mut self, backend: BackendId, pass: Pass) {

@@ -1,17 +1,20 @@
 //! Scrubs over the real state machine in memory.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tempfile::TempDir;
-use vaultaire_proto::NodeId;
 use vaultaire_proto::object::Location;
+use vaultaire_proto::{GroupId, NodeId, Operation};
 use vaultaire_router::place::{Accepts, Candidate, Disk, NodeLocation};
 use vaultaire_runtime::config::settings::GcSettings;
 use vaultaire_runtime::health::code::Code;
 use vaultaire_storage::backend::Backend;
+use vaultaire_storage::backends::disk::pack;
 
-use super::{RECHECK_DAMAGED_MIN, Scrubber};
+use super::{Scrubber, samples};
 use crate::garbage::tests::assert_reports_lasting_failure;
+use crate::repair::damage_records;
 use crate::world::TestCluster;
 
 const EVERY: Duration = Duration::from_secs(60);
@@ -44,10 +47,11 @@ async fn a_missing_copy_is_found_once_a_pass_and_passes_rest() {
     assert!(pass(never, &world).await.is_empty());
 }
 
-#[tokio::test(start_paused = true)]
-async fn many_replaced_copies_begin_a_pass_and_are_a_problem_until_it_ends() {
+/// A disk with more copies than a sample has, each in a file of its own, and a scrubber that has checked it.
+async fn scrubbed_disk() -> (TestCluster, Scrubber, Vec<Location>) {
     let world = TestCluster::new(GcSettings::default()).await;
-    world.context.targets.replace(vec![Candidate {
+    let context = &world.context;
+    context.targets.replace(vec![Candidate {
         backend: world.backend.id(),
         pool: 0,
         takes: Accepts::NewObjects,
@@ -55,14 +59,22 @@ async fn many_replaced_copies_begin_a_pass_and_are_a_problem_until_it_ends() {
         local: true,
         disk: Disk::default(),
     }]);
-    let lost = world.put("lost", b"bytes").await;
+
+    let mut copies = Vec::new();
+    for index in 0..2 * samples::COPIES {
+        world.set_next_number(pack::counts(0).end * index as u64);
+        copies.push(world.put(&format!("key-{index}"), b"bytes").await);
+    }
+
     let mut scrubber = Scrubber::new(EVERY, None);
     assert!(pass(&mut scrubber, &world).await.is_empty());
+    (world, scrubber, copies)
+}
 
-    remove(&world, lost).await;
-    for _ in 0..RECHECK_DAMAGED_MIN {
-        world.context.targets.damaged.count_replacement(lost.backend);
-    }
+/// Reports damage as another node does, and returns whether the whole disk is checked after that.
+async fn is_rechecked(scrubber: &mut Scrubber, world: &TestCluster) -> bool {
+    let note = Operation::NoteDiskDamage { backend: world.backend.id() };
+    world.context.proposer.commit_accepted("", GroupId::CONTROL, note).await.unwrap();
 
     let mut problems = Vec::new();
     for _ in 0..20 {
@@ -70,9 +82,33 @@ async fn many_replaced_copies_begin_a_pass_and_are_a_problem_until_it_ends() {
         problems.push(Vec::from_iter(world.context.metrics.problems().iter().map(|one| one.code)));
     }
 
-    assert!(problems.contains(&vec![Code::CopiesInRepair]), "{problems:?}");
     assert_eq!(problems.last(), Some(&Vec::new()));
-    assert!(world.context.targets.damaged.is_reported(lost));
+    problems.contains(&vec![Code::CopiesInRepair])
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_report_leads_to_all_damaged_copies_of_a_disk_that_has_lost_many() {
+    let (world, mut scrubber, copies) = scrubbed_disk().await;
+    let lost = Vec::from_iter(copies.into_iter().rev().take(50));
+    for copy in &lost {
+        remove(&world, *copy).await;
+    }
+
+    assert!(is_rechecked(&mut scrubber, &world).await);
+    assert_eq!(world.context.targets.damaged.take(), BTreeSet::from_iter(lost));
+}
+
+#[tokio::test(start_paused = true)]
+async fn isolated_or_recorded_damage_does_not_begin_a_check_of_the_whole_disk() {
+    let (world, mut scrubber, copies) = scrubbed_disk().await;
+    for copy in &copies[..50] {
+        remove(&world, *copy).await;
+    }
+    for copy in &copies[samples::DAMAGED_FILES_MIN - 1..50] {
+        damage_records::set(&world.context.proposer, *copy, true).await.unwrap();
+    }
+
+    assert!(!is_rechecked(&mut scrubber, &world).await);
 }
 
 #[tokio::test(start_paused = true)]

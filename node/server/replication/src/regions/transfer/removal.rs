@@ -33,7 +33,7 @@ impl Transfer {
             null: row.null,
             removal,
             bucket: self.bucket,
-            mirrored,
+            mirrored: mirrored.clone(),
         };
         let request = RegionRequest::Remove { to, removal: sent };
 
