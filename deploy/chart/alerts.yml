@@ -110,7 +110,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Objects have no intact copy"
-          action: "Do not erase any disk. After a restore, run `vaultaire catalog reconcile` first. `vaultaire verify` names the affected versions: recover or delete them. `vaultaire backend losses NAME` applies only if that whole backend is lost."
+          action: "Do not erase any disk. After a restore, run `vaultaire cluster reconcile` first. `vaultaire verify` names the affected versions: recover or delete them. `vaultaire backend losses NAME` applies only if that whole backend is lost."
       - alert: VaultaireObjectsUnavailable
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="objects_unavailable", cause=""})
         for: 5m
@@ -270,7 +270,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Webhook {{ $labels.subject }} has many undelivered events"
-          action: "`vaultaire webhook list` or `vaultaire postgres list` shows when deliveries began to fail."
+          action: "`vaultaire bucket webhook list` or `vaultaire analytics postgres list` shows when deliveries began to fail."
       - alert: VaultaireSiteLags
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="site_lags", cause=""})
         for: 5m
@@ -298,7 +298,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The lifecycle rules of a bucket that sites share need confirmation: {{ $labels.subject }}"
-          action: "At that site, run `vaultaire lifecycle preview BUCKET`, then `vaultaire lifecycle confirm BUCKET`."
+          action: "At that site, run `vaultaire bucket lifecycle preview BUCKET`, then `vaultaire bucket lifecycle confirm BUCKET`."
       - alert: VaultaireSitesDiffer
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="sites_differ", cause=""})
         for: 15m
@@ -424,4 +424,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Cloud backends cost {{ $value | humanize }} dollars in the last hour, more than on an average day"
-          action: "`vaultaire savings --stores` shows the tier and the kind of charge. Move frequently read objects back with `vaultaire tier move`, or stop moves with `vaultaire tier pause`."
+          action: "`vaultaire costs savings --stores` shows the tier and the kind of charge. Move frequently read objects back with `vaultaire tier move`, or stop moves with `vaultaire tier pause`."

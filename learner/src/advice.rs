@@ -321,7 +321,7 @@ impl Advice {
             .filter(|name| **name != self.provider && self.rules_provider.is_some())
         {
             warnings.push(format!(
-                "the inventory is from {listing}, and the prices and rules are those of {}: `vaultaire prices show` lists the books for --prices",
+                "the inventory is from {listing}, and the prices and rules are those of {}: `vaultaire costs prices show` lists the books for --prices",
                 self.provider
             ));
         }

@@ -7,7 +7,7 @@
 //! charges      quantities and prices -> what each store has cost on each day
 //! buckets      those charges -> the ledger of each bucket, in place of its estimates
 //! confirmation scans of all cold tiers -> the savings that may add to a risk budget
-//! report       those charges -> what `vaultaire savings --stores` shows
+//! report       those charges -> what `vaultaire costs savings --stores` shows
 //! spend        recent charges -> whether the last hour was unusual
 //! ```
 

@@ -78,7 +78,7 @@ macro_rules! with_rejections {
             RestoreUnderway: Unmet, Again, "the object is being restored already";
             UnknownBytes: Unmet, Again,
                 "unreferenced data has not been reviewed since the cluster was recovered or \
-                 restored: `vaultaire catalog reconcile` lists it";
+                 restored: `vaultaire cluster reconcile` lists it";
             NoSuchRemote: Missing, Final, "no such remote";
             RemoteInUse: Unmet, Again,
                 "a bucket replicates to the remote; end that first with `vaultaire bucket replicate BUCKET --to REMOTE --stop`";
@@ -104,7 +104,7 @@ macro_rules! with_rejections {
                  migration back first with `vaultaire adopt BUCKET --mode shared`";
             NoSuchShare: Missing, Final, "no such link";
             TooManyShares: Unmet, Again, "a user has 1,000 links at most; revoke one first";
-            NoSuchInventory: Missing, Final, "no such inventory; `vaultaire inventory list` shows them";
+            NoSuchInventory: Missing, Final, "no such inventory; `vaultaire analytics inventory list` shows them";
             TooManyLinks: Unmet, Again,
                 "site replication would exceed 1,000 pairs of a bucket and a destination; delete a bucket, or exclude one with `vaultaire site bucket BUCKET --exclude`";
             TooManyInventories: Unmet, Again, "a bucket has 20 inventories at most; delete one first";
@@ -120,9 +120,9 @@ macro_rules! with_rejections {
             WiderThanCaller: Unmet, Again,
                 "it would have more permissions or a later expiry than the access key that you signed in with";
             SharingDisabled: Unmet, Again,
-                "share links are turned off for this bucket or cluster; see `vaultaire share settings`";
+                "share links are turned off for this bucket or cluster; see `vaultaire bucket share settings`";
             ShareTooLong: Unmet, Again,
-                "the link would exceed the maximum lifetime; see `vaultaire share settings`";
+                "the link would exceed the maximum lifetime; see `vaultaire bucket share settings`";
             UserOwnsBuckets: Unmet, Again,
                 "the user owns buckets; transfer them with `vaultaire bucket transfer BUCKET --to USER`";
             TooManyKeys: Unmet, Again,

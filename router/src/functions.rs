@@ -251,7 +251,7 @@ async fn guard_original(
         "Access Denied: a SigV2 presigned URL does not sign x-function; presign with signature_version='s3v4'."
     } else if is_encoded && function.input == FunctionInput::Unspecified {
         // A redaction would match nothing in compressed bytes, and nobody has chosen that.
-        "Access Denied: the object has a Content-Encoding; an operator must first run `vaultaire function set-input`."
+        "Access Denied: the object has a Content-Encoding; an operator must first run `vaultaire bucket function set-input`."
     } else {
         return Ok(());
     };
@@ -295,7 +295,7 @@ async fn requested(
 pub fn unknown(name: &str) -> Error {
     Error::argument(
         FUNCTION,
-        "The bucket has no such function; `vaultaire function list` shows those that it has.",
+        "The bucket has no such function; `vaultaire bucket function list` shows those that it has.",
     )
     .detail("ArgumentValue", name)
 }

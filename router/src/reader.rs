@@ -104,7 +104,7 @@ impl ObjectReader {
         if version.archived.as_ref().is_some_and(|archived| !archived.is_readable(now)) {
             return Err(Error::with(
                 Code::InvalidObjectState,
-                "it is in an archive: run `vaultaire archive restore` first",
+                "it is in an archive: run `vaultaire tier archive restore` first",
             ));
         }
         Ok(())

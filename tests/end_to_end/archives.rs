@@ -72,7 +72,10 @@ async fn archived_objects_are_restored_once_for_all_who_ask() {
 
     let prefix = format!("s3://{BUCKET}/old/");
     let away = ["transition", &prefix, "--prefix", "--to", "deep", "--wait"];
-    refused(&cluster.try_run_cli(2, &away), &format!("vaultaire archive rules {BUCKET} --allow"));
+    refused(
+        &cluster.try_run_cli(2, &away),
+        &format!("vaultaire tier archive rules {BUCKET} --allow"),
+    );
     cluster.run_cli(2, &["bucket", "archive", BUCKET, "--allow"]);
     assert_eq!(cluster.run_cli(2, &away)["objects"], OBJECTS + 1);
 

@@ -120,7 +120,7 @@ async fn a_pause_keeps_every_byte_until_it_is_lifted() {
     let hot = server.data_dir().join("backends").join("hot");
     assert!(bytes_below(&hot) >= SIZE as u64);
     let info = on(&server, &["info"]).done().stdout;
-    assert!(info.contains("vaultaire gc resume"), "{info}");
+    assert!(info.contains("vaultaire cluster gc resume"), "{info}");
     on(&server, &["gc", "resume"]).done();
     wait_until("garbage collection", || bytes_below(&hot) < SIZE as u64);
     assert!(metrics().contains("vaultaire_gc_paused 0"));

@@ -8,6 +8,9 @@ use crate::console::{run, vaultaire};
 /// With this variable, the tests write the tables instead of failing.
 const UPDATE: &str = "VAULTAIRE_UPDATE_PAGES";
 
+/// These commands do something without a subcommand.
+const WITH_OWN_ACTION: [&str; 3] = ["simulate", "costs", "adopt"];
+
 #[test]
 fn the_table_of_commands_is_that_of_the_code() {
     let header = "| Command | Description |\n|---|---|";
@@ -75,7 +78,10 @@ fn commands(parent: &[&str]) -> Vec<String> {
             let path = [parent, &[name]].concat();
             let below = commands(&path);
             let own = format!("| `{}` | {} |", path.join(" "), about.trim());
-            rows.extend(if below.is_empty() { vec![own] } else { below });
+            if below.is_empty() || WITH_OWN_ACTION.contains(&path.join(" ").as_str()) {
+                rows.push(own);
+            }
+            rows.extend(below);
         }
     }
     rows

@@ -78,8 +78,8 @@ fn hidden_aliases_are_recognised() {
 
     assert!(is_hidden("vaultaire key list"));
     assert!(is_hidden("vaultaire catalog take-back s3://photos/"));
-    assert!(is_hidden("vaultaire catalog reconcile --let-go 1"));
-    assert!(!is_hidden("vaultaire catalog reconcile --discard 1"));
+    assert!(is_hidden("vaultaire cluster reconcile --let-go 1"));
+    assert!(!is_hidden("vaultaire cluster reconcile --discard 1"));
 }
 
 /// All Markdown files below a folder, except in build output and in the folders of tools.

@@ -82,7 +82,7 @@ pub fn let_unknown_go(cluster: &Cluster) -> Value {
 
 fn reconcile(cluster: &Cluster) -> Value {
     let resumed = refusal(&cluster.try_run_cli(1, &["gc", "resume"]));
-    assert!(resumed.contains("vaultaire catalog reconcile"), "{resumed}");
+    assert!(resumed.contains("vaultaire cluster reconcile"), "{resumed}");
     let found = cluster.run_cli(1, &["catalog", "reconcile"]);
     assert_eq!((&found["deletions_wait"], &found["missing"]), (&true.into(), &0.into()), "{found}");
     let unknown = found["unknown"].to_string();

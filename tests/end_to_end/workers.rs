@@ -1,4 +1,4 @@
-//! `vaultaire workers run`: an operator starts a worker's step ahead of its timer.
+//! `vaultaire node workers run`: an operator starts a worker's step ahead of its timer.
 
 use vaultaire_tests::server::{Options, Server};
 
@@ -26,5 +26,6 @@ fn a_worker_runs_on_request_and_an_unknown_name_is_refused() {
         assert!(steps(&server, "quotas") >= step, "{answer}");
     }
 
-    on(&server, &["workers", "run", "quota"]).refused(1, &["\"quota\"", "`vaultaire workers`"]);
+    on(&server, &["workers", "run", "quota"])
+        .refused(1, &["\"quota\"", "`vaultaire node workers`"]);
 }

@@ -159,7 +159,7 @@ impl Report {
                 let more = money(per_month(bill.slow_restores_saving_nanousd, self.days()));
                 sentences.push(format!(
                     "If readers can wait for the slowest restores (`vaultaire \
-                    archive rules BUCKET --speed bulk`), that is {more} a month more."
+                    tier archive rules BUCKET --speed bulk`), that is {more} a month more."
                 ));
             }
         }

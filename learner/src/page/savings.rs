@@ -118,7 +118,7 @@ fn figures(savings: &Savings) -> String {
         text += &section(
             "Recent transitions",
             "Each object moved to the tier with the lowest expected cost. To see an object's forecast, \
-             run <code>vaultaire explain</code>.",
+             run <code>vaultaire tier explain</code>.",
             &moves::table(savings, &savings.moved).into_string(),
         );
     }

@@ -3,6 +3,15 @@
 #[cfg(test)]
 mod admin_tests;
 pub mod changes;
+pub mod key_export;
+pub mod operations;
+pub mod sign_in;
+pub mod replication;
+pub mod reconcile;
+pub mod compression;
+pub mod revocation;
+pub mod owner;
+pub mod switchover;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -278,7 +287,7 @@ fn credential_in(content: Secret) -> Secret {
 }
 
 async fn no_node(data_dir: &Path, named: bool) -> Error {
-    let start = if crate::dev::is_of_server(data_dir) {
+    let start = if crate::dev_directory::is_of_server(data_dir) {
         "vaultaire server".to_owned()
     } else if named {
         format!("vaultaire dev --data-dir {}", data_dir.display())
@@ -332,12 +341,16 @@ pub fn refused(status: Status) -> Error {
             Error::Admin(match id {
                 Some(id) => format!("{why}; for details, search the node's log for id={id}"),
                 None => format!(
-                    "{why}; the outcome is unknown, so check the node with `vaultaire status`"
+                    "{why}; the outcome is unknown, so check the node with `vaultaire node status`"
                 ),
             })
         }
         _ => Error::Admin(status.message().to_owned()),
     }
+}
+
+pub fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -6,24 +6,17 @@ use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue};
 
 /// Every command that is not a hidden alias is in one group. clap has a single heading for all.
-pub const GROUPS: [(&str, &[&str]); 10] = [
+pub const GROUPS: [(&str, &[&str]); 7] = [
     ("Server", &["dev", "server", "config"]),
-    ("Monitoring", &["console", "info", "status", "workers", "operations", "verify", "audit"]),
-    ("Buckets", &["bucket", "lifecycle", "share", "webhook", "function"]),
-    (
-        "Identity and security",
-        &["user", "group", "access-key", "role", "session", "policy", "encryption"],
-    ),
-    (
-        "Tiering and costs",
-        &["simulate", "tier", "archive", "savings", "costs", "explain", "prices", "generate-trace"],
-    ),
-    ("Analytics", &["inventory", "postgres"]),
-    ("Cluster administration", &["cluster", "backend", "gc", "backup", "catalog"]),
-    ("Cross-region replication", &["site", "remote", "replication"]),
-    ("Migration", &["migrate", "adopt", "unadopt", "evacuate", "verify-manifest", "export"]),
+    ("Monitoring", &["info", "console", "verify", "operations", "audit"]),
+    ("Buckets and access", &["bucket", "user", "access-key", "role", "encryption"]),
+    ("Tiering and costs", &["simulate", "tier", "costs", "analytics"]),
+    ("Cluster administration", &["cluster", "node", "backend", "backup"]),
+    ("Replication and migration", &["site", "replication", "migrate", "adopt", "unadopt"]),
     ("Help", &["completions", "man", "help"]),
 ];
+
+const FIRST_STEP: &str = "To start a server and get credentials for it, run `vaultaire dev`.";
 
 /// The commands about keys, under all their names. People take one kind for the other.
 const KEY_COMMANDS: [&str; 4] = ["access-key", "encryption", "key", "keys"];
@@ -33,7 +26,8 @@ pub fn grouped(command: Command) -> Command {
     let styles = command.get_styles();
     let (heading, literal) = (styles.get_header(), styles.get_literal());
     let width = command.get_subcommands().map(|one| one.get_name().len()).max().unwrap_or(0);
-    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    let mut template =
+        format!("{{about-with-newline}}\n{FIRST_STEP}\n\n{{usage-heading}} {{usage}}\n");
     for (group, names) in GROUPS {
         template += &format!("\n{heading}{group}:{heading:#}\n");
         for name in names {
@@ -103,6 +97,6 @@ mod tests {
             |line: &str| parse(line.split(' ').map(Into::into).collect()).unwrap_err().to_string();
         assert!(error("vaultaire key rotate").contains("'vaultaire encryption rotate'"));
         assert!(error("vaultaire keys list").contains("'vaultaire access-key list'"));
-        assert!(!error("vaultaire gc rotate").contains("encryption"));
+        assert!(!error("vaultaire cluster gc rotate").contains("encryption"));
     }
 }

@@ -1,6 +1,14 @@
 //! What commands print on stdout: text for people, or one JSON value for programs. Logs and errors
 //! go to stderr. A reader that has closed stdout is no error.
 
+pub mod findings;
+pub mod cluster;
+pub mod analytics;
+pub mod adoption;
+pub mod savings;
+pub mod backends;
+pub mod provider;
+
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
@@ -144,6 +152,11 @@ pub fn bare(name: &str) -> &str {
 
 pub fn all_bare(names: &[String]) -> Vec<&str> {
     names.iter().map(|name| bare(name)).collect()
+}
+
+/// A time of which 0 means that there is none.
+pub fn optional_time(ms: u64) -> String {
+    if ms == 0 { "-".to_owned() } else { time(ms) }
 }
 
 #[cfg(test)]

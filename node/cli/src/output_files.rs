@@ -7,9 +7,11 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use tempfile::{Builder, NamedTempFile};
+use vaultaire_cluster::data_dir::files;
 use vaultaire_cluster::error::Error;
 
 use crate::applied;
+use crate::output::STDOUT;
 
 /// What everybody may do with a new file, except for what the umask of the process forbids.
 const NEW_FILE_MODE: u32 = 0o666;
@@ -147,6 +149,23 @@ impl OutputFile {
     fn open_device(&self) -> io::Result<File> {
         OpenOptions::new().write(true).open(&self.target)
     }
+}
+
+/// Writes a new file for its owner alone, or to stdout.
+pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    if path == Path::new(STDOUT) {
+        let mut stdout = std::io::stdout().lock();
+        let written = stdout.write_all(bytes).and_then(|()| stdout.flush());
+        return written.map_err(|error| Error::engine("stdout", error));
+    }
+    let mut file = files::create_private(path)?;
+    file.write_all(bytes)
+        .and_then(|()| file.sync_all())
+        .map_err(|source| Error::file("write", path, source))
+        .inspect_err(|_| {
+            // Half an export must not be taken for a whole one, or block the next attempt.
+            let _ = std::fs::remove_file(path);
+        })
 }
 
 #[cfg(test)]

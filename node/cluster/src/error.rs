@@ -60,7 +60,7 @@ pub enum Error {
     )]
     RowsNewer { path: PathBuf, found: u32, supported: u32 },
 
-    #[error("deletions are paused; run `vaultaire gc resume`")]
+    #[error("deletions are paused; run `vaultaire cluster gc resume`")]
     DeletionsPaused,
 
     #[error(

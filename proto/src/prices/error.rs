@@ -2,7 +2,7 @@
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BookError {
-    #[error("it is not a price book: {0}; `vaultaire prices show builtin` prints a template")]
+    #[error("it is not a price book: {0}; `vaultaire costs prices show builtin` prints a template")]
     Format(String),
     #[error(
         "{place}: {problem}; a tier must list all of its prices, with \"0\" for those that are free"

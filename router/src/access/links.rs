@@ -49,8 +49,8 @@ impl LinkRefusal {
 impl fmt::Display for LinkRefusal {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
-            Self::SharingDisabled => "Share links are turned off for this bucket or cluster; see `vaultaire share settings`.",
-            Self::LifetimeExceeded => "The link exceeds the maximum lifetime; create one that expires earlier. `vaultaire share settings` shows the maximum.",
+            Self::SharingDisabled => "Share links are turned off for this bucket or cluster; see `vaultaire bucket share settings`.",
+            Self::LifetimeExceeded => "The link exceeds the maximum lifetime; create one that expires earlier. `vaultaire bucket share settings` shows the maximum.",
             Self::UserDisabled => "The link's user is disabled or deleted; create the link as another user.",
             Self::NarrowedCredentials => "A key or session with its own policy cannot create links; use a presigned URL.",
             Self::NoSharePermission => "No policy allows vaultaire:Share for this user; ask the bucket owner or an administrator.",

@@ -140,7 +140,7 @@ async fn check_transitions(
             Code::InvalidStorageClass,
             format!(
                 "{class:?} is an archive, and objects of this bucket may not go there: allow it \
-                 with `vaultaire archive rules {} --allow`. Nothing was changed.",
+                 with `vaultaire tier archive rules {} --allow`. Nothing was changed.",
                 bucket.name
             ),
         ));

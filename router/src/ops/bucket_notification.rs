@@ -164,7 +164,7 @@ fn webhook_of(arn: &str) -> Result<&str, Error> {
     match parts.as_slice() {
         ["arn", _, "sqs", _, name, "webhook" | "postgresql"] if !name.is_empty() => Ok(name),
         _ => Err(invalid(format!(
-            "The ARN {arn:?} names no webhook; write arn:vaultaire:sqs::NAME:webhook, with a name that `vaultaire webhook list` shows."
+            "The ARN {arn:?} names no webhook; write arn:vaultaire:sqs::NAME:webhook, with a name that `vaultaire bucket webhook list` shows."
         ))),
     }
 }

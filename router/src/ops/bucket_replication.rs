@@ -133,7 +133,7 @@ fn read(asked: dto::ReplicationConfiguration) -> Result<Replication, Error> {
     let dto::ReplicationConfiguration { role, rules } = asked;
     let remote = role_name(&role).ok_or_else(|| {
         let example = role_of("NAME");
-        invalid(format!("The role {role:?} names no remote; write {example}, with a name that `vaultaire remote list` shows."))
+        invalid(format!("The role {role:?} names no remote; write {example}, with a name that `vaultaire replication remote list` shows."))
     })?;
     let rules = rules.into_iter().enumerate().map(|(place, rule)| stored(place, rule, remote));
     let rules: Vec<ReplicationRule> = rules.collect::<Result<_, _>>()?;

@@ -41,7 +41,7 @@ use crate::sites;
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let user = rules::user_name(ctx, call.identity.signer()?).await?;
     let name = user.strip_prefix(USER_PREFIX).ok_or_else(|| {
-        let message = "Access Denied: only other regions send replicas, with a key from `vaultaire remote token`.";
+        let message = "Access Denied: only other regions send replicas, with a key from `vaultaire replication remote token`.";
         Error::with(Code::AccessDenied, message)
     })?;
     if !queries::knows_regions(&*ctx.catalog, Consistency::Stale).await? {

@@ -4,7 +4,7 @@
 //! read, and a plan is made for what has changed since the night before.
 //!
 //! ```text
-//! vaultaire generate-trace --objects 1000000 --days 400 --seed 101 --output large.csv
+//! vaultaire simulate generate-trace --objects 1000000 --days 400 --seed 101 --output large.csv
 //! RAYON_NUM_THREADS=1 taskset -c 0 target/release/vaultaire-one-core --log large.csv
 //! ```
 

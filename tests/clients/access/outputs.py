@@ -60,9 +60,9 @@ class Search:
         commands = re.findall(r"^\| `([\w -]+ (?:list|status|members))` \|", manual, re.MULTILINE)
         check(len(commands) > 15, f"only {commands} were found")
 
-        commands[commands.index("function list")] += f" --bucket {bucket}"
-        commands[commands.index("session list")] += " --role ci"
-        commands += ["info", "status", "audit --limit 1000", f"bucket info {bucket}", f"user show {bucket}"]
+        commands[commands.index("bucket function list")] += f" --bucket {bucket}"
+        commands[commands.index("role session list")] += " --role ci"
+        commands += ["info", "audit --limit 1000", f"bucket info {bucket}", f"user show {bucket}"]
         lines = [f"{command} {style}".split() for command in commands for style in ("", "--json")]
         each(lambda line: self.run(region, *line, fails=None if {"info", "status"} & set(line) else False), lines)
 

@@ -385,7 +385,7 @@ def lost_last_part(case):
 
 
 def moved_off_a_lost_disk(case):
-    """The backup knows an object only on a disk that is lost. It is relinked without `catalog reconcile`."""
+    """The backup knows an object only on a disk that is lost. It is relinked without `cluster reconcile`."""
     site = Site(case)
     config = pathlib.Path(site.node.config)
     site.configure(COLD)

@@ -162,7 +162,7 @@ def restart_with_tls(database, days_left):
 
 
 def certificates(case):
-    """`postgres set` takes what psql takes: a certificate from `openssl req -x509`, a large bundle, and verify-ca without a name."""
+    """`analytics postgres set` takes what psql takes: a certificate from `openssl req -x509`, a large bundle, and verify-ca without a name."""
     region = case.region("eu")
     database = Postgres(case)
 
@@ -202,7 +202,7 @@ def certificates(case):
 
 
 def bad_databases(case):
-    """`postgres set` names what is wrong: database, password, rights, columns, encoding, certificate, another cluster, a standby."""
+    """`analytics postgres set` names what is wrong: database, password, rights, columns, encoding, certificate, another cluster, a standby."""
     region, database = case.region("eu"), Postgres(case)
     database.run("CREATE DATABASE theirs; CREATE DATABASE latin OWNER sink ENCODING LATIN1 TEMPLATE template0; SET ROLE sink;"
                  "CREATE SCHEMA vaultaire; CREATE TABLE vaultaire.changes (at date)")

@@ -15,7 +15,7 @@ from harness import check
 from load import at_work
 
 FAKETIME = "faketime/libfaketimeMT.so.1"
-# What `remote token` allows. An older release does not have that command.
+# What `replication remote token` allows. An older release does not have that command.
 REMOTE_POLICY = {
     "Version": "2012-10-17",
     "Statement": [{"Effect": "Allow", "Action": ["s3:Replicate*", "s3:GetObjectVersionForReplication"], "Resource": "arn:aws:s3:::*/*"}],

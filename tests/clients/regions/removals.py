@@ -149,7 +149,7 @@ def rejoin(case):
     for region in (eu, us):
         region.stop()
         region.start_ahead(31 * DAY_S)
-    eventually(lambda: "vaultaire remote rejoin us" in eu.sending()["note"], "the advice to rejoin")
+    eventually(lambda: "vaultaire replication remote rejoin us" in eu.sending()["note"], "the advice to rejoin")
     eu.refuses("replication", "wait", BUCKET, "--timeout", "2s")
 
     eu.cli("remote", "rejoin", "us")

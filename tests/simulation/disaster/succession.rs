@@ -80,7 +80,7 @@ pub async fn abort_uploads(node: &Node, ready: &RunningNode) -> Result<(), Strin
     Ok(())
 }
 
-/// Lets sweeps delete what no row knows, like `vaultaire catalog reconcile --let-go`.
+/// Lets sweeps delete what no row knows, like `vaultaire cluster reconcile --let-go`.
 pub async fn let_unknown_go(node: &Node, ready: &RunningNode) -> Result<(), String> {
     let options = Options { adopts: true, ..Options::default() };
     let (events, mut ignored) = mpsc::channel(1);
@@ -92,7 +92,7 @@ pub async fn let_unknown_go(node: &Node, ready: &RunningNode) -> Result<(), Stri
     commit(node, ready, Operation::LetUnknownGo).await
 }
 
-/// Puts missing copies back whose bytes lie elsewhere, like `vaultaire catalog reconcile`.
+/// Puts missing copies back whose bytes lie elsewhere, like `vaultaire cluster reconcile`.
 pub async fn reconcile(node: &Node, ready: &RunningNode) -> Result<(), String> {
     let (proposer, targets) = (proposer(node, ready), Arc::clone(&ready.gateway.targets));
     let options = Options { unswept: true, reunites: true, ..Options::default() };

@@ -51,7 +51,7 @@ impl Setup<'_> {
 
         if tiers.iter().any(|(_, tier)| book.tiers[*tier].restore.is_some()) {
             commands.extend(self.for_buckets(|bucket| {
-                format!("vaultaire archive rules {} --allow", quoted(bucket))
+                format!("vaultaire tier archive rules {} --allow", quoted(bucket))
             }));
         }
 
@@ -215,7 +215,7 @@ impl Setup<'_> {
             format!("vaultaire adopt {} --mode own --keep-originals", quoted(bucket))
         });
         self.step(
-            "Meet the prerequisites of \"Migrate a bucket\" in the manual: point all applications at the \
+            "Meet the prerequisites of \"Migrate a bucket in stages\" in the manual: point all applications at the \
              cluster, disable expiration rules at the source, and restore archived objects. Then cut over.",
             own,
         );

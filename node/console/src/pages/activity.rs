@@ -28,7 +28,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         Some(_) => button(&format!("/activity/{path}"), &format!("Resume {what}")),
         None => button(&format!("/activity/{path}?paused=yes"), &format!("Pause {what}")),
     };
-    visit.page("Activity", "vaultaire operations list\nvaultaire webhook list", html! {
+    visit.page("Activity", "vaultaire operations list\nvaultaire bucket webhook list", html! {
         (heading(visit))
         div data-refresh="5" { @if underway.0.is_empty() { p { "No operations are in progress." } } (underway) }
         div.row { (visit.for_operators(switch("moves", "transitions", tiers.paused_since_ms))) (visit.for_operators(switch("deletions", "garbage collection", info.deletions_paused_since_ms))) }

@@ -133,7 +133,7 @@ fn paused_deletions(visit: &Visit<'_>, info: &admin::GetInfoResponse) -> Option<
         let title = "The cluster was recovered or restored".to_owned();
         let alarm = Alarm::new(title, Impact::Unknown, html! {});
         return Some(alarm.with_detail(
-            "No data is erased from backends until you run `vaultaire catalog reconcile`.",
+            "No data is erased from backends until you run `vaultaire cluster reconcile`.",
         ));
     }
 

@@ -61,7 +61,7 @@ pub async fn savings(visit: &Visit<'_>) -> Outcome {
     let content = savings_page(&visit.console.admin.planner, content).await?;
     visit.page(
         "Savings",
-        "vaultaire savings",
+        "vaultaire costs savings",
         html! {
             (tabs(visit.path(), &PAGES))
             div.savings data-refresh=[demo::refresh_s(visit)] { (PreEscaped(content)) }

@@ -28,7 +28,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     let roles = visit.ask(admin::ListRolesRequest {}).await?;
     let all_users = pickers::user_names(visit).await;
 
-    visit.page("Groups and roles", "vaultaire group list\nvaultaire role list", html! {
+    visit.page("Groups and roles", "vaultaire user group list\nvaultaire role list", html! {
         (people::heading(visit, "Groups and roles"))
         h2 { "Groups" }
         p { "A group's policy applies to its members. Add a user to a group on the user's page." }

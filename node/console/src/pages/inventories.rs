@@ -23,7 +23,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     let databases = visit.ask(admin::ListDatabasesRequest {}).await?.databases;
     let buckets = BucketPicker::load(visit).await;
 
-    visit.page("Analytics", "vaultaire inventory list\nvaultaire postgres list", html! {
+    visit.page("Analytics", "vaultaire analytics inventory list\nvaultaire analytics postgres list", html! {
         (activity::heading(visit))
         h2 { "Inventories" }
         (visit.for_operators(list(&inventories)))
@@ -32,7 +32,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
             (input("Destination prefix (optional)", "to_prefix", ""))
         })))
         h2 { "PostgreSQL" }
-        (table(&["Database", "Buckets", "Changes", "Last load"], "No databases. `vaultaire postgres set` adds one.", html! {
+        (table(&["Database", "Buckets", "Changes", "Last load"], "No databases. `vaultaire analytics postgres set` adds one.", html! {
             @for database in &databases {
                 tr {
                     th { (database.name) small { (database.url) } }

@@ -173,7 +173,7 @@ async fn effects(visit: &Visit<'_>, rules_xml: &str) -> Outcome<Markup> {
         let Ok(preview) = tokio::time::timeout(PREVIEW_MAX, visit.ask_about_own(request)).await
         else {
             return Ok(
-                html! { p.problem { "The bucket is too large for a preview here. Use " code { "vaultaire lifecycle preview" } "." } },
+                html! { p.problem { "The bucket is too large for a preview here. Use " code { "vaultaire bucket lifecycle preview" } "." } },
             );
         };
         previews.push((when, preview?));

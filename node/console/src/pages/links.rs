@@ -90,7 +90,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         html! { h1 { "Share links" } }
     };
 
-    visit.page("Share links", &format!("vaultaire share list{option}\nvaultaire share settings{option}"), html! {
+    visit.page("Share links", &format!("vaultaire bucket share list{option}\nvaultaire bucket share settings{option}"), html! {
         (heading)
         @if settings.effective.unwrap_or_default().is_disabled { p.problem { (TURNED_OFF) } }
         p {

@@ -131,7 +131,7 @@ async fn rule_form(visit: &Visit<'_>, seen: u64) -> Outcome<Markup> {
         return Ok(html! {
             p {
                 "Events are sent to a webhook, and the cluster has none. An operator can add one under "
-                a href="/activity" { "Activity" } (prose(", or with `vaultaire webhook set`."))
+                a href="/activity" { "Activity" } (prose(", or with `vaultaire bucket webhook set`."))
             }
         });
     }

@@ -38,7 +38,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         None => html! { p.problem { "The object does not exist. It may have been deleted." } },
     };
     let versions = versions::list(visit, &permissions).await?;
-    visit.page(key, &format!("aws s3 cp {0} .\nvaultaire explain {0}", s3_url(bucket, key)), html! {
+    visit.page(key, &format!("aws s3 cp {0} .\nvaultaire tier explain {0}", s3_url(bucket, key)), html! {
         (breadcrumbs(bucket, key))
         (about)
         (versions)

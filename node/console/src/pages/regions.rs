@@ -17,9 +17,9 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     let site_status = visit.ask(admin::GetSiteStatusRequest {}).await?;
     let recent = visit.ask(admin::ListSwitchoversRequest {}).await?.switchovers;
 
-    visit.page("Replication", "vaultaire remote list\nvaultaire replication status", html! {
+    visit.page("Replication", "vaultaire replication remote list\nvaultaire replication status", html! {
         (storage::heading(visit))
-        (table(&["Remote", "Endpoint", ""], "No remote regions. `vaultaire remote set` adds one.", html! {
+        (table(&["Remote", "Endpoint", ""], "No remote regions. `vaultaire replication remote set` adds one.", html! {
             @for remote in &remotes {
                 @let (paused, label) = if remote.is_paused { ("", "Resume") } else { ("yes", "Pause") };
                 tr { th { (remote.name) } td { (remote.url) } td { (visit.for_operators(button(&link("/storage/regions/pause", &[("name", &remote.name), ("paused", paused)]), label))) } }

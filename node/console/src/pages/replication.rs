@@ -133,7 +133,7 @@ async fn rule_form(visit: &Visit<'_>, seen: u64) -> Outcome<Markup> {
     let remotes = remote_names(visit).await;
     if remotes.as_ref().is_some_and(Vec::is_empty) {
         return Ok(html! {
-            p { (prose("Replication needs a remote region, and the cluster has none. An operator can add one with `vaultaire remote set`. Rules for a plain S3 service are set with `vaultaire bucket replicate`.")) }
+            p { (prose("Replication needs a remote region, and the cluster has none. An operator can add one with `vaultaire replication remote set`. Rules for a plain S3 service are set with `vaultaire bucket replicate`.")) }
         });
     }
 

@@ -121,7 +121,7 @@ pub async fn create(visit: &Visit<'_>) -> Outcome {
     }
 
     let command = format!(
-        "vaultaire share create {} --valid {}s",
+        "vaultaire bucket share create {} --valid {}s",
         s3_url(visit.bucket(), scopes[0].key),
         valid_ms / 1000
     );

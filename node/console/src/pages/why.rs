@@ -64,7 +64,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     };
     let form = field(visit).await;
     let refused = traffic::requests(visit, &format!("403 {}", visit.field("name"))).await?;
-    visit.page("Access check", "vaultaire policy check policy.json --bucket BUCKET --user NAME --action s3:GetObject --key KEY", html! {
+    visit.page("Access check", "vaultaire bucket policy check policy.json --bucket BUCKET --user NAME --action s3:GetObject --key KEY", html! {
         (people::heading(visit, "Access check"))
         (form)
         (verdict)

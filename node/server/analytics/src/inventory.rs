@@ -146,7 +146,7 @@ async fn write(
     if rows.is_empty() {
         return Err(Error::Unmet(match bucket {
             Some(_) => "the bucket has no enabled inventory: `aws s3api put-bucket-inventory-configuration` sets one",
-            None => "the cluster has no inventory: `vaultaire inventory all --to s3://BUCKET/FOLDER` sets one",
+            None => "the cluster has no inventory: `vaultaire analytics inventory all --to s3://BUCKET/FOLDER` sets one",
         }.to_owned()));
     }
     let (stop, ctx) = (&ctx.stop, Arc::clone(ctx));

@@ -187,7 +187,7 @@ async fn delete(
     {
         Err(Error::Rejected { rejection: Rejection::WebhookInUse, .. }) => {
             Err(Error::Unmet(format!(
-                "database {name} follows buckets: end that with `vaultaire postgres unfollow {name} BUCKET`"
+                "database {name} follows buckets: end that with `vaultaire analytics postgres unfollow {name} BUCKET`"
             )))
         }
         outcome => outcome.map(|_| admin::DeleteDatabaseResponse {}),
@@ -198,6 +198,8 @@ async fn find(ctx: &AnalyticsContext, name: &str) -> Result<Webhook, Error> {
     let rows = queries::webhooks(ctx.proposer.catalog(), Consistency::Linearizable).await?;
     let found = rows.into_iter().find(|row| row.name == name && row.database.is_some());
     found.ok_or_else(|| {
-        Error::Usage(format!("there is no database {name:?}; `vaultaire postgres list` shows them"))
+        Error::Usage(format!(
+            "there is no database {name:?}; `vaultaire analytics postgres list` shows them"
+        ))
     })
 }

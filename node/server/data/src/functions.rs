@@ -187,7 +187,7 @@ pub async fn warnings(proposer: &Proposer) -> Result<Vec<String>, Error> {
 pub fn raw_input_warning(bucket: &str, name: &str) -> String {
     format!(
         "function {name} of bucket {bucket} reads raw bytes, so it may return a compressed object \
-         unchanged. Once all nodes are upgraded, run `vaultaire function set-input {name} decoded \
+         unchanged. Once all nodes are upgraded, run `vaultaire bucket function set-input {name} decoded \
          --bucket {bucket}`, or the same with `raw`"
     )
 }
@@ -245,7 +245,7 @@ async fn delete(
 async fn ensure_exists(ctx: &FunctionsContext, bucket: &Bucket, name: &str) -> Result<(), Error> {
     if all(ctx.proposer.catalog(), bucket.id).await?.iter().all(|function| function.name != name) {
         return Err(Error::Unmet(format!(
-            "there is no function {name:?}: see `vaultaire function list --bucket {}`",
+            "there is no function {name:?}: see `vaultaire bucket function list --bucket {}`",
             bucket.name
         )));
     }

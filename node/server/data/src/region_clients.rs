@@ -115,7 +115,7 @@ pub async fn find(catalog: &dyn Catalog, name: &str) -> Result<Remote, Error> {
         let names: Vec<&str> = all.iter().map(|remote| remote.name.as_str()).collect();
         Error::Usage(match names.is_empty() {
             true => format!(
-                "no remote is named `{name}`; an operator adds one with `vaultaire remote set`"
+                "no remote is named `{name}`; an operator adds one with `vaultaire replication remote set`"
             ),
             false => format!("no remote is named `{name}`; there are: {}", names.join(", ")),
         })

@@ -213,7 +213,7 @@ async fn delete(
     let (user, id) = (names::find_user(&ctx.proposer, &request.user).await?, request.id);
     if id.len() != id_of(&[]).len() {
         return Err(Error::Usage(
-            "this is not the id of a link; `vaultaire share list` shows them".to_owned(),
+            "this is not the id of a link; `vaultaire bucket share list` shows them".to_owned(),
         ));
     }
     ctx.control
@@ -254,7 +254,7 @@ pub async fn warnings(ctx: &IdentityContext) -> Result<Vec<String>, Error> {
     let warning = |(bucket, count): (String, usize)| {
         let name = bucket.trim_start_matches(names::BUCKETS);
         format!(
-            "bucket {name} has {count} suspended share link(s); review them with `vaultaire share list --bucket {name}`"
+            "bucket {name} has {count} suspended share link(s); review them with `vaultaire bucket share list --bucket {name}`"
         )
     };
     Ok(counts.into_iter().map(warning).collect())

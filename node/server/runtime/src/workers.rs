@@ -70,7 +70,7 @@ impl WorkerContext {
 /// A step over some state, repeated with a pause after each run. A stop drops the running step at its
 /// next await, so every step must be safe to start over.
 pub struct Worker<S> {
-    /// What `vaultaire workers` calls it.
+    /// What `vaultaire node workers` calls it.
     pub name: &'static str,
     pub pause: Duration,
     pub state: S,

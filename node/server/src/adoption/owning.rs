@@ -244,7 +244,7 @@ pub async fn status(
                 problems.push(format!(
                     "{} in the source bucket says that this cluster owns it. After a restore from \
                      an older backup, objects that had been moved are missing: use `--mode own`, \
-                     then run `vaultaire catalog reconcile`. Otherwise delete that file",
+                     then run `vaultaire cluster reconcile`. Otherwise delete that file",
                     deed::KEY
                 ));
             }

@@ -1,4 +1,4 @@
-//! `vaultaire status` and `workers`: how this node and its groups are doing. They need no quorum, and
+//! `vaultaire node status` and `workers`: how this node and its groups are doing. They need no quorum, and
 //! show what this node has applied.
 
 use std::path::{Path, PathBuf};
@@ -111,7 +111,7 @@ async fn run_worker(
 ) -> Result<admin::RunWorkerResponse, Error> {
     let Some(before) = ctx.workers.wake(&request.name) else {
         return Err(Error::Usage(format!(
-            "this node has no worker named {:?}; `vaultaire workers` lists the names",
+            "this node has no worker named {:?}; `vaultaire node workers` lists the names",
             request.name
         )));
     };

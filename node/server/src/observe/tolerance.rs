@@ -89,7 +89,7 @@ impl Evidence<'_> {
             } else if self.is_unreconciled {
                 (
                     None,
-                    "the cluster was restored or recovered; run `vaultaire catalog reconcile`"
+                    "the cluster was restored or recovered; run `vaultaire cluster reconcile`"
                         .to_owned(),
                 )
             } else if needs_backup {

@@ -196,7 +196,7 @@ impl<'a> Destination<'a> {
         if is_archive && rules::extras(ctx, self.bucket.id).await?.archive.is_none() {
             let name = &self.bucket.name;
             return Err(unfit(format!(
-                "The tier {tier} is an archive; allow that there with `vaultaire archive rules {name} --allow`."
+                "The tier {tier} is an archive; allow that there with `vaultaire tier archive rules {name} --allow`."
             )));
         }
         Ok(Some(tier).filter(|tier| ctx.settings.targets.hot_tier().as_ref() != Some(tier)))

@@ -232,7 +232,7 @@ async fn load<T: DeserializeOwned>(objects: &InternalBucket, name: &str) -> Resu
     found.ok_or_else(|| {
         Error::Unmet(
             "the list of last reads was replaced or lost: try again, or \
-        run `vaultaire inventory run`"
+        run `vaultaire analytics inventory run`"
                 .to_owned(),
         )
     })

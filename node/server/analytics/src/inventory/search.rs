@@ -59,7 +59,7 @@ impl<'a> ObjectSearch<'a> {
             let reads = PublishedReads::open(&ctx.history.objects, bucket.id).await?;
             if reads.is_none() && filter.not_read_for_days.is_some() {
                 return Err(Error::Unmet(
-                    "last reads are known only with the access log and an inventory: set one for this bucket, or run `vaultaire inventory all`".to_owned(),
+                    "last reads are known only with the access log and an inventory: set one for this bucket, or run `vaultaire analytics inventory all`".to_owned(),
                 ));
             }
             let views = if ctx.control.is_gateway {

@@ -213,14 +213,16 @@ fn told(error: tokio_postgres::Error) -> Error {
         .map_or_else(|| outside::with_causes(&error), |said| said.message().to_owned());
     let next = match error.code() {
         Some(&SqlState::INVALID_PASSWORD) => {
-            "; set the correct password with `vaultaire postgres set` and --password-file"
+            "; set the correct password with `vaultaire analytics postgres set` and --password-file"
         }
         Some(&SqlState::INVALID_CATALOG_NAME) => "; create it with CREATE DATABASE",
         Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
             "; the user must own the schema vaultaire and its tables, or have CREATE on the database"
         }
         Some(&SqlState::READ_ONLY_SQL_TRANSACTION) => "; name the primary, not a standby",
-        Some(&SqlState::UNDEFINED_TABLE) => "; `vaultaire postgres load` recreates the tables",
+        Some(&SqlState::UNDEFINED_TABLE) => {
+            "; `vaultaire analytics postgres load` recreates the tables"
+        }
         None if why.contains("not support TLS") => {
             "; turn that on, or add ?sslmode=disable to the address"
         }

@@ -162,7 +162,7 @@ pub async fn explain_mismatch(
          metadata knows. Keep its data. If it has replaced that backend: remove the section and \
          its name in `write_to` (add an empty disk of another name if no backend is left), start \
          the node, and run `vaultaire backend remove {0} --lost`, with the --accept-loss that it \
-         asks for. Then restart with the section, and run `vaultaire catalog reconcile`, which \
+         asks for. Then restart with the section, and run `vaultaire cluster reconcile`, which \
          relinks the objects that the removal counted as lost",
         named.name
     )))

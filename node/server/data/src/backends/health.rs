@@ -63,7 +63,7 @@ pub async fn of_cluster(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
     let status = queries::cluster_status(catalog, Consistency::Stale).await?;
     if status.deletions_wait_since().is_some() {
         let command =
-            if status.unknown_since.is_some() { "catalog reconcile" } else { "gc resume" };
+            if status.unknown_since.is_some() { "cluster reconcile" } else { "cluster gc resume" };
         let message =
             format!("no space is freed and no disk is rebalanced until `vaultaire {command}`");
         problems.push(Problem::new(Code::DeletionsPaused, CLUSTER, message));
@@ -96,7 +96,7 @@ pub async fn of_cluster(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
         let kept = rows.iter().filter(|row| row.keeps_garbage && !row.state.is_gone());
         problems.extend(BTreeSet::from_iter(kept.map(BackendRow::tier)).into_iter().map(|tier| {
             let message = format!(
-                "tier {tier} frees no space until `vaultaire evacuate {tier} --to TIER` completes"
+                "tier {tier} frees no space until `vaultaire tier evacuate {tier} --to TIER` completes"
             );
             Problem::new(Code::DeletionsPaused, tier, message)
         }));

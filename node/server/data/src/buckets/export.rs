@@ -1,4 +1,4 @@
-//! `vaultaire export`: pages of objects, and their bytes as clients get them.
+//! `vaultaire bucket export`: pages of objects, and their bytes as clients get them.
 
 use bytes::Bytes;
 use futures::StreamExt;

@@ -51,7 +51,7 @@ pub async fn ensure_allowed(
         let (blobs, _) = live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?;
         if blobs > 0 {
             return refuse(format!(
-                "is an archive, and restoring its {blobs} blob(s) has a price: `vaultaire evacuate {} --to TIER --dry-run` shows it",
+                "is an archive, and restoring its {blobs} blob(s) has a price: `vaultaire tier evacuate {} --to TIER --dry-run` shows it",
                 row.tier()
             ));
         }
@@ -161,7 +161,7 @@ async fn ensure_reconciled(ctx: &DecommissionContext, name: &str) -> Result<(), 
     }
     Err(Error::Unmet(format!(
         "backend {name} may hold objects that the metadata does not know: keep it in the configuration \
-         until you have completed `vaultaire catalog reconcile`"
+         until you have completed `vaultaire cluster reconcile`"
     )))
 }
 

@@ -88,7 +88,7 @@ pub(super) async fn start(
     }
     if let Some(other) = running.as_ref().filter(|other| other.from != from || other.to != to) {
         return Err(Error::Unmet(format!(
-            "{0} is being evacuated to {1}: finish that with `vaultaire evacuate {0} --to {1}`, or run \
+            "{0} is being evacuated to {1}: finish that with `vaultaire tier evacuate {0} --to {1}`, or run \
              `vaultaire operations cancel evacuations/{2}`",
             other.from, other.to, other.id
         )));
@@ -150,7 +150,7 @@ pub(super) fn ensure_moved(evacuation: &Evacuation) -> Result<(), Error> {
 
     let Evacuation { id, from, to, .. } = evacuation;
     Err(Error::Unmet(format!(
-        "evacuation {id} is still moving versions, or has ended: repeat `vaultaire evacuate {from} --to {to}`"
+        "evacuation {id} is still moving versions, or has ended: repeat `vaultaire tier evacuate {from} --to {to}`"
     )))
 }
 

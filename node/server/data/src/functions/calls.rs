@@ -83,7 +83,8 @@ impl FunctionCaller {
     async fn module(&self, function: &Function) -> Result<Bytes, Failure> {
         let gone = || {
             Error::Unmet(
-                "its module is missing; upload it again with `vaultaire function put`".to_owned(),
+                "its module is missing; upload it again with `vaultaire bucket function put`"
+                    .to_owned(),
             )
         };
         let read = async {

@@ -338,8 +338,8 @@ async fn check(context: &DataContext, bucket: &Bucket, now: TimeMs) -> Result<Pr
     if state == LifecycleState::Held {
         tracing::warn!(bucket = %bucket.name, percent,
             "new lifecycle rules would remove more than this share of the bucket at once, so they \
-             are blocked: review them with `vaultaire lifecycle preview`, and allow them with \
-             `vaultaire lifecycle confirm`");
+             are blocked: review them with `vaultaire bucket lifecycle preview`, and allow them with \
+             `vaultaire bucket lifecycle confirm`");
     }
     decide(&context.proposer, bucket, state).await?;
     Ok(Progress::Again)

@@ -14,7 +14,7 @@ pub fn of_cluster(text: &str, tiers: &[Tier], hot: &str) -> Result<Book, Error> 
     if text.is_empty() {
         return Err(Error::Unmet(
             "the cluster has no price book: set one with `vaultaire tier prices NAME|FILE`; \
-             `vaultaire prices show` lists the built-in ones"
+             `vaultaire costs prices show` lists the built-in ones"
                 .to_owned(),
         ));
     }

@@ -85,7 +85,7 @@ pub async fn check(
         log_end = proof.log_end,
         acknowledged = proof.acknowledged,
         "this node's metadata was rolled back to an earlier state than its object data, and lacks \
-         what was acknowledged since. Nothing is deleted until you run `vaultaire catalog \
+         what was acknowledged since. Nothing is deleted until you run `vaultaire cluster \
          reconcile`, which lists the unreferenced data"
     );
     keep_unknown(proposer, support).await

@@ -1,5 +1,5 @@
 //! After a recovery, an object whose known copies are all on lost backends may have moved to a backend
-//! that survived. This worker relinks such objects as `catalog reconcile` does, so that they are
+//! that survived. This worker relinks such objects as `cluster reconcile` does, so that they are
 //! readable before an operator has run that command.
 
 use std::collections::BTreeSet;
@@ -32,7 +32,7 @@ impl Relinker {
         if (context.leads)(GroupId::CONTROL)
             && let Err(error) = self.search(ctx).await
         {
-            tracing::warn!(%error, "objects on lost backends were not relinked; run `vaultaire catalog reconcile`");
+            tracing::warn!(%error, "objects on lost backends were not relinked; run `vaultaire cluster reconcile`");
         }
     }
 

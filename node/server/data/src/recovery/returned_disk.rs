@@ -1,5 +1,5 @@
 //! Takes over a disk that was declared lost, as a new backend. The metadata then knows none of its blobs,
-//! as for a disk that was added after a backup, so `catalog reconcile` and `catalog salvage` examine them.
+//! as for a disk that was added after a backup, so `cluster reconcile` and `cluster salvage` examine them.
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
@@ -39,7 +39,7 @@ pub async fn take_over(
 
     tracing::warn!(
         backend = named.name,
-        "a lost disk is taken over as a new backend. Nothing is deleted until you run `vaultaire catalog reconcile`"
+        "a lost disk is taken over as a new backend. Nothing is deleted until you run `vaultaire cluster reconcile`"
     );
     Ok(())
 }

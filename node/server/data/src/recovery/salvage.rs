@@ -1,4 +1,4 @@
-//! `vaultaire catalog salvage`: recreates objects from blobs that no row knows. A label cannot tell an
+//! `vaultaire cluster salvage`: recreates objects from blobs that no row knows. A label cannot tell an
 //! acknowledged object from one that was deleted later, or whose upload was refused. So no object is
 //! recreated or overwritten unless an operator asks.
 
@@ -97,7 +97,7 @@ async fn run(
     if tally.unexamined > 0 || tally.unlisted_backends > 0 {
         return Err(Error::Unmet(format!(
             "more objects may exist: {} blob(s) could not be examined, and {} backend(s) could not be listed; \
-             remove the causes that `vaultaire catalog reconcile` lists, and run this again",
+             remove the causes that `vaultaire cluster reconcile` lists, and run this again",
             tally.unexamined, tally.unlisted_backends
         )));
     }

@@ -166,7 +166,7 @@ async fn unknown_sender(
     let sender = marks.find(|(sender, mark)| mark.bucket == bucket && is_unknown(sender));
     let sender = sender.map(|(sender, _)| sender).or(remotes.is_empty().then_some("its region"));
     Ok(sender.map(|sender| {
-        format!("{sender} may have it, but is not a remote of this cluster: after `vaultaire remote set` it is fetched")
+        format!("{sender} may have it, but is not a remote of this cluster: after `vaultaire replication remote set` it is fetched")
     }))
 }
 
@@ -175,7 +175,7 @@ fn hindrance(Remote { name, is_paused, foreign_region, .. }: &Remote) -> Option<
     match (foreign_region, is_paused) {
         (Some(_), _) => Some(format!("{name} may have it: copy it back with any S3 client")),
         (None, true) => Some(format!(
-            "{name} may have it, and is paused: after `vaultaire remote resume {name}` it is fetched"
+            "{name} may have it, and is paused: after `vaultaire replication remote resume {name}` it is fetched"
         )),
         (None, false) => None,
     }

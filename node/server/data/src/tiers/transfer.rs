@@ -111,7 +111,7 @@ pub async fn ensure_archive_allowed(
     }
     Err(Error::Unmet(format!(
         "{tier} is an archive, whose objects must be restored before they can be read: allow it \
-         for {0} with `vaultaire archive rules {0} --allow`",
+         for {0} with `vaultaire tier archive rules {0} --allow`",
         bucket.name
     )))
 }

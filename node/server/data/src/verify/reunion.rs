@@ -39,7 +39,7 @@ const UNREAD: Obstacle =
 const UNPROVED: Obstacle =
     Obstacle::Undecided("it resembles a missing copy, but its bytes do not prove that");
 const NOT_PAUSED: Obstacle = Obstacle::Undecided(
-    "it is a missing copy, but can be relinked only while deletions wait; after a rollback to a snapshot, run `vaultaire catalog declare-rollback`",
+    "it is a missing copy, but can be relinked only while deletions wait; after a rollback to a snapshot, run `vaultaire cluster declare-rollback`",
 );
 
 const REFUSED: Obstacle = Obstacle::Undecided(

@@ -51,7 +51,7 @@ impl Tally {
         if *unexamined > accepted.unexamined_max {
             return refuse(format!(
                 "{unexamined} blob(s) could not be examined, and may hold the only copies of \
-                 objects (the first: {first_reason}); remove the causes that `vaultaire catalog \
+                 objects (the first: {first_reason}); remove the causes that `vaultaire cluster \
                  reconcile` lists, or discard these blobs with --accept-loss"
             ));
         }
@@ -59,7 +59,7 @@ impl Tally {
             return refuse(format!(
                 "{locked} blob(s) are under Object Lock and not salvaged; salvage all versions of their keys \
                  from oldest to newest, since each becomes the current one, with \
-                 `vaultaire catalog salvage s3://BUCKET/KEY --content ID --replace-older`. If a client has \
+                 `vaultaire cluster salvage s3://BUCKET/KEY --content ID --replace-older`. If a client has \
                  written to a key since, then restore its version with a copy. Or discard \
                  them with --accept-loss {}",
                 unexamined + locked

@@ -195,7 +195,7 @@ async fn awaiting_garbage(
     let why = if !fill.usage.is_above(watermark.percent) {
         return Ok(Outcome::Underway);
     } else if status.deletions_wait_since().is_some() {
-        "garbage collection is paused, so moved and deleted objects keep their space; resume it with `vaultaire gc resume`"
+        "garbage collection is paused, so moved and deleted objects keep their space; resume it with `vaultaire cluster gc resume`"
     } else if status.kept_for_backups_ms > 0 && fill.is_held_by_backups(context, watermark).await? {
         "deleted objects keep their space while backups refer to them; lower the watermark or `backup.keep`, or run `vaultaire backup release`"
     } else {

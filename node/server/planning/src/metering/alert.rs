@@ -57,7 +57,7 @@ impl SpendAlert {
             tracing::warn!(
                 spent,
                 threshold,
-                "unusual spending at cloud backends in the last hour; `vaultaire savings --stores` shows the charges"
+                "unusual spending at cloud backends in the last hour; `vaultaire costs savings --stores` shows the charges"
             );
         }
         self.is_unusual = is_unusual;

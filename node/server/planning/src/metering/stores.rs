@@ -16,7 +16,7 @@ use vaultaire_storage::backend::BackendKind;
 const STALE: Consistency = Consistency::Stale;
 
 const NO_STORE: &str = "the cluster has no cloud backend, and disks are not metered: \
-                        `vaultaire savings` estimates their cost";
+                        `vaultaire costs savings` estimates their cost";
 const NO_BOOK: &str = "metering begins when the cluster has a price book: set one with \
                        `vaultaire tier prices NAME|FILE`";
 const OLD_NODES: &str = "metering begins when every node runs this release: `vaultaire info` \

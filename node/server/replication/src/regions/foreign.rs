@@ -63,7 +63,7 @@ pub async fn try_rule(
             return Err(Error::Unmet(format!(
                 "this cluster encrypts every new object, but {name} refuses server-side \
                  encryption; enable it there, or accept unencrypted replicas by repeating \
-                 `vaultaire remote set {name}` with --no-encryption-headers; nothing was changed"
+                 `vaultaire replication remote set {name}` with --no-encryption-headers; nothing was changed"
             )));
         }
     }

@@ -52,7 +52,7 @@ const CHECK_MAX: Duration = Duration::from_secs(7);
 /// A region counts as empty if so many of its buckets are.
 const BUCKETS_READ: usize = 100;
 const LACKS_REMOTE: &str = "`replication.require_remote` is set, and this cluster has no other region \
-    as a remote: add one with `vaultaire remote set`";
+    as a remote: add one with `vaultaire replication remote set`";
 const STALE: Consistency = Consistency::Stale;
 
 #[derive(Debug)]
@@ -186,7 +186,7 @@ impl Homecoming {
                 if are_from_notes && buckets.is_empty() && self.may_be_rebuilt().await? {
                     sender.unknown = Some(format!(
                         "this region has no objects, and {0} runs an older release and has not begun \
-                         to send any: run `vaultaire remote set` in {0}",
+                         to send any: run `vaultaire replication remote set` in {0}",
                         remote.name
                     ));
                 }

@@ -1,4 +1,4 @@
-//! `vaultaire remote rejoin`: lets a region send again after an absence that outlasted tombstones.
+//! `vaultaire replication remote rejoin`: lets a region send again after an absence that outlasted tombstones.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
@@ -42,7 +42,7 @@ pub fn ensure_present(links: &Links, remote: &str, now: TimeMs) -> Result<(), Er
     Err(Error::Unmet(format!(
         "this region was stopped, paused or rolled back for more than {RETENTION_DAYS} days, so \
          {remote} may have forgotten its removals of that time: check the differences with \
-         `vaultaire replication verify BUCKET`, then run `vaultaire remote rejoin {remote}`"
+         `vaultaire replication verify BUCKET`, then run `vaultaire replication remote rejoin {remote}`"
     )))
 }
 

@@ -86,7 +86,7 @@ fn of_bucket(bucket: &Bucket, now: TimeMs) -> Vec<Problem> {
     if bucket.rules.lifecycle == LifecycleState::Held {
         let message = format!(
             "bucket {name} has lifecycle rules that need confirmation at this site; run `vaultaire \
-             lifecycle preview {name}`, then `vaultaire lifecycle confirm {name}`"
+             bucket lifecycle preview {name}`, then `vaultaire bucket lifecycle confirm {name}`"
         );
         problems.push(Problem::new(Code::LifecycleHeld, name, message));
     }
@@ -138,7 +138,7 @@ pub async fn incomplete_restore(
     if let Some(Remote { name, .. }) = remotes.iter().find(|one| one.is_restored && is_site(one)) {
         return Ok(Some(format!(
             "this site was restored, and sends no writes to {name}: complete the restore, then run \
-             `vaultaire remote resume {name}`"
+             `vaultaire replication remote resume {name}`"
         )));
     }
     Ok(None)

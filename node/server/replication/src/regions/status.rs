@@ -172,7 +172,7 @@ async fn notes(
 
     if sum.is_paused {
         notes.push(format!(
-            "paused, by an operator or a restore: `vaultaire remote resume {remote}`"
+            "paused, by an operator or a restore: `vaultaire replication remote resume {remote}`"
         ));
     } else {
         let problem = parts.iter().find_map(|part| part.links.problem(&part.progress.link));

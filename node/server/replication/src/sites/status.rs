@@ -188,7 +188,7 @@ pub(super) async fn notes(ctx: &ReplicationContext, roster: &Roster) -> Result<V
 
     notes.extend(roster.membership.removal());
     if roster.membership.is_restored {
-        let note = "the site was restored, and acknowledges no change until you run `vaultaire remote resume SITE`";
+        let note = "the site was restored, and acknowledges no change until you run `vaultaire replication remote resume SITE`";
         notes.push(note.to_owned());
     }
 

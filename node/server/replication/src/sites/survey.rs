@@ -87,7 +87,7 @@ pub async fn remote_conflicts(
         for SiteMember { name, cluster: expected, .. } in others {
             match (remote.name == *name, cluster == Some(*expected)) {
                 (true, false) => conflicts.push(format!(
-                    "remote {name} does not answer as the site of that name; correct it with `vaultaire remote set`, or delete it"
+                    "remote {name} does not answer as the site of that name; correct it with `vaultaire replication remote set`, or delete it"
                 )),
                 (false, true) => conflicts.push(format!(
                     "remote {} leads to site {name}; give the site the remote's name, or delete the remote",

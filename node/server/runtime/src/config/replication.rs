@@ -21,7 +21,7 @@ pub struct ReplicationSection {
 impl ReplicationSection {
     /// Checks the limit. `None`: there is none.
     pub fn settle(self) -> Result<Option<u64>, Error> {
-        let why = "must be more than zero: leave it out for no limit, or stop sending with `vaultaire remote pause`";
+        let why = "must be more than zero: leave it out for no limit, or stop sending with `vaultaire replication remote pause`";
         match self.bytes_per_second.map(|size| size.as_u64()) {
             Some(0) => Err(Error::setting("replication.bytes_per_second", why)),
             limit => Ok(limit),

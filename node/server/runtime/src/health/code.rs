@@ -74,7 +74,7 @@ codes! {
     PathUnused = "path_unused", Warning,
         "Mount an empty disk at that path, or remove the path from the configuration. Then restart the node.";
     ObjectsUnreadable = "objects_unreadable", Critical,
-        "Do not erase any disk. After a restore, run `vaultaire catalog reconcile` first. `vaultaire verify` names the affected versions: recover or delete them. `vaultaire backend losses NAME` applies only if that whole backend is lost.";
+        "Do not erase any disk. After a restore, run `vaultaire cluster reconcile` first. `vaultaire verify` names the affected versions: recover or delete them. `vaultaire backend losses NAME` applies only if that whole backend is lost.";
     ObjectsUnavailable = "objects_unavailable", Critical,
         "Bring back the unreachable nodes or backends, and do not erase their disks.";
     CopiesMissing = "copies_missing", Error,
@@ -124,7 +124,7 @@ codes! {
     SourceBucketFailed = "source_bucket_failed", Error,
         "`vaultaire adopt status` gives the cause.";
     EventsWaiting = "events_waiting", Warning,
-        "`vaultaire webhook list` or `vaultaire postgres list` shows when deliveries began to fail.";
+        "`vaultaire bucket webhook list` or `vaultaire analytics postgres list` shows when deliveries began to fail.";
     SiteLags = "site_lags", Warning,
         "`vaultaire site status` shows the cause. Until it is fixed, revoked keys and permissions still work at that site.";
     SiteKeyLost = "site_key_lost", Error,
@@ -132,7 +132,7 @@ codes! {
     ExpirationWaits = "expiration_waits", Warning,
         "Fix the cause that `vaultaire info` shows. If this site is full, add capacity. If another site is permanently lost, run `vaultaire site remove NAME --force`.";
     LifecycleHeld = "lifecycle_held", Warning,
-        "At that site, run `vaultaire lifecycle preview BUCKET`, then `vaultaire lifecycle confirm BUCKET`.";
+        "At that site, run `vaultaire bucket lifecycle preview BUCKET`, then `vaultaire bucket lifecycle confirm BUCKET`.";
     SitesDiffer = "sites_differ", Error,
         "Find the cause with `vaultaire site status`. If one site has lost old versions, run `vaultaire bucket replicate BUCKET --to SITE --existing` at the other.";
     SitesNotMirrored = "sites_not_mirrored", Warning,

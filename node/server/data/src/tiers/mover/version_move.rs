@@ -118,7 +118,7 @@ impl ObjectMove<'_> {
         // Decided before anything is restored or written, since both are paid for.
         if self.archive.is_some() && moves.iter().any(|one| self.reads_back(&one.blob)) {
             return Err(Error::Unmet(
-                "its tier is being evacuated, and a copy in an archive cannot be read back: finish `vaultaire evacuate` first".to_owned(),
+                "its tier is being evacuated, and a copy in an archive cannot be read back: finish `vaultaire tier evacuate` first".to_owned(),
             ));
         }
 
@@ -436,7 +436,7 @@ impl ObjectMove<'_> {
 fn not_allowed(bucket: Option<&Bucket>) -> String {
     let name = bucket.map_or_else(String::new, |row| row.name.to_string());
     format!(
-        "objects of bucket {name} may not go to archives: allow it with `vaultaire archive rules {name} --allow`"
+        "objects of bucket {name} may not go to archives: allow it with `vaultaire tier archive rules {name} --allow`"
     )
 }
 

@@ -15,7 +15,7 @@ pub(super) const USER_DELETED_HERE: &str =
 const OWNS_BUCKETS: &str =
     "it owns buckets here: run `vaultaire bucket transfer`, and import again";
 
-const HAS_MEMBERS: &str = "it still has members here. Remove them with `vaultaire user groups` and import again, or set its policy with `vaultaire group policy` to keep the group";
+const HAS_MEMBERS: &str = "it still has members here. Remove them with `vaultaire user groups` and import again, or set its policy with `vaultaire user group policy` to keep the group";
 
 impl Plan {
     /// Plans the deletions, and returns what is left to compare of both sides.

@@ -51,7 +51,7 @@ pub fn needed_book(origin: &OriginBucket) -> Result<Book, Error> {
     book(origin)?.ok_or_else(|| {
         Error::Unmet(
             "the prices of the source bucket are not known: set them with `vaultaire adopt BUCKET \
-             --prices NAME|FILE`; `vaultaire prices show` lists the names"
+             --prices NAME|FILE`; `vaultaire costs prices show` lists the names"
                 .to_owned(),
         )
     })

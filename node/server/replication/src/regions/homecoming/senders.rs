@@ -104,7 +104,7 @@ pub async fn ask(
                 Some(note) => from_notes(catalog, remote, note.cluster, (&notes, old_notes)).await,
                 None => Ok(Report::Unknown(format!(
                     "this region was restored, and {0} refuses its access key: create new tokens in \
-                     both regions, and repeat `vaultaire remote set` in each",
+                     both regions, and repeat `vaultaire replication remote set` in each",
                     remote.name
                 ))),
             }
@@ -139,7 +139,7 @@ fn unreachable(remote: &Remote, status: &ClusterStatus) -> Report {
 
     Report::Unknown(format!(
         "this region was restored, and {0} cannot be reached to send the later writes: if that \
-         region is gone, run `vaultaire remote resume {0}`",
+         region is gone, run `vaultaire replication remote resume {0}`",
         remote.name
     ))
 }

@@ -1,0 +1,69 @@
+//! The form of named keys in an export.
+
+use serde::{Deserialize, Serialize};
+use vaultaire_runtime::admin;
+
+/// A key as the cluster stores it, with its bytes in hexadecimal. One of a manager still needs that.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ExportedKey {
+    name: String,
+    pub number: u32,
+    created_ms: u64,
+    is_deleted: bool,
+    sealed_key: String,
+    manager: Option<ExportedManager>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct ExportedManager {
+    url: String,
+    key: String,
+    sealed_token: String,
+    authority: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pinned_certificates: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    proxy: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    allow_http: Option<bool>,
+}
+
+impl From<admin::NamedKey> for ExportedKey {
+    fn from(key: admin::NamedKey) -> Self {
+        let admin::NamedKey { name, number, sealed_key, manager, created_ms, is_deleted } = key;
+        let manager = manager.map(|manager| {
+            let endpoint = manager.endpoint.unwrap_or_default();
+            ExportedManager {
+                url: manager.url,
+                key: manager.key,
+                sealed_token: hex::encode(manager.sealed_token),
+                authority: manager.authority,
+                pinned_certificates: endpoint.pinned_certificates,
+                proxy: endpoint.proxy,
+                allow_http: endpoint.allow_http,
+            }
+        });
+        Self { name, number, created_ms, is_deleted, sealed_key: hex::encode(sealed_key), manager }
+    }
+}
+
+/// Damaged digits give no bytes, and those cannot be opened.
+impl From<ExportedKey> for admin::NamedKey {
+    fn from(key: ExportedKey) -> Self {
+        let ExportedKey { name, number, created_ms, is_deleted, sealed_key, manager } = key;
+        let bytes = |digits: String| hex::decode(digits).unwrap_or_default();
+        let manager = manager.map(|manager| admin::KeyManager {
+            url: manager.url,
+            key: manager.key,
+            sealed_token: bytes(manager.sealed_token),
+            authority: manager.authority,
+            endpoint: Some(admin::EndpointOptions {
+                pinned_certificates: manager.pinned_certificates,
+                proxy: manager.proxy,
+                allow_http: manager.allow_http,
+                has_authority: false,
+            }),
+        });
+        Self { name, number, sealed_key: bytes(sealed_key), manager, created_ms, is_deleted }
+    }
+}

@@ -1,0 +1,90 @@
+//! `vaultaire cluster recover`: one node goes on when the majority is lost.
+
+use std::path::PathBuf;
+
+use serde_json::json;
+use vaultaire_cluster::error::Error;
+use vaultaire_data::recovery::survivor::{self, RecoveryPlan, Survivor};
+use vaultaire_proto::NodeId;
+
+use crate::client::Target;
+use crate::output::{Output, time};
+use crate::process::stopped::StoppedNode;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The configuration file of the surviving node [default: VAULTAIRE_CONFIG].
+    #[arg(long)]
+    config: Option<PathBuf>,
+    /// The IDs of all other nodes, such as 2,3. They are permanently removed, and writes that only
+    /// they received are lost.
+    #[arg(long, alias = "give-up", value_name = "NODES", value_delimiter = ',')]
+    abandon: Vec<u64>,
+    /// Cancel the recovery. This is possible only before the node is restarted.
+    #[arg(long, conflicts_with = "abandon")]
+    cancel: bool,
+}
+
+pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Error> {
+    let node = StoppedNode::new(args.config, target);
+    if node.config.is_none() {
+        let why = "give the configuration file of the surviving node with --config; a server \
+            without one is the only member of its cluster, and needs no quorum recovery";
+        return Err(Error::Usage(why.to_owned()));
+    }
+
+    let settings = node.settings()?;
+    if args.cancel {
+        survivor::cancel(&settings)?;
+        return output.print(&json!({ "cancelled": true }), || {
+            "the recovery is cancelled: this node will start as a member of its original cluster".to_owned()
+        });
+    }
+    let survivor = Survivor::find(&settings).await?;
+    let plan = &survivor.plan;
+    ensure_meant(plan, &args.abandon)?;
+    survivor.go_on()?;
+    let given_up: Vec<u64> = plan.given_up.iter().map(|(node, _)| node.0).collect();
+    let value = json!({
+        "node": plan.node.0,
+        "generation": plan.generation,
+        "given_up": given_up,
+        "last_change_ms": plan.changed.0,
+    });
+    output.print(&value, || next_steps(plan, &node))
+}
+
+/// Nobody should give up nodes by repeating a command line from a page.
+fn ensure_meant(plan: &RecoveryPlan, said: &[u64]) -> Result<(), Error> {
+    let mut said: Vec<NodeId> = said.iter().copied().map(NodeId).collect();
+    said.sort_unstable();
+    said.dedup();
+    let others: Vec<NodeId> = plan.given_up.iter().map(|(node, _)| *node).collect();
+    if said == others {
+        return Ok(());
+    }
+    let named = plan.given_up.iter().map(|(node, name)| format!("{node} ({name})"));
+    let typed: Vec<String> = others.iter().map(NodeId::to_string).collect();
+    Err(Error::Unmet(format!(
+        "nothing was changed. Node {} would permanently abandon {}. It received its last change \
+         at {}: writes that the other nodes acknowledged later are lost. If those nodes can still \
+         be started, start them instead; otherwise, pass --abandon {}",
+        plan.node,
+        named.collect::<Vec<_>>().join(" and "),
+        time(plan.changed.0),
+        typed.join(",")
+    )))
+}
+
+fn next_steps(plan: &RecoveryPlan, node: &StoppedNode) -> String {
+    format!(
+        "node {} will be the only member of the cluster from its next start:\n\n  \
+         {}\n\n\
+         Its metadata lacks writes that other nodes acknowledged after {}. Garbage collection is \
+         paused on all backends until you have reviewed the unknown blobs:\n\n  \
+         vaultaire cluster reconcile",
+        plan.node,
+        node.start_command(),
+        time(plan.changed.0),
+    )
+}

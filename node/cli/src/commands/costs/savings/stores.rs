@@ -1,0 +1,168 @@
+//! `vaultaire costs savings --stores` and `--bill`: the metered costs of cloud backends, and how they compare
+//! with the provider's bill.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::PathBuf;
+
+use vaultaire_cluster::error::Error;
+use vaultaire_learner::invoice::{Comparison, Invoice};
+use vaultaire_learner::metering::charges::Kind;
+use vaultaire_learner::metering::report::{StoreCosts, StoreTotals};
+use vaultaire_learner::page::text::money;
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::{DAY_S, Date};
+use vaultaire_runtime::admin;
+
+use crate::client::Target;
+use crate::output::{Output, bytes, dollars, table, time};
+
+const COLUMNS: [(Kind, &str); 6] = [
+    (Kind::Storage, "STORAGE"),
+    (Kind::Requests, "REQUESTS"),
+    (Kind::Retrieval, "RETRIEVAL"),
+    (Kind::EarlyDeletion, "EARLY DELETION"),
+    (Kind::RestoredCopies, "RESTORED COPIES"),
+    (Kind::Egress, "EGRESS"),
+];
+
+#[derive(Debug, clap::Args)]
+pub struct BillArgs {
+    /// Compare the metered costs with the provider's bill: an AWS Cost and Usage Report, or an Azure
+    /// or Google Cloud cost export. A file or directory (repeatable).
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["bucket", "stores"])]
+    pub bill: Vec<PathBuf>,
+    /// Compare only this tier with the bill (repeatable) [default: all tiers of cloud backends].
+    #[arg(long, value_name = "TIER", requires = "bill")]
+    bill_tier: Vec<String>,
+    /// Use only the bill's rows for this bucket at the provider (repeatable) [default: all rows].
+    #[arg(long, value_name = "NAME", requires = "bill")]
+    bill_bucket: Vec<String>,
+}
+
+pub async fn show(target: &Target, output: Output) -> Result<(), Error> {
+    let found = target.connect().await?.call(admin::GetStoreCostsRequest::default()).await?;
+    let costs = parse(&found.costs_json)?;
+    output.print(&costs, || costs_text(&costs))
+}
+
+pub async fn compare(args: &BillArgs, target: &Target, output: Output) -> Result<(), Error> {
+    let invoice = Invoice::read(&args.bill, &args.bill_bucket).map_err(Error::simulation)?;
+    let Range { start, end } = invoice.period();
+    let request = admin::GetStoreCostsRequest {
+        from_ms: Some(start.saturating_mul(DAY_S * 1000)),
+        until_ms: Some(end.saturating_mul(DAY_S * 1000)),
+    };
+
+    let found = target.connect().await?.call(request).await?;
+    let book = Book::parse(&found.price_book).map_err(unreadable)?;
+    let mut costs = parse(&found.costs_json)?;
+    keep_tiers(&mut costs, &args.bill_tier)?;
+
+    let mut comparison = invoice.compare_metered(&book, &costs).map_err(Error::simulation)?;
+    if args.bill_bucket.is_empty() {
+        let note =
+            "all buckets in the bill are included: name those of the backends with --bill-bucket";
+        comparison.notes.push(note.to_owned());
+    }
+    output.print(&comparison, || comparison_text(&comparison))
+}
+
+fn parse(json: &str) -> Result<StoreCosts, Error> {
+    serde_json::from_str(json).map_err(unreadable)
+}
+
+fn unreadable(error: impl std::fmt::Display) -> Error {
+    Error::Admin(format!(
+        "this release cannot parse the node's cost report: {error}; use the same release as the node"
+    ))
+}
+
+/// Without names, all tiers stay.
+fn keep_tiers(costs: &mut StoreCosts, tiers: &[String]) -> Result<(), Error> {
+    let known: Vec<&str> = costs.stores.iter().map(|store| store.tier.as_str()).collect();
+    if let Some(unknown) = tiers.iter().find(|tier| !known.contains(&tier.as_str())) {
+        let known = known.join(", ");
+        return Err(Error::Usage(format!(
+            "{unknown:?} is not a tier of cloud backends: use one of {known}"
+        )));
+    }
+
+    if !tiers.is_empty() {
+        costs.days.retain(|charge| tiers.contains(&charge.tier));
+    }
+    Ok(())
+}
+
+fn costs_text(costs: &StoreCosts) -> String {
+    let total: i64 = costs.stores.iter().map(|store| store.total).sum();
+    let heading = format!(
+        "cloud backends cost {} from {} to {}, priced by {}",
+        dollars(total),
+        time(costs.from.saturating_mul(1000)),
+        time(costs.until.saturating_mul(1000)),
+        costs.book,
+    );
+
+    let header = ["TIER", "CLASS", "REQUESTS", "READ", "LIVE", "STORED", "BILLED", "MONTHLY COST"];
+    let stores = table(&header, costs.stores.iter().map(store_row));
+    [heading, months_table(costs), stores, costs.notes.join("\n")].join("\n\n")
+}
+
+fn months_table(costs: &StoreCosts) -> String {
+    let mut months: BTreeMap<(&str, &str), BTreeMap<Kind, i64>> = BTreeMap::new();
+    for charge in &costs.days {
+        let month = charge.day.get(..7).unwrap_or(&charge.day);
+        let sums = months.entry((month, charge.tier.as_str())).or_default();
+        *sums.entry(charge.kind).or_default() += charge.amount;
+    }
+
+    let rows = months.into_iter().map(|((month, tier), sums)| {
+        let mut row = vec![month.to_owned(), tier.to_owned()];
+        row.extend(COLUMNS.map(|(kind, _)| dollars(sums.get(&kind).copied().unwrap_or(0))));
+        row.push(dollars(sums.values().sum()));
+        row
+    });
+
+    let mut header = vec!["MONTH", "TIER"];
+    header.extend(COLUMNS.map(|(_, name)| name));
+    header.push("TOTAL");
+    table(&header, rows)
+}
+
+fn store_row(store: &StoreTotals) -> Vec<String> {
+    vec![
+        store.tier.clone(),
+        store.class.clone().unwrap_or_else(|| "no price".to_owned()),
+        store.requests.to_string(),
+        bytes(store.read_bytes),
+        bytes(store.live_bytes),
+        bytes(store.stored_bytes),
+        bytes(store.billed_bytes),
+        store.month.map_or_else(|| "unknown".to_owned(), dollars),
+    ]
+}
+
+fn comparison_text(comparison: &Comparison) -> String {
+    // The bill names some of the items.
+    let row = |what: &str, billed: i128, metered: i128| {
+        let what = what.escape_debug().to_string();
+        vec![what, money(billed), money(metered), money(billed - metered)]
+    };
+    let mut rows = Vec::new();
+    let mut notes = Vec::new();
+    for line in &comparison.lines {
+        rows.push(row(&line.what, line.billed_nanousd, line.computed_nanousd));
+        notes.extend(line.why.iter().map(|why| format!("{}: {why}", line.what.escape_debug())));
+    }
+    rows.push(row("total", comparison.billed_nanousd, comparison.computed_nanousd));
+    notes.extend(comparison.notes.iter().cloned());
+
+    format!(
+        "the provider's bill and the metered costs, from {} to {}\n\n{}\n\n{}",
+        Date::of_day(comparison.from / DAY_S),
+        Date::of_day(comparison.until.saturating_sub(1) / DAY_S),
+        table(&["ITEM", "BILLED", "METERED", "DIFFERENCE"], rows),
+        notes.join("\n"),
+    )
+}

@@ -1,0 +1,9 @@
+//! Starts, reloads and stops a node in this process, and reads the settings of a stopped one.
+
+pub mod membership;
+pub mod demo_clock;
+pub mod run;
+pub mod reload;
+pub mod liveness;
+pub mod stopped;
+pub mod self_join;
