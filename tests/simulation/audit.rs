@@ -17,6 +17,7 @@ use vaultaire_proto::state::{invariants, snapshot};
 use vaultaire_proto::{
     Answer, BackendId, BackendKey, BlobKey, Catalog, Consistency, GroupId, Query,
 };
+use vaultaire_storage::pack;
 
 use super::bootstrap::{BUCKET, CLUSTER, COLD, SHARDS, TIERS};
 use super::client::Clients;
@@ -327,6 +328,23 @@ pub async fn listed(world: &World) -> BTreeSet<Place> {
         there.extend(blobs.map(|listed| (backend.id(), listed.key)));
     }
     there
+}
+
+/// The checksum of each blob and pack member on backends that do not fail.
+pub async fn contents(world: &World) -> Vec<(Place, u64)> {
+    let mut contents = Vec::new();
+    for place in listed(world).await {
+        let backend = world.registry.get(place.0).expect("it was never lost");
+        let object = match backend.get(&place.1, None).await {
+            Err(error) if error.is_not_found() => continue,
+            object => object.expect("the backend does not fail"),
+        };
+        let bytes = object.collect(content::BYTES_MAX).await.expect("it was just opened");
+
+        let members = pack::table(&bytes).into_iter().flatten().map(|member| member.crc64nvme);
+        contents.extend(members.chain(content::crc64nvme(&bytes)).map(|crc| (place.clone(), crc)));
+    }
+    contents
 }
 
 /// Checks that all copies of a version are in the tier that it was sent to.

@@ -11,7 +11,6 @@ use tokio::time::{Instant, sleep};
 use vaultaire_proto::object::Blob;
 use vaultaire_proto::row::BackendState;
 use vaultaire_proto::{GroupId, NodeId, Operation, Response};
-use vaultaire_storage::pack;
 
 use super::Site;
 use super::load::Load;
@@ -19,7 +18,6 @@ use super::succession::{go_on, proposer, reconcile};
 use crate::audit;
 use crate::backup::Backup;
 use crate::bootstrap::{BACKENDS, COLD, TIERS};
-use crate::content;
 use crate::history::{History, Value};
 use crate::node::{ProcessEnd, RunningNode};
 use crate::run::Plan;
@@ -70,7 +68,8 @@ async fn restore(site: &mut Site) -> Result<(), String> {
     alone.replace(backup.restore().map_err(|error| error.to_string())?);
     let ready = go_on(&alone).await?;
 
-    let contents = contents(&world).await;
+    let contents =
+        BTreeSet::from_iter(audit::contents(&world).await.into_iter().map(|(_, crc)| crc));
     let began = Instant::now();
     let mut missing = count_missing(&world, &ready, &contents).await?;
     site.count("a blob had moved after the backup", missing);
@@ -107,19 +106,6 @@ async fn register_backends(site: &Site) -> Result<(), String> {
         }
     }
     Ok(())
-}
-
-/// The checksums of everything that lies on the backends.
-async fn contents(world: &World) -> BTreeSet<u64> {
-    let mut contents = BTreeSet::new();
-    for (backend, key) in audit::listed(world).await {
-        let backend = world.registry.get(backend).expect("it was never lost");
-        let object = backend.get(&key, None).await.expect("the backends of disasters do not fail");
-        let bytes = object.collect(content::BYTES_MAX).await.expect("it was just listed");
-        contents.extend(content::crc64nvme(&bytes));
-        contents.extend(pack::table(&bytes).into_iter().flatten().map(|member| member.crc64nvme));
-    }
-    contents
 }
 
 /// The size of an object that was put whole. The MD5s of parts are made up here, and prove nothing.

@@ -108,6 +108,23 @@ impl Division {
         }
     }
 
+    /// The deleted copies of blobs whose content has moved to a place that the node does not know.
+    /// Backups retain content, and not its former places.
+    async fn moved_away(&self, node: &RunningNode) -> BTreeSet<Place> {
+        let blobs = audit::blobs(node).await.unwrap_or_else(|why| self.fail(&why));
+        let contents = audit::contents(&self.world).await;
+
+        let mut moved = BTreeSet::new();
+        for blob in blobs {
+            let places = audit::places(&blob);
+            if contents.iter().any(|(place, crc)| *crc == blob.crc64nvme && !places.contains(place))
+            {
+                moved.extend(places);
+            }
+        }
+        &moved - &audit::listed(&self.world).await
+    }
+
     async fn keep_for_backups(&self, ready: &RunningNode, kept: Duration) {
         let committed = succession::keep_for_backups(&self.alone, ready, kept).await;
         committed.unwrap_or_else(|why| self.fail(&why));
@@ -193,7 +210,7 @@ async fn restore(seed: u64, stakes: &Stakes) {
     let aborted = succession::abort_uploads(&division.alone, &ready).await;
     aborted.unwrap_or_else(|why| division.fail(&why));
 
-    let known = division.wanted(&ready).await;
+    let known = &division.wanted(&ready).await - &division.moved_away(&ready).await;
     division.assert_there(&known, "deleted although a backup refers to it").await;
     stakes.known_to_one.fetch_add((&known - &wanted).len(), Ordering::SeqCst);
     division.go_apart(&ready, &known, stakes).await;
