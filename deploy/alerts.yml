@@ -77,6 +77,20 @@ groups:
         annotations:
           summary: "Backend {{ $labels.subject }} has failed"
           action: "Repair the backend. If a disk is permanently lost, run `vaultaire backend remove NAME --lost`."
+      - alert: VaultaireReadsRefused
+        expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="reads_refused", cause=""})
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "Backend {{ $labels.subject }} refuses to return stored data"
+          action: "At the provider, allow the backend's key to read its data, or restore the data that a lifecycle rule has archived. `vaultaire verify` names the affected versions."
+      - alert: VaultaireProviderRuleHarmful
+        expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="provider_rule_harmful", cause=""})
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A lifecycle rule at the provider expires or archives the data of backend {{ $labels.subject }}"
+          action: "Remove the rule at the provider, or limit it to another prefix. Then run `vaultaire verify`."
       - alert: VaultaireDiskFailing
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="disk_failing", cause=""})
         for: 5m

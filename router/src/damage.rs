@@ -11,6 +11,9 @@ use vaultaire_proto::object::Location;
 /// The most copies that wait for the repair worker. A scrub finds what is beyond.
 const REPORTS_MAX: usize = 10_000;
 
+/// A few refused copies are enough to tell whether a backend still refuses reads.
+const REFUSED_PER_BACKEND_MAX: usize = 8;
+
 #[derive(Debug, Default)]
 pub struct DamagedCopies {
     reported: Mutex<BTreeSet<Location>>,
@@ -20,6 +23,8 @@ pub struct DamagedCopies {
     is_in_repair: AtomicBool,
     /// The backends with a report that their own node has not been told about.
     suspected: Mutex<BTreeSet<BackendId>>,
+    /// Copies that their backend has denied, or has archived.
+    refused: Mutex<BTreeSet<Location>>,
 }
 
 impl DamagedCopies {
@@ -71,6 +76,23 @@ impl DamagedCopies {
 
     pub fn take_suspected(&self) -> BTreeSet<BackendId> {
         std::mem::take(&mut self.suspected.lock())
+    }
+
+    pub fn report_refusal(&self, copy: Location) {
+        let mut refused = self.refused.lock();
+        let of_backend = refused.iter().filter(|one| one.backend == copy.backend).count();
+
+        if of_backend < REFUSED_PER_BACKEND_MAX {
+            refused.insert(copy);
+        }
+    }
+
+    pub fn refused(&self) -> BTreeSet<Location> {
+        self.refused.lock().clone()
+    }
+
+    pub fn forget_refusal(&self, copy: Location) {
+        self.refused.lock().remove(&copy);
     }
 
     /// Whether a restart would lose a report.

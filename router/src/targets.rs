@@ -85,6 +85,8 @@ pub struct BackendSelector {
     suspects: Mutex<BTreeMap<BackendId, Suspicion>>,
     /// Backends of nodes that the cluster counts as away.
     away: RwLock<BTreeSet<BackendId>>,
+    /// Clouds that have failed several probes in a row. Writes still try them if no other backend works.
+    silent_clouds: RwLock<BTreeSet<BackendId>>,
     /// Disks whose copies repair replaces.
     down: RwLock<BTreeSet<BackendId>>,
     /// Disks that do not keep data intact. They are used only if no other backend can be.
@@ -389,6 +391,10 @@ impl BackendSelector {
         }
     }
 
+    pub fn set_silent_clouds(&self, clouds: BTreeSet<BackendId>) {
+        *self.silent_clouds.write() = clouds;
+    }
+
     /// Notes how much room a backend has.
     pub fn measured(&self, backend: BackendId, space: Option<Space>) {
         if let Some(one) = self.candidates.write().iter_mut().find(|one| one.backend == backend) {
@@ -572,7 +578,13 @@ impl BackendSelector {
         registry: &Registry,
         copies: CopyPolicy,
     ) -> Result<(), NotEnoughBackends> {
-        let health = |id| self.health(registry, id, SMALL_OBJECT_BYTES);
+        let silent_clouds = self.silent_clouds.read().clone();
+        let health = |id| {
+            if silent_clouds.contains(&id) {
+                return Health::Away;
+            }
+            self.health(registry, id, SMALL_OBJECT_BYTES)
+        };
         place::choose(&self.candidates.read(), copies, health, 0).map(drop)
     }
 

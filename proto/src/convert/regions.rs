@@ -71,7 +71,7 @@ record!(
     }
 );
 record!(ShardReplication, "replication rules of a shard", { generation, rules, is_mirrored });
-record!(SharedBucket, "shared bucket", { had_versions, crossed }, renamed { latest: latest_ms });
+record!(SharedBucket, "shared bucket", { had_versions, crossed, was_mirrored }, renamed { latest: latest_ms });
 record!(Receipt, "receipt", { history, round }, absent Some(Self::default()));
 record!(Mark, "mark", { bucket, except }, renamed { until: until_ms });
 record!(

@@ -151,7 +151,7 @@ choice!(
 wrapped!(SiteAnswer in wire::SiteAnswer, answer);
 record!(
     SiteCondition, "condition of a site",
-    { obstacle, blocking_switchover, unapplied_change, encrypts_all, buckets }
+    { obstacle, request_problem, blocking_switchover, unapplied_change, encrypts_all, buckets }
 );
 record!(SharedName, "name of a shared bucket", { name, lineage });
 record!(VersionRange, "range of versions", { bucket, after, until }, renamed { cutoff: cutoff_ms });

@@ -19,6 +19,11 @@ pub struct LockChange {
     pub retention: Option<Retention>,
 }
 
+/// A restored cluster may have forgotten its own changes, so each generation counts as another site.
+pub(crate) fn site(cluster: ClusterId, generation: u32) -> ClusterId {
+    ClusterId((u128::from_be_bytes(cluster.0) ^ u128::from(generation)).to_be_bytes())
+}
+
 /// Records a change of this site, which replaces all that it knows.
 pub(crate) fn record(changes: &mut Vec<LockChange>, new: LockChange) {
     for change in changes.iter_mut() {

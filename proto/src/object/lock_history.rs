@@ -76,6 +76,10 @@ impl Version {
         of_sites.into_iter().chain(self.shared_retention()).map(|one| one.until).max()
     }
 
+    pub fn shared_compliance_end(&self) -> Option<TimeMs> {
+        compliance_until(self.shared_retention())
+    }
+
     /// Only a site may name the changes of sites.
     pub fn strip_site_changes(&mut self) {
         self.set_lock_history(LockHistory {

@@ -163,6 +163,8 @@ pub struct SharedBucket {
     pub latest: TimeMs,
     /// Replicas that were sorted in below a version of this region: both wrote the key.
     pub crossed: u64,
+    /// From level 23 on: sites mirror it, or did so and may do so again.
+    pub was_mirrored: bool,
 }
 
 /// What one shard of another region has last said of how far it has got.

@@ -171,6 +171,8 @@ pub struct MirrorSurvey {
 pub struct SiteCondition {
     /// Why it must not take the clients of another site.
     pub obstacle: Option<String>,
+    /// Why some requests would fail there.
+    pub request_problem: Option<String>,
     /// The completed switchover that blocks its writes.
     pub blocking_switchover: Option<u64>,
     /// The first shared identity or bucket setting that is not in effect.

@@ -75,6 +75,8 @@ impl VersionDigest {
             let is_changed = version.lock_history().retention_changed.is_some();
             let retention_end = version.shared_retention_end().filter(|_| is_changed);
             add(&retention_end.unwrap_or_default().0.to_be_bytes());
+            let compliance_end = version.shared_compliance_end().filter(|_| is_changed);
+            add(&compliance_end.unwrap_or_default().0.to_be_bytes());
 
             for (name, value) in &version.attributes.tags {
                 add(name.as_bytes());

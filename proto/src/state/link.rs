@@ -41,6 +41,9 @@ pub(crate) fn configure(
     }
     rows::put(context.tables, row_key, new);
     order::share(context, bucket);
+    if new.is_mirrored {
+        order::change_shared(context, bucket, |shared| shared.was_mirrored = true);
+    }
     if !shard::has_versions(context.tables, bucket) {
         order::change_shared(context, bucket, |shared| shared.had_versions = false);
     }

@@ -12,7 +12,7 @@ use crate::row::Versioning;
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
-use crate::state::{mirror, object, original, unsent, upgrade, version};
+use crate::state::{object, original, unsent, upgrade, version};
 use crate::time::TimeMs;
 
 /// Whether a version may be removed, by somebody who may or may not bypass the governance mode.
@@ -76,7 +76,8 @@ pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> Outcome {
         }
     }
     if overrides_source || bucket.shared.is_some() && upgrade::is_complete(context.tables) {
-        note_change(context, &mut changed, set);
+        let was_mirrored = bucket.shared.is_some_and(|shared| shared.was_mirrored);
+        note_change(context, &mut changed, set, was_mirrored);
     }
     version::update(context, set.target.bucket, &set.target.key, &changed);
     original::import::note_change(context, set.target.bucket, &bucket);
@@ -105,12 +106,13 @@ fn weakens(version: &Version, guard: &Guard, now: TimeMs) -> bool {
 }
 
 /// Gives a change of a lock the ID that orders it in all regions. A retention that a client sets
-/// replaces this region's default.
-fn note_change(context: &Context<'_>, version: &mut Version, set: &SetGuard) {
-    let is_mirrored = mirror::is_on(context.tables, set.target.bucket);
+/// replaces this region's default. Changes are recorded by site also while a bucket is not mirrored,
+/// because its copies may be combined again.
+fn note_change(context: &Context<'_>, version: &mut Version, set: &SetGuard, was_mirrored: bool) {
+    let site = lock_changes::site(context.cluster, context.generation);
     let record = |changes: &mut Vec<LockChange>, id, is_active, retention| {
-        if is_mirrored {
-            let change = LockChange { site: context.cluster, id, is_active, retention };
+        if was_mirrored {
+            let change = LockChange { site, id, is_active, retention };
             lock_changes::record(changes, change);
         }
     };

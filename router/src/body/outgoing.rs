@@ -452,13 +452,11 @@ impl SegmentReader {
                 Class::Transient if matches!(error, StorageError::Io { .. }) => {
                     ctx.settings.targets.damaged.request_repair(copy);
                 }
+                Class::Operator | Class::Archived => {
+                    ctx.settings.targets.damaged.report_refusal(copy);
+                }
                 // The copy may be as good as the others.
-                Class::Conflict
-                | Class::Request
-                | Class::Transient
-                | Class::Unknown
-                | Class::Operator
-                | Class::Archived => {}
+                Class::Conflict | Class::Request | Class::Transient | Class::Unknown => {}
             }
         }
         more_informative(before, error)

@@ -176,6 +176,25 @@ def lock_wins(case):
             erase(eu, written[key], "locked")
 
 
+def lock_while_excluded(case):
+    """A legal hold that was set while its bucket was excluded outlasts a later release at a site that did not know it."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    eu.s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    put(eu, "held", b"x", "locked")
+    settled(*sites)
+
+    eu.cli("site", "bucket", "locked", "--exclude")
+    settled(*sites)
+    us.s3.put_object_legal_hold(Bucket="locked", Key="held", LegalHold={"Status": "ON"})
+    eu.s3.put_object_legal_hold(Bucket="locked", Key="held", LegalHold={"Status": "OFF"})
+    eu.cli("site", "bucket", "locked", "--include")
+
+    def holds():
+        return [site.s3.get_object_legal_hold(Bucket="locked", Key="held")["LegalHold"]["Status"] for site in sites]
+
+    eventually(lambda: holds() == ["ON", "ON"], "the legal hold at both sites")
+
+
 def mirrored_bucket_deletion(case):
     """Only a bucket that is empty at all sites is deleted. Its successor inherits nothing, and it can be recovered."""
     eu, us = sites = joined(case, "eu", "us", shards=1)

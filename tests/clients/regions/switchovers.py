@@ -2,9 +2,11 @@
 
 import functools
 import itertools
+import shutil
 import subprocess
 import threading
 import time
+from pathlib import Path
 
 from case import PATIENCE_S, equal, eventually, put, refused, versions
 from cluster import BUCKET
@@ -125,6 +127,24 @@ def excluded_during_switchover(case):
         eu.cli("site", "bucket", BUCKET, "--exclude")
 
     check(is_writable(eu) and not is_writable(eu, "bucket-0"), "the block covers other buckets than the shared ones")
+
+
+def switchover_to_failed_site(case):
+    """A site that has all versions, but too few disks for new objects, does not get the clients."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    config = Path(us.nodes[0].config)
+    config.write_text(config.read_text().replace('write_to = ["hot"]', 'write_to = ["pair"]'))
+    us.configure("", '[backends.pair]\nkind = "disk"\npaths = ["first", "second"]\n')
+    put(eu, "kept", b"x" * 200_000)
+    settled(*sites)
+
+    us.stop()
+    shutil.rmtree(Path(us.folder, "second"))
+    us.start()
+
+    for options in ([], ["--no-verify"]):
+        eu.refuses("site", "switchover", "--to", "us", *options, saying=["at us", "cannot be stored"])
+    check(is_writable(eu), "a failure has left the block")
 
 
 def refused_switchover(case):

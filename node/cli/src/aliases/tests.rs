@@ -1,8 +1,9 @@
 //! The names of earlier releases stay as hidden aliases, and mean the same as the standard names.
 
-use clap::{ArgMatches, CommandFactory};
+use clap::{ArgMatches, CommandFactory, ValueEnum};
 
 use crate::Cli;
+use crate::commands::adopt::custody::Side;
 
 /// A command line with a released name, and the same with the standard name.
 const RENAMED: &[(&str, &str)] = &[
@@ -24,7 +25,6 @@ const RENAMED: &[(&str, &str)] = &[
     ),
     ("adopt release-brake b", "adopt allow-deletions b"),
     ("adopt finish b --store-is-gone", "adopt finish b --source-lost"),
-    ("adopt resolve b --keep store", "adopt resolve b --keep source"),
     ("inventory now b", "analytics inventory run b"),
     ("inventory accesses --to s3://b/a", "analytics inventory access-log --to s3://b/a"),
     ("bucket copies b 3 --spread zone", "bucket copies b 3 --failure-domain zone"),
@@ -76,4 +76,9 @@ fn released_names_take_the_same_arguments_as_standard_names() {
     for (released, standard) in RENAMED {
         assert_eq!(parsed(released), parsed(standard), "{released}");
     }
+}
+
+#[test]
+fn a_released_value_selects_the_same_side() {
+    assert!(matches!(Side::from_str("store", false), Ok(Side::Source)));
 }

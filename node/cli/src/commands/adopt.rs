@@ -3,7 +3,7 @@
 mod source;
 mod planning;
 mod advice;
-mod custody;
+pub mod custody;
 mod remaining;
 
 use std::path::PathBuf;

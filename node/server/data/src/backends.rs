@@ -13,6 +13,8 @@ pub mod outages;
 pub mod write_to;
 pub mod health;
 pub mod failures;
+pub mod refused_reads;
+pub mod provider_rules;
 pub mod missing;
 pub mod existing;
 pub mod disk_list;

@@ -44,6 +44,7 @@ use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_data::region_clients::RegionClients;
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_runtime::grpc::control::ControlPlane;
+use vaultaire_runtime::health::ClusterHealth;
 
 /// What the calls about remotes and replication rules need.
 #[derive(Debug)]
@@ -54,6 +55,7 @@ pub struct ReplicationContext {
     pub regions: Arc<RegionClients>,
     pub reader: ObjectReader,
     pub objects: InternalBucket,
+    pub health: Arc<dyn ClusterHealth>,
     /// The certificate authority of the S3 port, if this node has made its own.
     pub ca_file: Option<PathBuf>,
     /// `replication.require_remote`.

@@ -12,6 +12,7 @@ mod survey;
 mod order;
 mod deletions;
 mod obstacles;
+mod fitness;
 mod inclusion;
 pub mod manage;
 pub mod mirroring;

@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod repair;
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 
 use parking_lot::Mutex;
 use vaultaire_proto::NodeId;
@@ -95,6 +96,12 @@ impl Problem {
             ..Self::new(Code::parse(&problem.code), &problem.subject, &problem.message)
         }
     }
+}
+
+/// The cluster's problems, for the parts of a node that act on them.
+pub trait ClusterHealth: Debug + Send + Sync {
+    /// The result of the last check. `None` while the node starts, and after a failed check.
+    fn problems(&self) -> Option<Vec<Problem>>;
 }
 
 /// The current problems of a node's workers.

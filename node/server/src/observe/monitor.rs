@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use vaultaire_data::repair::copy_policies::CopyPolicies;
 use vaultaire_runtime::admin;
-use vaultaire_runtime::health::Problem;
+use vaultaire_runtime::health::{ClusterHealth, Problem};
 
 pub const PAUSE: Duration = Duration::from_secs(5);
 
@@ -35,5 +35,11 @@ impl HealthMonitor {
             .lock()
             .as_ref()
             .is_none_or(|(at, _)| at.elapsed() >= CONFIGURATION_AGE_MAX)
+    }
+}
+
+impl ClusterHealth for HealthMonitor {
+    fn problems(&self) -> Option<Vec<Problem>> {
+        Some(self.cluster.lock().as_ref()?.problems.iter().map(Problem::from_admin).collect())
     }
 }

@@ -425,6 +425,7 @@ impl NodeParts<'_> {
             regions: Arc::clone(self.regions),
             reader: self.service.reader(),
             objects: self.planner.objects.clone(),
+            health: Arc::clone(self.monitor) as _,
             ca_file: self.announcement.ca_file.clone(),
             requires_remote: self.settings.replication_requires_remote,
             stop: self.stop.clone(),

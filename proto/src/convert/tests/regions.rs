@@ -226,7 +226,12 @@ fn rows(golden: &mut Golden) {
         objects: 1,
         size_bytes: 2,
         share: None,
-        shared: Some(SharedBucket { had_versions: true, latest: NOW, crossed: 3 }),
+        shared: Some(SharedBucket {
+            had_versions: true,
+            latest: NOW,
+            crossed: 3,
+            was_mirrored: false,
+        }),
         has_only_timed_ids: false,
         has_aliases: false,
         adoption: None,

@@ -34,6 +34,8 @@ use vaultaire_runtime::grpc::conditions::CallConditions;
 use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_runtime::grpc::handler::AdminApi;
 use vaultaire_runtime::grpc::method::{self, Answer as _, Method};
+use vaultaire_runtime::health::{ClusterHealth, Problem};
+use vaultaire_runtime::metrics::Metrics;
 use vaultaire_runtime::settle;
 
 use super::Machine;
@@ -91,6 +93,7 @@ impl Process {
                 epochs: Arc::clone(&data.epochs),
                 keys: Arc::new(KeyRing::new(metadata.clone(), secrets)),
             },
+            health: Arc::new(WorkerHealth(Arc::clone(&data.metrics))),
             ca_file: None,
             requires_remote: false,
             stop: over.clone(),
@@ -193,5 +196,15 @@ impl Catalog for Metadata {
         let response = self.local.commit_within(command, wait).await;
         sleep(self.dice.ms(0, 4)).await;
         response
+    }
+}
+
+/// A simulated site has one node and no health monitor.
+#[derive(Debug)]
+struct WorkerHealth(Arc<Metrics>);
+
+impl ClusterHealth for WorkerHealth {
+    fn problems(&self) -> Option<Vec<Problem>> {
+        Some(self.0.problems())
     }
 }

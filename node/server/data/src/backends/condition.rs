@@ -2,8 +2,13 @@
 //! read whole with another checksum, or is absent from a backend that has just proved its identity. A
 //! disk that is not mounted, or an answer that does not come, proves nothing.
 
+use std::collections::BTreeSet;
+
+use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::{Blob, Location};
+use vaultaire_proto::{BackendId, Catalog, Consistency};
 use vaultaire_storage::registry::Registry;
 
 use crate::backends::blob_check::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
@@ -83,6 +88,19 @@ pub fn is_in_cloud(registry: &Registry, copy: Location) -> bool {
 /// Whether this copy is known to be on a node's disk. Of a backend that is not open, nothing is known.
 pub fn is_on_disk(registry: &Registry, copy: Location) -> bool {
     registry.get(copy.backend).is_ok_and(|backend| backend.kind().is_of_node())
+}
+
+/// The backends of the tiers whose objects must be restored before they are read.
+pub async fn archive_backends(catalog: &dyn Catalog) -> Result<BTreeSet<BackendId>, Error> {
+    let (_, mut tiers) = queries::tiers(catalog, Consistency::Stale).await?;
+    tiers.retain(|tier| tier.archive_class().is_some());
+
+    let rows = queries::backends(catalog, Consistency::Stale).await?;
+    Ok(rows
+        .iter()
+        .filter(|row| tiers.iter().any(|tier| tier.name == row.tier()))
+        .map(|row| row.id)
+        .collect())
 }
 
 /// What the status of a copy says about its condition.

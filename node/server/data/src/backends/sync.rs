@@ -218,7 +218,9 @@ impl BackendSync {
             self.registry.all().into_iter().any(|one| is_of_other_node(&one) && is_doubtful(&one));
         let is_asked = |one: &Arc<dyn Backend>| {
             let is_free = is_of_other_node(one) || one.kind() == BackendKind::Disk;
-            let has_failed = is_doubtful(one) || self.trials.has_failed_write(one.id());
+            let has_failed = is_doubtful(one)
+                || self.trials.has_failed_write(one.id())
+                || self.trials.is_silent(one.id());
             is_free || has_failed || (one.is_relayed() && may_lack_node)
         };
         let probes = self.registry.all().into_iter().filter(is_asked).map(|backend| async move {
@@ -260,6 +262,10 @@ impl BackendSync {
         let mut away = self.trials.away();
         away.extend(self.targets.own_disks().into_iter().filter(is_down));
         self.targets.set_away(away);
+
+        let clouds = self.registry.all().into_iter().filter(|one| !one.kind().is_of_node());
+        let silent = clouds.map(|one| one.id()).filter(|id| self.trials.is_silent(*id));
+        self.targets.set_silent_clouds(silent.collect());
     }
 }
 

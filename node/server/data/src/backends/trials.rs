@@ -44,15 +44,12 @@ pub enum WriteTrial {
 pub struct Trials(Mutex<BTreeMap<BackendId, Record>>);
 
 impl Trials {
-    /// Notes whether a disk has answered.
+    /// Notes whether a backend has answered.
     pub fn note_answer(&self, backend: &dyn Backend, answered: bool) {
-        if !backend.kind().is_of_node() {
-            return;
-        }
         let mut records = self.0.lock();
         let record = records.entry(backend.id()).or_default();
         record.silent = if answered { 0 } else { record.silent.saturating_add(1) };
-        record.is_of_other_node = backend.is_relayed();
+        record.is_of_other_node = backend.is_relayed() && backend.kind().is_of_node();
     }
 
     /// The disks of other nodes that have not answered for a while.
@@ -62,7 +59,7 @@ impl Trials {
         records.iter().filter(|(_, record)| is_away(record)).map(|(id, _)| *id).collect()
     }
 
-    /// Whether a disk has not answered for a while, on whichever node it is.
+    /// Whether a backend has not answered for a while, on whichever node it is.
     pub fn is_silent(&self, id: BackendId) -> bool {
         self.0.lock().get(&id).is_some_and(|record| record.silent >= FAILURES_MIN)
     }

@@ -22,10 +22,11 @@ use vaultaire_proto::command::level::PLACEMENT_LEVEL;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::Garbage;
 use vaultaire_proto::steps::{self, CrashPoint};
-use vaultaire_proto::{BackendId, Catalog, Consistency, GroupId, Operation, TimeMs};
+use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, TimeMs};
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::metering::{self, Event, EventKind};
 
+use crate::backends::condition::archive_backends;
 use crate::data::DataContext;
 use crate::garbage::deletions::{DELETES_IN_FLIGHT, Unreferenced, delete_all};
 use crate::garbage::failed_deletions::FailedDeletions;
@@ -223,18 +224,6 @@ async fn collect_move_sources(
         cursors.lock().insert((shard, backend.id()), last);
     }
     Ok(())
-}
-
-async fn archive_backends(catalog: &dyn Catalog) -> Result<BTreeSet<BackendId>, Error> {
-    let (_, mut tiers) = queries::tiers(catalog, Consistency::Stale).await?;
-    tiers.retain(|tier| tier.archive_class().is_some());
-
-    let rows = queries::backends(catalog, Consistency::Stale).await?;
-    Ok(rows
-        .iter()
-        .filter(|row| tiers.iter().any(|tier| tier.name == row.tier()))
-        .map(|row| row.id)
-        .collect())
 }
 
 /// Returns how many blobs were deleted, or postponed to a time after `until`.

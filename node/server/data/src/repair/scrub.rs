@@ -26,6 +26,7 @@ use vaultaire_runtime::health::code::Code;
 use vaultaire_storage::backend::Backend;
 
 use crate::backends::failures::WorkerFailures;
+use crate::backends::health::full_name;
 use crate::data::DataContext;
 use crate::repair::scrub::pages::{COPY_BYTES_MIN, ScrubbedPage, scrub_page};
 use crate::repair::scrub::passes::{Pass, PassFile};
@@ -67,11 +68,7 @@ impl Scrubber {
                 self.file.require_recheck(disk, now);
             }
         }
-        if !self.every.is_zero()
-            && let Err(error) = self.check_samples(context).await
-        {
-            tracing::debug!(%error, "the check of a sample was interrupted and resumes later");
-        }
+        self.check_samples(context).await;
         self.report_rechecks(context);
 
         let leads_control = (context.leads)(GroupId::CONTROL);
@@ -99,11 +96,23 @@ impl Scrubber {
         }
         self.failures.retain(|id| due.iter().any(|(backend, ..)| backend.id() == id));
 
+        // A step waits for its slowest page, and a routine page of large objects takes minutes.
+        if due.iter().any(|(_, pass, _)| pass.is_recheck) {
+            due.retain(|(_, pass, _)| pass.is_recheck);
+        }
+
         let pages = due.into_iter().map(|(backend, pass, throttle)| async move {
             let page = scrub_page(context, &backend, &pass, &throttle).await;
             (backend, pass, page)
         });
-        for (backend, pass, page) in join_all(pages).await {
+        let pages = tokio::select! {
+            biased;
+            pages = join_all(pages) => pages,
+            // The abandoned pages are read again later.
+            () = self.sample_until_recheck(context) => return self.report_rechecks(context),
+        };
+
+        for (backend, pass, page) in pages {
             let of_backend = page.as_ref().err().filter(|error| matches!(error, Error::Storage(_)));
             self.failures.record(context, backend.id(), of_backend.map(Error::to_string));
 
@@ -125,10 +134,28 @@ impl Scrubber {
         }
     }
 
-    /// Continues the sample of each disk that has had damage since its last one.
-    async fn check_samples(&mut self, context: &DataContext) -> Result<(), Error> {
+    async fn sample_until_recheck(&mut self, context: &DataContext) {
+        loop {
+            tokio::time::sleep(PAUSE).await;
+            if self.check_samples(context).await {
+                return;
+            }
+        }
+    }
+
+    /// Continues the sample of each disk that has had damage since its last one. Returns whether one of
+    /// them needs a check of all its copies.
+    async fn check_samples(&mut self, context: &DataContext) -> bool {
+        if self.every.is_zero() {
+            return false;
+        }
+
         let own_disks = context.targets.own_disks();
-        let rows = queries::backends(context.proposer.catalog(), Consistency::Stale).await?;
+        let rows = queries::backends(context.proposer.catalog(), Consistency::Stale).await;
+        let rows = rows.unwrap_or_else(|error| {
+            tracing::debug!(%error, "the check of a sample was interrupted and resumes later");
+            Vec::new()
+        });
 
         for row in rows.iter().filter(|row| own_disks.contains(&row.id)) {
             let Some(reported_at) = row.damage_reported_at else { continue };
@@ -145,10 +172,11 @@ impl Scrubber {
                 Verdict::Widespread => {
                     self.file.set_sampled(row.id, reported_at);
                     self.file.require_recheck(row.id, context.proposer.clock().now());
+                    return true;
                 }
             }
         }
-        Ok(())
+        false
     }
 
     fn report_rechecks(&self, context: &DataContext) {
@@ -158,11 +186,11 @@ impl Scrubber {
         let disks = disks.filter_map(|disk| context.registry.get(disk).ok());
 
         let problems = disks.map(|disk| {
+            let name = full_name(&*disk, context.epochs.node());
             let message = format!(
-                "disk {} has been failing or has lost many copies, and all its copies are being checked",
-                disk.name()
+                "disk {name} has been failing or has lost many copies, and all its copies are being checked"
             );
-            Problem::with_next_step(Code::CopiesInRepair, disk.name(), &message)
+            Problem::with_next_step(Code::CopiesInRepair, &name, &message)
         });
         context.metrics.health.set("rechecks", Vec::from_iter(problems));
     }

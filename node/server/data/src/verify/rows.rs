@@ -18,7 +18,7 @@ use vaultaire_runtime::grpc::labels::short_backend;
 use vaultaire_storage::pack::TableEntry;
 
 use crate::backends::blob_check::{CopyStatus, RecordedBlob, check_copy, check_pack};
-use crate::backends::condition::is_on_disk;
+use crate::backends::condition::{archive_backends, is_on_disk};
 use crate::data::retention::Retention;
 use crate::data::versions::{blobs_of, is_first_row};
 use crate::region_clients;
@@ -199,6 +199,12 @@ impl Verifier {
         let suggests_damage = found.suggests_damage();
         let is_damaged = self.shows_damage(blob.location, &found);
         let (kind, detail) = match found {
+            CopyStatus::Intact { checked_bytes }
+                if self.is_archived_by_provider(blob, checked_bytes).await? =>
+            {
+                let why = "the provider has archived it, although its tier is not an archive";
+                (FindingKind::Unreadable, why.to_owned())
+            }
             CopyStatus::Intact { checked_bytes } => {
                 let is_unread = self.options.checksums && checked_bytes < size_bytes;
                 self.summary.unread_archived_blobs += u64::from(is_unread);
@@ -232,7 +238,9 @@ impl Verifier {
         if !now.is_some_and(|row| matches!(row.state, BlobState::Live(_))) {
             return Ok(());
         }
-        if kind != FindingKind::Unreadable {
+        if kind == FindingKind::Unreadable {
+            self.targets.damaged.report_refusal(blob.location);
+        } else {
             // Collection must keep the sources of the blob before an operator sees the finding.
             note_condition(&self.proposer, blob.location, true).await?;
         }
@@ -251,6 +259,20 @@ impl Verifier {
             Some(_) | None => detail,
         };
         self.report_blob(kind, blob.location, Some(&blob.owner), detail).await
+    }
+
+    /// Only an archived copy is intact without having been read.
+    async fn is_archived_by_provider(
+        &self,
+        blob: &LiveBlob,
+        checked_bytes: u64,
+    ) -> Result<bool, Error> {
+        if !self.options.checksums || checked_bytes >= blob.recorded.size_bytes {
+            return Ok(false);
+        }
+
+        let archives = archive_backends(self.proposer.catalog()).await?;
+        Ok(!archives.contains(&blob.location.backend))
     }
 
     /// Whether a finding must be recorded, so that repair and health keep it after a restart. A search for

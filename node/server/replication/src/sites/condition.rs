@@ -17,6 +17,7 @@ use vaultaire_proto::{GroupId, Operation};
 use crate::regions::{ReplicationContext, filling, site_health, stored_switchovers};
 use crate::sites::client::{SiteClient, SiteError};
 use crate::sites::entries::{self, FRESH, Roster, STALE};
+use crate::sites::fitness::{self, Fitness};
 
 const ANSWER_MAX: Duration = Duration::from_secs(20);
 
@@ -55,9 +56,11 @@ pub async fn of_this_site(ctx: &ReplicationContext) -> Result<SiteCondition, Err
     });
     let holding = stored_switchovers::holding_site(&ctx.proposer, FRESH).await?;
     let status = queries::cluster_status(ctx.proposer.catalog(), STALE).await?;
+    let Fitness { write_problem, request_problem } = fitness::check(ctx).await?;
 
     Ok(SiteCondition {
-        obstacle: obstacle(ctx).await?,
+        obstacle: obstacle(ctx).await?.or(write_problem),
+        request_problem,
         blocking_switchover: holding.map(|row| row.id),
         unapplied_change,
         encrypts_all: status.exported_ring_key > 0 || encrypts_for_sites,

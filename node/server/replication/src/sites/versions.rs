@@ -1,5 +1,7 @@
 //! Lists and changes the versions of a mirrored bucket, or of its recovery area.
 
+use std::time::Duration;
+
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
@@ -14,6 +16,8 @@ use crate::regions::listing::LocalListing;
 use crate::sites::entries::FRESH;
 
 const COMMITS_AT_ONCE: usize = 32;
+const ATTEMPTS_MAX: u32 = 20;
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
 pub struct VersionPage {
@@ -46,11 +50,7 @@ pub async fn change(
     bucket: &Bucket,
     changes: Vec<(ObjectKey, MirrorChange)>,
 ) -> Result<Vec<Rejection>, Error> {
-    let commits = stream::iter(changes).map(|(key, change)| {
-        let shard = shard_of(bucket.id, &key, proposer.catalog().cluster().shards);
-        let target = Target { bucket: bucket.id, bucket_generation: bucket.generation, key };
-        proposer.commit(shard, Operation::ChangeMirror(ChangeMirror { target, change }))
-    });
+    let commits = stream::iter(changes).map(|(key, change)| commit(proposer, bucket, key, change));
     let responses: Vec<Response> = commits.buffer_unordered(COMMITS_AT_ONCE).try_collect().await?;
 
     let rejections = responses.into_iter().filter_map(|response| match response {
@@ -58,4 +58,36 @@ pub async fn change(
         _ => None,
     });
     Ok(rejections.collect())
+}
+
+/// Repeats a change that meets a change of the bucket's settings, such as the end of a write block.
+async fn commit(
+    proposer: &Proposer,
+    bucket: &Bucket,
+    key: ObjectKey,
+    change: MirrorChange,
+) -> Result<Response, Error> {
+    let catalog = proposer.catalog();
+    let shard = shard_of(bucket.id, &key, catalog.cluster().shards);
+    let mut target = Target { bucket: bucket.id, bucket_generation: bucket.generation, key };
+    let mut attempts = 1;
+
+    loop {
+        let command = ChangeMirror { target: target.clone(), change };
+        let response = proposer.commit(shard, Operation::ChangeMirror(command)).await?;
+        let is_outdated =
+            matches!(response, Response::Rejected(Rejection::StaleConfig | Rejection::ConfigAhead));
+        if !is_outdated || attempts == ATTEMPTS_MAX {
+            return Ok(response);
+        }
+
+        attempts += 1;
+        tokio::time::sleep(RETRY_PAUSE).await;
+        match queries::bucket_by_id(catalog, FRESH, bucket.id).await? {
+            Some(current) if current.phase == bucket.phase => {
+                target.bucket_generation = current.generation
+            }
+            Some(_) | None => return Ok(response),
+        }
+    }
 }

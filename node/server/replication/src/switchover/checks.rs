@@ -259,6 +259,9 @@ impl Scope<'_> {
 
 /// The first way in which the site `to` would serve or protect the clients' objects differently.
 fn difference(here: &SiteCondition, there: &SiteCondition, to: &str) -> Option<String> {
+    if let Some(problem) = &there.request_problem {
+        return Some(format!("at {to}, {}", problem.trim_end_matches('.')));
+    }
     if let Some(change) = &here.unapplied_change {
         return Some(format!("at this site, {change}"));
     }

@@ -65,6 +65,10 @@ codes! {
         "Bring back failed disks or nodes, add others, or free space. `vaultaire info` shows what uses the space.";
     BackendFailed = "backend_failed", Error,
         "Repair the backend. If a disk is permanently lost, run `vaultaire backend remove NAME --lost`.";
+    ReadsRefused = "reads_refused", Critical,
+        "At the provider, allow the backend's key to read its data, or restore the data that a lifecycle rule has archived. `vaultaire verify` names the affected versions.";
+    ProviderRuleHarmful = "provider_rule_harmful", Error,
+        "Remove the rule at the provider, or limit it to another prefix. Then run `vaultaire verify`.";
     DiskFailing = "disk_failing", Error,
         "Replace the disk, as `vaultaire info` describes. If you have fixed the cause, run `vaultaire backend activate NAME`.";
     BackendFull = "backend_full", Error,

@@ -10,6 +10,8 @@ use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_data::archives::restorer::{self, Restorer};
 use vaultaire_data::backends::missing;
+use vaultaire_data::backends::provider_rules::{self, ProviderRules};
+use vaultaire_data::backends::refused_reads::{self, RefusedReads};
 use vaultaire_data::backends::sync::{self, BackendSync};
 use vaultaire_data::data::DataContext;
 use vaultaire_data::data::limits::MoveLimits;
@@ -84,6 +86,8 @@ pub fn spawn_all(workers: &Workers, parts: StorageParts, repairer: Repairer, his
         "corrupt-copies", suspects::PAUSE, () => |(), node| suspects::step(&node.data);
         "scrub", scrub::PAUSE, Scrubber::new(parts.scrub_every, parts.data_dir.as_deref())
             => |scrubber, node| scrubber.step(&node.data);
+        "refused-reads", refused_reads::PAUSE, RefusedReads::default() => |worker, node| worker.step(&node.data);
+        "provider-rules", provider_rules::PAUSE, ProviderRules::default() => |worker, node| worker.step(&node.data);
 
         "watermarks", capacity::PAUSE, WatermarkKeeper::new(history, Arc::clone(&parts.move_limits))
             => |keeper, node| keeper.step(&node.data);

@@ -1,0 +1,62 @@
+//! Whether this site could serve the requests of another site's clients now.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::timeout;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_runtime::health::Problem;
+use vaultaire_runtime::health::code::Code;
+
+use crate::regions::ReplicationContext;
+use crate::sites::entries::STALE;
+
+const PROBE_MAX: Duration = Duration::from_secs(5);
+
+/// The problems that fail requests for some objects or buckets.
+const PARTIAL_FAILURES: [Code; 4] =
+    [Code::ObjectsUnreadable, Code::ObjectsUnavailable, Code::ReadsRefused, Code::KeyUnusable];
+
+#[derive(Debug)]
+pub struct Fitness {
+    /// Why new objects cannot be stored.
+    pub write_problem: Option<String>,
+    /// Why some requests would fail.
+    pub request_problem: Option<String>,
+}
+
+pub async fn check(ctx: &ReplicationContext) -> Result<Fitness, Error> {
+    let Some(problems) = ctx.health.problems() else {
+        let why = "its health is not known yet: `vaultaire info` there shows its state";
+        return Ok(Fitness { write_problem: Some(why.to_owned()), request_problem: None });
+    };
+
+    let find =
+        |codes: &[Code]| problems.iter().find(|one| codes.contains(&one.code)).map(Problem::line);
+    let failed_cloud = failed_cloud(ctx).await?;
+    Ok(Fitness {
+        write_problem: find(&[Code::WritesRefused])
+            .map(|why| format!("new objects cannot be stored: {why}")),
+        request_problem: find(&PARTIAL_FAILURES).or(failed_cloud),
+    })
+}
+
+/// Health learns that a cloud has failed only from a request, and a site without clients sends few.
+async fn failed_cloud(ctx: &ReplicationContext) -> Result<Option<String>, Error> {
+    let live = queries::live_data(ctx.proposer.catalog(), STALE).await?;
+    let mut clouds = ctx.objects.registry.all();
+    clouds.retain(|backend| !backend.kind().is_of_node());
+
+    let probes = clouds.iter().map(|cloud| async {
+        let why = match timeout(PROBE_MAX, cloud.identify()).await {
+            Ok(outcome) => outcome.err()?.to_string(),
+            Err(_) => "it does not respond".to_owned(),
+        };
+        ctx.objects.targets.suspect(cloud.id(), &why);
+
+        let has_data = live.get(&cloud.id()).is_some_and(|(blobs, _)| *blobs > 0);
+        has_data.then(|| format!("the objects in backend {} cannot be read: {why}", cloud.name()))
+    });
+    Ok(join_all(probes).await.into_iter().flatten().next())
+}
