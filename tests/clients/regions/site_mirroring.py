@@ -177,7 +177,7 @@ def lock_wins(case):
 
 
 def lock_while_excluded(case):
-    """A legal hold that was set while its bucket was excluded outlasts a later release at a site that did not know it."""
+    """A legal hold in an excluded bucket outlasts a later release at a site that did not know it."""
     eu, us = sites = joined(case, "eu", "us", shards=1)
     eu.s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
     put(eu, "held", b"x", "locked")
