@@ -31,6 +31,7 @@ pub mod tariff;
 pub mod tree;
 pub mod unread;
 pub mod usage;
+mod cluster_actions;
 
 #[cfg(test)]
 mod tests;
@@ -52,18 +53,17 @@ use crate::advice::unread::Unread;
 use crate::advice::usage::Period;
 use crate::bill::ledger::{BillLine, Ledger};
 use crate::bill::present::{self, UnpricedClass};
-use crate::bill::pricing::Mover;
-use crate::bill::report::{Bill, per_month};
-use crate::bill::simulate::Options;
 use crate::error::Error;
 use crate::invoice::{Charge, Comparison, Invoice};
-use crate::lifecycle::Lifecycle;
 use crate::lifecycle::change::Change;
-use crate::lifecycle::json;
-use crate::lifecycle::provider::Provider;
+use crate::lifecycle::{Lifecycle, json};
 use crate::logs::Log;
 use crate::logs::read_stats::ReadStats;
 use crate::objects::history::Window;
+use crate::options::Options;
+use crate::pricing::Mover;
+use crate::provider::Provider;
+use crate::report::{Bill, per_month};
 
 /// Without a log, nothing younger goes where reads are paid for: new objects are those that are read.
 const UNLOGGED_DAYS_MIN: u32 = 30;

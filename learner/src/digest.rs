@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! events    what happened to an object, and how it is stored       update    a digest and changed days -> the next one
-//! stock     the objects that exist now, in the same order          joined    both together -> a source of objects
+//! joined    a digest and the `stock` of current objects -> a source of objects
 //! own       what they mean for objects of the cluster's own        adopted   and for those of an adopted bucket
 //! ```
 //!
@@ -12,7 +12,6 @@
 
 pub mod events;
 pub mod update;
-pub mod stock;
 pub mod joined;
 pub mod own;
 pub mod adopted;

@@ -23,15 +23,16 @@ use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::bill::decisions::{DecisionBatch, DecisionLog};
 use crate::bill::ledger::Ledger;
-use crate::bill::pricing::ChargeKind;
 use crate::error::Error;
 use crate::guard::event_log::EventLog;
 use crate::guard::replay::{BucketReplay, ReplayConfig};
 use crate::logs::Names;
+use crate::policies::learned;
+use crate::pricing::ChargeKind;
 use crate::progress::Progress;
 use crate::spill::sorter::Sorter;
 
-pub const NAME: &str = "guarded";
+pub const NAME: &str = learned::GUARDED_NAME;
 
 /// How many events of a window are sorted in memory. An event takes 40 bytes, and 80 more if it has a
 /// forecast.

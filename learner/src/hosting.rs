@@ -24,8 +24,6 @@ use serde::Serialize;
 use vaultaire_proto::prices::Book;
 
 use crate::advice::Advice;
-use crate::bill::report::{Report, days_enough};
-use crate::bill::simulate::Options;
 use crate::error::Error;
 use crate::hosting::assumptions::Assumptions;
 use crate::hosting::estimator::Estimator;
@@ -33,7 +31,9 @@ use crate::hosting::option::HostingOption;
 use crate::hosting::verdict::Judge;
 use crate::hosting::workload::Workload;
 use crate::logs::Log;
-use crate::page::text::{days, share, size};
+use crate::options::Options;
+use crate::report::{Report, days_enough};
+use crate::text::{days, share, size};
 
 /// A shorter log does not even show a weekly pattern.
 const MOVE_DAYS_MIN: u64 = 7;

@@ -32,12 +32,12 @@ use std::path::PathBuf;
 use serde::Serialize;
 use vaultaire_proto::prices::Book;
 
-use crate::bill::pricing::ChargeKind;
 use crate::error::Error;
 use crate::invoice::causes::Basis;
 use crate::invoice::sums::{Day, Reports};
-use crate::lifecycle::provider::Provider;
 use crate::logs::folders;
+use crate::pricing::ChargeKind;
+use crate::provider::Provider;
 
 /// What a provider charged for object storage.
 #[derive(Debug)]

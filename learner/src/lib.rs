@@ -12,7 +12,8 @@
 //! lifecycle a provider's own rules -> what they do with a version
 //! advice    a log or an inventory -> what is paid today, the rules to set, and one list to act on
 //! guard     the planner's moves in time order -> those that a cluster's budget covers
-//! bill      versions and decisions -> what they cost; all policies over a whole log
+//! pricing   a version and decisions -> charges         bill      charges -> what they cost
+//! simulator all policies over a whole log -> a `report`
 //! hosting   a log and price books -> the whole cost of each place for the data, and its setup
 //! invoice   a provider's real bill -> how it differs from what was worked out
 //! page      a bill as a page for people
@@ -41,6 +42,17 @@ pub mod progress;
 pub mod shares;
 pub mod spill;
 pub mod traces;
+pub mod simulator;
+pub mod provider;
+pub mod text;
+pub mod profiles;
+pub mod pricing;
+pub mod report;
+pub mod stock;
+pub mod default_tiers;
+pub mod options;
+pub mod stake;
+pub mod risk;
 
 #[cfg(test)]
 mod tests;

@@ -7,7 +7,7 @@
 //! object moves back, and where several rules move an object at once, the coldest tier wins.
 //!
 //! ```text
-//! mod       rules, and what they do with a version       provider   who carries them out, and how
+//! mod       rules, and what they do with a version
 //! file      the rules that buckets have                  commands   what fetches and sets them
 //! change    the rules to add and to drop                 json, terraform   the files that do so
 //! tags      the rules that move what a plan has tagged
@@ -17,18 +17,17 @@ pub mod change;
 pub mod commands;
 pub mod file;
 pub mod json;
-pub mod provider;
 pub mod tags;
 pub mod terraform;
 
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::bill::pricing::{TierStep, is_colder};
-use crate::lifecycle::provider::Provider;
-use crate::objects::history::Life;
+use crate::default_tiers;
+use crate::objects::history::{Life, TierStep};
 use crate::objects::points::end_of_day;
-use crate::policies::idle;
+use crate::pricing::is_colder;
+use crate::provider::Provider;
 
 /// The most common rule: to a cheaper tier after 30 days, to the cheapest after 90.
 pub const NAME: &str = "lifecycle-30-90";
@@ -98,7 +97,10 @@ impl Lifecycle {
 
     /// The rule called [`NAME`], with the tiers that objects may use.
     pub fn common(book: &Book, allowed: &[usize]) -> Self {
-        let tiers = [(30, idle::warm_tier(book, allowed)), (90, idle::cold_tier(book, allowed))];
+        let tiers = [
+            (30, default_tiers::warm_tier(book, allowed)),
+            (90, default_tiers::cold_tier(book, allowed)),
+        ];
         let transitions = tiers.into_iter().filter_map(|(days, tier)| Some((days, tier?)));
         Self::of_all(transitions.map(|(days, tier)| Transition { days, tier }).collect())
     }

@@ -9,7 +9,6 @@
 //! placed      recorded moves -> the tier of an object, and its costs so far
 //! proposals   an object and its forecast -> a move; all moves -> those that the budgets cover
 //! in_place    the same for a bucket whose store makes the moves
-//! risk        what a move can lose
 //! promotion   when the reads of an object have cost more than its return to the hot tier
 //! compared    what simple policies would have cost, and the optimum
 //! totals      the costs and the stock of all objects -> the ledger
@@ -24,7 +23,6 @@ pub mod compared;
 pub mod placed;
 pub mod proposals;
 pub mod in_place;
-pub mod risk;
 pub mod promotion;
 mod totals;
 pub mod savings;
@@ -42,14 +40,11 @@ use vaultaire_proto::prices::calendar::Ticks;
 use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::pricing::{Mover, Prices, TierStep};
-use crate::bill::simulation::{BATCH_ACCESSES, BATCH_POINTS};
 use crate::error::Error;
 use crate::live::compared::Rules;
-use crate::live::day::{BucketRules, Day};
-use crate::live::in_place::WayUp;
+use crate::live::day::{BucketRules, Day, WayUp};
 use crate::live::placed::{Place, during, now};
-use crate::live::proposals::{Proposal, Proposals, Stake};
+use crate::live::proposals::{Proposal, Proposals};
 use crate::live::savings::{MOVES_MAX, Savings};
 use crate::live::terms::Terms;
 use crate::live::totals::{MovedVersion, Stock, Totals};
@@ -58,15 +53,17 @@ use crate::model::forecaster::{Learnt, Training};
 use crate::model::{self, train, weights};
 use crate::objects::forecasts::{Forecaster, Object, Subject};
 use crate::objects::hazards::Forecast;
-use crate::objects::history::{self, Life, Window};
+use crate::objects::history::{self, Life, TierStep, Window};
 use crate::objects::points::{self, Point};
-use crate::objects::source::{self, Handle, KnownObject, Standing};
-use crate::planner::profiles;
+use crate::objects::source::{self, BATCH_ACCESSES, BATCH_POINTS, Handle, KnownObject, Standing};
 use crate::policies::learned::Learned;
 use crate::policies::own_rule::RuleAnswers;
 use crate::policies::policy::{ObjectView, Policy, ReadTotals};
+use crate::pricing::{Mover, Prices};
+use crate::profiles;
 use crate::progress::Progress;
 use crate::spill::spool::Spool;
+use crate::stake::Stake;
 
 #[derive(Debug)]
 pub struct Planned {

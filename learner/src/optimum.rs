@@ -29,13 +29,11 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::pricing::{
-    Itinerary, Prices, TierStep, readable_until, renewal_cost, restore_cost,
-};
 use crate::logs::Renewal;
-use crate::objects::history::{Life, Read};
+use crate::objects::history::{Life, Read, TierStep};
 use crate::objects::points::end_of_day;
 use crate::optimum::lower_bound::{EventGap, LowerBound, LowerBounds};
+use crate::pricing::{Itinerary, Prices, readable_until, renewal_cost, restore_cost};
 
 /// How many paths the first pass follows.
 const PATHS_MAX: usize = 3;

@@ -5,7 +5,6 @@
 //! advice    its first part: what to do          policies   its second: all policies side by side
 //! savings   what tiers have saved a cluster     hosting    where to store the data
 //! plot      line and dot plots                  bars       stacked bars
-//! text      names, money and sizes as text
 //! ```
 
 pub mod advice;
@@ -14,7 +13,6 @@ pub mod hosting;
 pub mod plot;
 pub mod policies;
 pub mod savings;
-pub mod text;
 
 #[cfg(test)]
 mod tests;
@@ -23,7 +21,7 @@ use std::fmt::Write as _;
 
 use maud::html;
 
-use crate::bill::report::Findings;
+use crate::simulator::findings::Findings;
 
 pub const STYLE: &str = include_str!("page/style.css");
 

@@ -15,7 +15,6 @@
 
 pub mod costs;
 pub mod curve;
-pub mod profiles;
 pub mod record;
 
 #[cfg(test)]

@@ -10,16 +10,15 @@ pub mod own_rule;
 
 use vaultaire_proto::prices::Book;
 
-use crate::bill::pricing::{Itinerary, Prices, TierStep, readable_after};
 use crate::error::Error;
-use crate::guard;
 use crate::lifecycle;
 use crate::logs::ObjectName;
 use crate::objects::forecasts::Subject;
 use crate::objects::hazards::Forecast;
-use crate::objects::history::Window;
+use crate::objects::history::{TierStep, Window};
 use crate::objects::source::ObjectSource;
 use crate::policies::policy::{ObjectView, Policy, ReadTotals};
+use crate::pricing::{Itinerary, Prices, readable_after};
 
 /// Never moves anything: the baseline for all others.
 #[derive(Debug)]
@@ -53,7 +52,7 @@ pub const NAMES: [&str; 8] = [
     "adaptive-ttl",
     "break-even",
     learned::NAME,
-    guard::NAME,
+    learned::GUARDED_NAME,
 ];
 
 /// All that a report can have, in display order.
@@ -80,7 +79,7 @@ pub fn in_words(name: &str) -> &'static str {
         learned::NAME => {
             "Predicts the next read of each object, and moves it to where it costs least until then."
         }
-        guard::NAME => {
+        learned::GUARDED_NAME => {
             "The policy of a Vaultaire cluster: the moves of `learned`, limited by the loss budget."
         }
         own_rule::NAME => "The rule given with --policy, without a budget.",
@@ -96,7 +95,7 @@ pub fn needs_vaultaire(name: &str) -> bool {
 
 /// Whether this policy needs forecasts.
 pub fn needs_forecasts(name: &str) -> bool {
-    name == learned::NAME || name == guard::NAME
+    name == learned::NAME || name == learned::GUARDED_NAME
 }
 
 /// Creates a policy. None for `guarded`, which needs all objects at once, and for what the provider

@@ -19,16 +19,16 @@ use vaultaire_proto::prices::{Book, books};
 
 use crate::bill::decisions::{Decision, DecisionKind, RecordingOptions};
 use crate::bill::ledger::Ledger;
-use crate::bill::pricing::{Itinerary, Mover, Prices, TierStep, charge, charge_moves};
-use crate::bill::report::{Bill, Report};
-use crate::bill::simulate::{self, Options, Outcome};
 use crate::error::Error;
-use crate::lifecycle;
 use crate::logs::{Log, csv, files};
 use crate::objects::forecasts::Forecaster;
-use crate::objects::history::{self, Life, Read, Window};
-use crate::policies;
+use crate::objects::history::{self, Life, Read, TierStep, Window};
+use crate::options::Options;
+use crate::pricing::{Itinerary, Mover, Prices, charge, charge_moves};
 use crate::progress::Progress;
+use crate::report::{Bill, Report};
+use crate::simulator::simulate::{self, Outcome};
+use crate::{lifecycle, policies};
 
 /// 2026-01-01.
 const START_S: u64 = 20_454 * DAY_S;

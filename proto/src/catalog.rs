@@ -2,19 +2,19 @@
 
 pub mod queries;
 pub mod imported;
-pub mod local;
 
 use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::command::{Command, VersionSelector};
+use crate::command::Command;
 use crate::id::{
     BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, RequestId, UploadId, UserId,
     VersionId,
 };
 use crate::name::{BucketName, ObjectKey};
 use crate::object::parts::{PartRange, PartSelection};
+use crate::object::selector::VersionSelector;
 use crate::object::{Blob, Location, Version, VersionEntry};
 use crate::response::Response;
 use crate::row::audit::AuditRecord;

@@ -5,7 +5,6 @@ pub mod changes;
 pub mod custody;
 pub mod disks;
 pub mod identity;
-pub mod level;
 pub mod members;
 pub mod packs;
 pub mod placement;
@@ -34,6 +33,7 @@ use crate::id::{
 };
 use crate::name::{BucketName, ObjectKey};
 use crate::object::guards::{Acl, Guards};
+use crate::object::selector::VersionSelector;
 use crate::object::{Attributes, Blob, Checksum, ChecksumAlgorithm, ChecksumScope, Location};
 use crate::row::audit::Attribution;
 use crate::row::custody::Fingerprint;
@@ -785,21 +785,6 @@ pub enum ETagCondition {
     ETag(ETag),
     /// A well-formed ETag that no object here can have.
     Never,
-}
-
-/// Selects a version of a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum VersionSelector {
-    Id(VersionId),
-    /// S3's `null`.
-    Null,
-}
-
-impl VersionSelector {
-    /// Selects the version of an id. A later version may be `null` too, so compare the id afterwards.
-    pub fn of(id: VersionId, null: bool) -> Self {
-        if null { Self::Null } else { Self::Id(id) }
-    }
 }
 
 /// Makes bytes that are already on their backends the object's current version.

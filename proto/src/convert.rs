@@ -28,31 +28,12 @@ use prost::Message;
 use self::shape::{ConversionError, Field, Wire};
 use crate::command::Operation;
 use crate::response::Response;
+use crate::stored::{DecodeError, Stored};
 use crate::wire::v1 as wire;
 
 /// The format version of everything that is stored. Protobuf lets a newer release add fields that
 /// an older one skips. This number rises when skipping them would change the meaning.
 pub const FORMAT: u8 = 1;
-
-/// What is stored in tables and logs: a format version byte, then protobuf.
-pub trait Stored: Sized {
-    fn encode(&self) -> Vec<u8>;
-
-    /// Reads what any supported release wrote.
-    fn decode(bytes: &[u8]) -> Result<Self, DecodeError>;
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum DecodeError {
-    /// Written by a newer release.
-    #[error(
-        "{what} has format version {found}; this release reads up to {supported}: upgrade this node"
-    )]
-    Newer { what: &'static str, found: u8, supported: u8 },
-    /// Damaged, or not of this type.
-    #[error("{what} cannot be read: {why}")]
-    Malformed { what: &'static str, why: String },
-}
 
 impl<T: Wire> Stored for T {
     fn encode(&self) -> Vec<u8> {

@@ -26,6 +26,10 @@ pub mod state;
 pub mod steps;
 pub mod tables;
 pub mod time;
+pub mod shard_commands;
+pub mod level;
+pub mod local_catalog;
+pub mod stored;
 
 /// The generated protobuf types. In this crate, only `convert` uses them.
 pub mod wire {

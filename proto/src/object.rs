@@ -8,15 +8,17 @@ pub mod lock_changes;
 pub mod lock_history;
 pub mod parts;
 pub mod replication;
+pub mod replication_status;
+pub mod selector;
 
 use self::archived::Archived;
 use self::guards::Guards;
-use self::replication::{ReplicationState, ReplicationStatus};
-use crate::command::VersionSelector;
+use self::replication::ReplicationState;
 use crate::etag::ETag;
 use crate::id::form::{BlobForm, Extent};
 use crate::id::{BackendId, BlobKey, UserId, VersionId};
-use crate::row::mirror::MirrorState;
+use crate::object::replication_status::{MirrorState, ReplicationStatus};
+use crate::object::selector::VersionSelector;
 use crate::time::TimeMs;
 
 /// Checksum algorithms that S3 clients may choose.

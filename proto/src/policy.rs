@@ -10,6 +10,8 @@ pub mod resource;
 mod analysis;
 mod statement;
 mod unsupported;
+pub mod condition_keys;
+mod syntax;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -187,7 +189,7 @@ impl Policy {
 
     /// The variables that no request has.
     pub fn unknown_variables(&self) -> impl Iterator<Item = &str> {
-        self.keys().filter(|key| !condition::is_known(key))
+        self.keys().filter(|key| !condition_keys::is_known(key))
     }
 
     /// The prefixes that its Allow statements name in conditions on `s3:prefix`.
@@ -231,14 +233,14 @@ impl Policy {
 
     /// Whether it asks for the tags that an object has.
     pub fn asks_for_tags(&self) -> bool {
-        self.keys().any(|key| key.starts_with(condition::EXISTING_TAG))
+        self.keys().any(|key| key.starts_with(condition_keys::EXISTING_TAG))
     }
 
     /// Whether the tags of an object can change its decision about this action.
     pub fn depends_on_tags(&self, action: &str) -> bool {
         self.asks_for_tags()
             && self.statements.iter().any(|statement| {
-                statement.keys().any(|key| key.starts_with(condition::EXISTING_TAG))
+                statement.keys().any(|key| key.starts_with(condition_keys::EXISTING_TAG))
                     && statement.actions.includes(&action.to_ascii_lowercase(), &Facts::new())
             })
     }

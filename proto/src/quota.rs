@@ -14,7 +14,7 @@ use crate::id::{BucketId, GroupId};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::quota::HeldShare;
-use crate::settle::{commit_to_shards, repeatable, shards, unexpected};
+use crate::shard_commands::{commit_to_shards, repeatable, shards, unexpected};
 
 /// How often a round is begun if others begin later ones meanwhile.
 const ROUNDS_MAX: usize = 5;

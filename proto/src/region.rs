@@ -13,8 +13,6 @@ use crate::row::replication::Receipt;
 use crate::row::tombstone::{Removal, Revival};
 use crate::time::TimeMs;
 
-/// What the names of the users begin with that other regions sign as.
-pub const USER_PREFIX: &str = "remote@";
 /// All that another region may do here. `apply` stores it, so it never changes.
 pub const REMOTE_POLICY: &str = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Resource": "arn:aws:s3:::*/*",
  "Action": ["s3:ReplicateObject", "s3:ReplicateDelete", "s3:ReplicateTags", "s3:GetObjectVersionForReplication"]}]}"#;

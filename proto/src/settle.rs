@@ -1,27 +1,21 @@
 //! Pushes a change of a bucket or backend from the control group to every shard, and only then
 //! marks it as settled (I10). Whoever finds an unsettled row may push it again, as often as needed.
 
-use futures::future::try_join_all;
-
 use crate::catalog::{Catalog, CatalogError, Consistency, queries};
-use crate::command::level::DISABLED_RULES_LEVEL;
-use crate::command::{Command, ConfigureBucket, Operation};
-use crate::id::{GroupId, RequestId};
+use crate::command::{ConfigureBucket, Operation};
+use crate::id::GroupId;
+use crate::level::DISABLED_RULES_LEVEL;
 use crate::planted::{self, PlantedFault};
 use crate::quota;
-use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::events::ShardEvents;
 use crate::row::replication::{ReplicationRule, ShardReplication};
 use crate::row::{BackendRow, Bucket, BucketPhase, Versioning};
-use crate::time::TimeMs;
+use crate::shard_commands::{commit_to_shards, repeatable, shards, unexpected};
 
 /// The most pushes in one call. A delete needs two, since its outcome is pushed as well. If there
 /// are more, others keep changing the bucket.
 const ROUNDS_MAX: usize = 4;
-
-/// A settle command changes nothing when repeated, so it needs no deadline.
-const NO_DEADLINE: TimeMs = TimeMs(u64::MAX);
 
 /// Pushes a bucket's configuration until the row is settled, and returns the row.
 pub async fn settle_bucket(catalog: &dyn Catalog, bucket: Bucket) -> Result<Bucket, CatalogError> {
@@ -142,33 +136,4 @@ async fn configure_shards(
         }
     }
     Ok(())
-}
-
-/// Commits to many shards at a time, so that this takes about as long as one. The operations must
-/// be harmless to repeat.
-pub(crate) async fn commit_to_shards(
-    catalog: &dyn Catalog,
-    operations: impl Iterator<Item = (GroupId, Operation)>,
-) -> Result<Vec<(GroupId, Response)>, CatalogError> {
-    let commits = operations.map(async |(shard, operation)| {
-        Ok((shard, catalog.commit(repeatable(shard, operation)).await?))
-    });
-    try_join_all(commits).await
-}
-
-pub fn shards(catalog: &dyn Catalog) -> impl Iterator<Item = GroupId> + use<> {
-    (1..=catalog.cluster().shards).map(GroupId)
-}
-
-/// A command that is harmless to repeat, so its request id does not matter.
-pub(crate) fn repeatable(group: GroupId, operation: Operation) -> Command {
-    Command { group, request: RequestId([0; 16]), not_after: NO_DEADLINE, operation }
-}
-
-/// The only valid rejection is that the group is not initialised yet, so a retry may succeed.
-pub(crate) fn unexpected(group: GroupId, response: &Response) -> CatalogError {
-    match response {
-        Response::Rejected(Rejection::NotInitialised) => CatalogError::NoLeader { group },
-        _ => CatalogError::OutcomeUnknown { group },
-    }
 }

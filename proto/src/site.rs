@@ -14,3 +14,5 @@ pub mod policy;
 pub mod membership;
 pub mod change;
 pub mod call;
+pub mod register;
+pub mod subject;

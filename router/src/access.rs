@@ -13,6 +13,8 @@ pub mod new_object;
 pub mod object;
 pub mod rules;
 pub(crate) mod evaluation;
+mod link_scope;
+pub mod inherited_keys;
 
 use tokio::time::Instant;
 use vaultaire_proto::catalog::queries;

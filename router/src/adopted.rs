@@ -22,6 +22,8 @@ mod permit;
 pub(crate) mod forwarded;
 pub(crate) mod owned;
 mod versions;
+pub mod errors;
+mod originals;
 
 use std::sync::Arc;
 
@@ -269,8 +271,8 @@ async fn origin_tags(
     match origin.send(request).await {
         Ok(answer) => {
             let (head, body) = answer.into_parts();
-            let document = origin::whole(body).await.map_err(answer::error)?;
-            Ok((origin::documents::tags(&document).map_err(answer::error)?, head.headers))
+            let document = origin::whole(body).await.map_err(errors::error)?;
+            Ok((origin::documents::tags(&document).map_err(errors::error)?, head.headers))
         }
         Err(error)
             if error.status() == StatusCode::NOT_FOUND || error.is(Code::MethodNotAllowed) =>

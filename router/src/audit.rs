@@ -3,7 +3,7 @@
 mod details;
 
 use vaultaire_proto::command::changes::Guard;
-use vaultaire_proto::command::level::{AUDIT_DETAILS_LEVEL, IDENTITY_LEVEL};
+use vaultaire_proto::level::{AUDIT_DETAILS_LEVEL, IDENTITY_LEVEL};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::audit::Attribution;
 use vaultaire_proto::state::audit::is_routine;

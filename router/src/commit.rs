@@ -5,7 +5,7 @@
 use tokio::time::{Instant, timeout_at};
 use vaultaire_proto::catalog::{WAIT_MAX, queries};
 use vaultaire_proto::command::Target;
-use vaultaire_proto::command::level::{BUCKET_RULES_LEVEL, RETRY_SCOPE_LEVEL};
+use vaultaire_proto::level::{BUCKET_RULES_LEVEL, RETRY_SCOPE_LEVEL};
 use vaultaire_proto::response::DeleteOutcome;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{Command, Consistency, GroupId, ObjectKey, Operation, Rejection, Response};

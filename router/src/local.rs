@@ -11,7 +11,7 @@ use s3s::Body;
 use tokio::time::Instant;
 use ulid::Ulid;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::{AUDIT_LEVEL, REPLACE_METADATA_LEVEL};
+use vaultaire_proto::level::{AUDIT_LEVEL, REPLACE_METADATA_LEVEL};
 use vaultaire_proto::object::access::source_digest;
 use vaultaire_proto::row::identity::Entity;
 use vaultaire_proto::row::share::Share;

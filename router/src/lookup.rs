@@ -1,7 +1,7 @@
 //! Finds versions and uploads in the catalog, or returns S3's error for what is missing.
 
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::{Bucket, Upload, UploadPart};
 use vaultaire_proto::{BucketId, CatalogError, Consistency, ObjectKey, UploadId, VersionId};
@@ -61,7 +61,7 @@ pub fn object_of(
     match (found?.map(|entry| *entry), selector) {
         // It has gone home since `adopted` looked at it.
         (Some(VersionEntry::Object(version)), _) if version.is_original() => {
-            Err(adopted::owned::changing())
+            Err(adopted::rights::changing())
         }
         (Some(VersionEntry::Object(version)), _) => Ok(version),
         (None, None) => Err(Error::new(Code::NoSuchKey).detail("Key", key.as_str())),

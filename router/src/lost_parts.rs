@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use futures::future::try_join_all;
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::PLACEMENT_LEVEL;
+use vaultaire_proto::level::PLACEMENT_LEVEL;
 use vaultaire_proto::object::Part;
 
 use crate::call::Context;

@@ -6,7 +6,7 @@
 
 use http::HeaderMap;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::SEALED_REPLICAS_LEVEL;
+use vaultaire_proto::level::SEALED_REPLICAS_LEVEL;
 use vaultaire_proto::object::guards::{Encryption, Guards};
 use vaultaire_proto::object::{Attributes, Blob};
 use vaultaire_proto::row::{Bucket, Upload};

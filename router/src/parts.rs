@@ -1,7 +1,7 @@
 //! Loads only the parts that a read needs, so that its cost does not grow with the object.
 
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::MANIFEST_INDEX_LEVEL;
+use vaultaire_proto::level::MANIFEST_INDEX_LEVEL;
 use vaultaire_proto::object::parts::{PartRange, PartSelection};
 use vaultaire_proto::object::{Body, Version};
 use vaultaire_proto::{BucketId, Consistency, ObjectKey};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use percent_encoding::percent_decode;
 use vaultaire_proto::VersionId;
-use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::object::selector::VersionSelector;
 
 use crate::error::Error;
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
-use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::quota::{self, NeededRoom, Room};
 use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::{BucketId, Catalog, CatalogError, ObjectKey, Rejection};

@@ -12,10 +12,10 @@ use http::HeaderMap;
 use http::header::{HeaderName, HeaderValue};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Version;
-use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_proto::row::replication::{self, Mark, ReplicationRule};
 use vaultaire_proto::row::{Bucket, Versioning};
-use vaultaire_proto::{BucketId, Catalog, CatalogError, Consistency, LinkId, settle};
+use vaultaire_proto::{BucketId, Catalog, CatalogError, Consistency, LinkId, shard_commands};
 
 use crate::call::{Call, Context};
 use crate::error::Error;
@@ -128,7 +128,7 @@ pub fn check_not_handed_over(ctx: &Context, bucket: &Bucket, call: &Call) -> Res
 
 /// Whether a bucket has versions of its own whose ids say nothing of their order in another region.
 pub async fn had_versions(catalog: &dyn Catalog, bucket: BucketId) -> Result<bool, CatalogError> {
-    for shard in settle::shards(catalog) {
+    for shard in shard_commands::shards(catalog) {
         let row = queries::shard_bucket(catalog, Consistency::Linearizable, shard, bucket).await?;
         let row =
             row.filter(|row| !row.has_only_timed_ids && (row.objects > 0 || row.size_bytes > 0));

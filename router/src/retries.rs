@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use http::StatusCode;
-use vaultaire_proto::command::level::RETRY_SCOPE_LEVEL;
+use vaultaire_proto::level::RETRY_SCOPE_LEVEL;
 use vaultaire_proto::{GroupId, Operation as Command};
 
 use crate::call::{Call, Context};

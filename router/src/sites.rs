@@ -4,11 +4,12 @@ use std::fmt::Debug;
 
 use async_trait::async_trait;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::SITES_LEVEL;
+use vaultaire_proto::level::SITES_LEVEL;
 use vaultaire_proto::region::RegionAnswer;
 use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::replication::RULE_PREFIX;
 use vaultaire_proto::site::change::SiteQuery;
-use vaultaire_proto::site::membership::{KEY_PREFIX, RULE_PREFIX, SiteView};
+use vaultaire_proto::site::membership::{KEY_PREFIX, SiteView};
 use vaultaire_proto::{Catalog, CatalogError, Consistency};
 
 use crate::access::rules;

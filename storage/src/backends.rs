@@ -3,6 +3,5 @@
 
 pub mod cloud;
 pub mod disk;
-pub mod identity;
 pub mod memory;
 pub mod trial_archive;

@@ -14,12 +14,11 @@ pub mod settings;
 
 use bytes::{Buf, BufMut};
 use crc_fast::crc32_iscsi as crc32c;
-use vaultaire_proto::command::level::DEFAULT_BACKUPS_LEVEL;
+use settings::Settings;
+use vaultaire_proto::level::DEFAULT_BACKUPS_LEVEL;
 use vaultaire_proto::object::{Attributes, Blob};
 use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::{Catalog, TimeMs};
-
-use settings::Settings;
 
 const WITHOUT_SETTINGS: u8 = 1;
 const WITH_SETTINGS: u8 = 2;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use vaultaire_proto::{BackendId, BackendKey};
 
-use crate::outbound::failure::Failure;
+use crate::failure::Failure;
 
 /// The cause beneath an error, whatever library it came from.
 pub type Source = Box<dyn std::error::Error + Send + Sync>;

@@ -5,40 +5,13 @@ mod folder;
 
 use bytes::Bytes;
 use futures::StreamExt;
-use vaultaire_proto::TimeMs;
 
 use self::folder::Folder;
 use crate::backend::ByteStream;
-use crate::backends::cloud::exported::ExportBucket;
-use crate::backends::identity;
+use crate::backends::cloud::exported::{ExistingObject, ExportBucket, PlainObject};
 use crate::config::BackendConfig;
 use crate::error::Error;
-
-/// An object with what its clients are told of it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PlainObject {
-    pub key: String,
-    pub size_bytes: u64,
-    pub modified: TimeMs,
-    /// Such as `content-type` and `x-amz-meta-owner`, in lower case.
-    pub headers: Vec<(String, String)>,
-}
-
-/// What the destination has under a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ExistingObject {
-    pub size_bytes: u64,
-    /// When it was written, or, in a folder, when the object itself was.
-    pub modified: TimeMs,
-}
-
-impl ExistingObject {
-    /// Whether it is that object, and not an earlier one of the same key. Buckets tell dates to the
-    /// second only, so an object may seem older than it is, and is then exported once more.
-    pub fn is_current(&self, size_bytes: u64, modified: TimeMs) -> bool {
-        self.size_bytes == size_bytes && self.modified >= modified
-    }
-}
+use crate::identity;
 
 /// Where objects are exported to.
 #[derive(Debug)]
@@ -118,7 +91,7 @@ mod tests {
     }
 
     fn object(key: &str, size_bytes: u64) -> PlainObject {
-        let modified = TimeMs(1_700_000_000_123);
+        let modified = vaultaire_proto::TimeMs(1_700_000_000_123);
         PlainObject { key: key.to_owned(), size_bytes, modified, headers: Vec::new() }
     }
 

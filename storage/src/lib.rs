@@ -23,3 +23,8 @@ pub mod provider;
 pub mod region;
 pub mod registry;
 pub mod space;
+pub mod identity;
+pub mod credentials;
+pub mod failure;
+pub mod signer;
+mod tls_errors;

@@ -14,8 +14,8 @@ use percent_encoding::percent_decode_str;
 use vaultaire_proto::object::archived::RestoreSpeed;
 use vaultaire_proto::{BackendKey, BlobKey, ClusterId, TimeMs};
 
-use crate::backends::identity;
-use crate::outbound::failure::Failure;
+use crate::failure::Failure;
+use crate::identity;
 use crate::outbound::transport::Chunks;
 
 /// Traffic of further blobs is still counted, but only for its backend.

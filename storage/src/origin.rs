@@ -17,6 +17,7 @@ pub mod key_probe;
 pub mod azure;
 pub mod documents;
 mod stored_bytes;
+mod xml;
 
 use std::fmt;
 use std::sync::Arc;
@@ -36,15 +37,17 @@ use vaultaire_proto::row::origin::OriginBucket;
 use self::azure::Container;
 use self::refusal::OriginError;
 use crate::error::Source;
-use crate::outbound::client::{Body, HttpClient, SendOptions};
+use crate::failure::Failure;
+use crate::outbound::body::Body;
+use crate::outbound::client::{HttpClient, SendOptions};
 use crate::outbound::endpoint::Endpoint;
-use crate::outbound::failure::Failure;
+use crate::outbound::escaping::{ESCAPED_IN_PATH, query_string};
 use crate::outbound::operation;
 use crate::outbound::retry::{Idempotency, RetryPolicy};
-use crate::outbound::signer::{ESCAPED_IN_PATH, Signer, SigningError, query_string};
 use crate::outbound::traffic::Role;
 use crate::outbound::transport::Transport;
 use crate::provider::{Capabilities, Profile, Provider, Support};
+use crate::signer::{Signer, SigningError};
 
 /// The clusters that a request has passed. One that finds itself there ends the loop.
 pub const VIA: &str = "x-vaultaire-via";

@@ -5,12 +5,12 @@
 //! file, proxy and error message to work for all of them, so all of them send through
 //! [`client::HttpClient`]. A request passes these modules:
 //!
-//! 1. `signer` adds Signature Version 4, with a static key or one from the AWS credential chain.
+//! 1. `crate::signer` adds Signature Version 4, with a static key or one from the AWS credential chain.
 //! 2. `client` sends the request, and abandons it after a time without progress. There is no limit on
 //!    the total time, which would end every slow but healthy transfer.
 //! 3. `transport` keeps the connections. It follows the `endpoint` configuration: `proxy` chooses the
 //!    route, and `tls` verifies the server. PostgreSQL uses `tls` too. Simulations replace this step.
-//! 4. `failure` classifies the result, and `retry` decides whether and when to try again.
+//! 4. `crate::failure` classifies the result, and `retry` decides whether and when to try again.
 //! 5. `traffic` counts each attempt and its bytes, by store and `operation`.
 //!
 //! # Retries
@@ -33,17 +33,18 @@
 //! never follows a redirect, since a signature is valid for one address only.
 
 pub mod endpoint;
-pub mod signer;
 pub mod client;
 pub mod transport;
 pub mod tls;
-pub mod failure;
 pub mod retry;
 pub mod traffic;
 pub mod operation;
 pub mod redaction;
-mod body;
+pub mod body;
 mod proxy;
+mod validation;
+pub mod observe;
+pub mod escaping;
 
 #[cfg(test)]
 mod idle_tests;

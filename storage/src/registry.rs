@@ -12,11 +12,11 @@ use vaultaire_proto::BackendId;
 use crate::backend::Backend;
 use crate::backends::cloud::{Cloud, Opening};
 use crate::backends::disk::Disk;
-use crate::backends::identity::Claim;
 use crate::backends::memory::Memory;
 use crate::backends::trial_archive::{self, SystemClock, TrialArchive, TrialOptions};
 use crate::config::BackendConfig;
 use crate::error::Error;
+use crate::identity::Claim;
 use crate::pack::members::PackMembers;
 
 /// The open backends. They change only when an operator adds or removes one.
@@ -124,8 +124,8 @@ async fn open_kind(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backends::identity::ExpectedIdentity;
     use crate::config::{DiskConfig, MemoryConfig};
+    use crate::identity::ExpectedIdentity;
 
     fn opening(id: u32, name: &str) -> OpenOptions {
         let (id, name, cluster) = (BackendId(id), name.to_owned(), "c".to_owned());

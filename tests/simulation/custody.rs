@@ -23,8 +23,8 @@ use vaultaire_data::data::limits::MoveLimits;
 use vaultaire_data::garbage::collector::Collector;
 use vaultaire_data::tiers::mover::Mover;
 use vaultaire_migration::custody::{self, Stewards};
-use vaultaire_proto::catalog::local::LocalCatalog;
 use vaultaire_proto::command::NewBucket;
+use vaultaire_proto::local_catalog::LocalCatalog;
 use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
 use vaultaire_proto::row::{ClusterRow, Settings};
 use vaultaire_proto::{

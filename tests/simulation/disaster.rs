@@ -19,7 +19,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
-use vaultaire_cluster::peer::exclusion::AHEAD;
+use vaultaire_cluster::exclusion::AHEAD;
 use vaultaire_proto::{NodeId, steps};
 
 use super::audit::{self, Place};

@@ -7,7 +7,7 @@ use hyper::Response as Answered;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_data::data::DataContext;
 use vaultaire_data::data::brake::Brake;
-use vaultaire_proto::command::level::COMMAND_LEVEL;
+use vaultaire_proto::level::COMMAND_LEVEL;
 use vaultaire_proto::row::named_key::NamedKey;
 use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_proto::row::{AccessKey, BackendState, RingKey};

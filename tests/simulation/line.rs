@@ -6,8 +6,8 @@ use futures::TryStreamExt;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use vaultaire_proto::convert::Stored;
 use vaultaire_proto::region::{PARAMETER, RegionAnswer, RegionCall};
+use vaultaire_proto::stored::Stored;
 use vaultaire_router::service::S3Service;
 use vaultaire_storage::region::{Payload, RegionError};
 

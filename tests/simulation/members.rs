@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use vaultaire_proto::command::level::supported_command_level;
 use vaultaire_proto::command::members::MemberChange;
+use vaultaire_proto::level::supported_command_level;
 use vaultaire_proto::row::{NodePhase, NodeRole};
 use vaultaire_proto::{
     Answer, Catalog, Consistency, GroupId, NodeId, Operation, Query, Rejection, Response,

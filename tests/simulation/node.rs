@@ -15,12 +15,12 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::catalog::raft::RaftCatalog;
+use vaultaire_cluster::exclusion::SUPERSEDED;
 use vaultaire_cluster::journal::disk::simulated::{Faults, Image, SimulatedDisk as Files};
 use vaultaire_cluster::machine::Machine;
-use vaultaire_cluster::peer::about::NodeReporter;
-use vaultaire_cluster::peer::command_level::CommandLevelCheck;
-use vaultaire_cluster::peer::exclusion::SUPERSEDED;
 use vaultaire_cluster::peer::pool::PeerPool;
+use vaultaire_cluster::peer_services::about::NodeReporter;
+use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_cluster::raft::group::{Groups, StartedGroups};
 use vaultaire_cluster::raft::snapshot_inbox::SnapshotInbox;
 use vaultaire_cluster::raft::startup::{GroupsConfig, Origin};
@@ -39,9 +39,9 @@ use super::machine::{
     End, MonotonicClock, ProcessDisk, SimulatedMachine, WallClock, hanging, latency,
 };
 use super::request_ids::RepeatableCatalog;
-use super::workers::NodeWorkers;
+use super::workers::{self, NodeWorkers};
 use super::world::World;
-use super::{front, rows, workers};
+use super::{front, rows};
 
 /// Slow enough that a snapshot takes seconds, so that one in a hundred is interrupted.
 const SNAPSHOT_BYTES_PER_SECOND: u64 = 2 << 10;

@@ -1,4 +1,4 @@
-//! Finds the top-level modules of its own crate that a Rust file names, in `use` statements and in
+//! Finds the paths within its own crate that a Rust file names, in `use` statements and in
 //! code. It follows `crate::`, `super::` and groups in braces, and skips inline test modules.
 
 use crate::mask::{is_word, mask};
@@ -9,37 +9,46 @@ struct Token<'code> {
     line: usize,
 }
 
-/// Each name with its line. `depth` counts the modules that lead to the file: 2 for `a/b.rs`.
-pub fn top_level_names(text: &str, depth: usize) -> Vec<(String, usize)> {
+/// A path from the root of its crate.
+pub struct ImportedPath {
+    pub segments: Vec<String>,
+    pub line: usize,
+}
+
+/// `module` is the path of the file's own module: `["a", "b"]` for `a/b.rs`.
+pub fn paths(text: &str, module: &[&str]) -> Vec<ImportedPath> {
     let code = mask(text);
     let tokens = without_tests(&tokens(&code));
-    let mut names = Vec::new();
+    let mut paths = Vec::new();
 
-    // For each open brace, whether it opens an inline module.
-    let mut braces = Vec::new();
+    // For each open brace, the name of the inline module that it opens.
+    let mut braces: Vec<Option<&str>> = Vec::new();
     let mut at = 0;
     while let Some(token) = tokens.get(at) {
         match token.text {
             "crate" | "super" if text_at(&tokens, at + 1) == "::" => {
-                let inline = braces.iter().filter(|is_module| **is_module).count();
-                at = follow(&tokens, at, depth + inline, &mut names);
+                let start = module.iter().chain(braces.iter().flatten());
+                let start = start.map(|name| (*name).to_owned()).collect();
+                at = follow(&tokens, at, start, &mut paths);
                 continue;
             }
-            "{" => braces.push(at >= 2 && tokens[at - 2].text == "mod"),
+            "{" => {
+                braces.push((at >= 2 && tokens[at - 2].text == "mod").then(|| tokens[at - 1].text))
+            }
             "}" => braces.truncate(braces.len().saturating_sub(1)),
             _ => {}
         }
         at += 1;
     }
-    names
+    paths
 }
 
-/// Reads the path or group at `at`, which starts `depth` modules below the root. Returns its end.
+/// Reads the path or group at `at`, which continues `segments`. Returns its end.
 fn follow(
     tokens: &[Token<'_>],
     mut at: usize,
-    depth: usize,
-    names: &mut Vec<(String, usize)>,
+    mut segments: Vec<String>,
+    paths: &mut Vec<ImportedPath>,
 ) -> usize {
     let Some(&Token { text, line }) = tokens.get(at) else { return at };
     if text == "{" {
@@ -48,24 +57,24 @@ fn follow(
             at = match text_at(tokens, at) {
                 "," => at + 1,
                 "as" => at + 2,
-                _ => follow(tokens, at, depth, names),
+                _ => follow(tokens, at, segments.clone(), paths),
             };
         }
         return at + 1;
     }
 
-    let depth = match text {
-        "crate" => 0,
-        "super" => depth.saturating_sub(1),
-        "self" => depth,
-        name => {
-            if depth == 0 {
-                names.push((name.to_owned(), line));
-            }
-            depth + 1
-        }
-    };
-    if text_at(tokens, at + 1) == "::" { follow(tokens, at + 2, depth, names) } else { at + 1 }
+    match text {
+        "crate" => segments.clear(),
+        "super" => segments.truncate(segments.len().saturating_sub(1)),
+        "self" => {}
+        name => segments.push(name.to_owned()),
+    }
+    if text_at(tokens, at + 1) == "::" {
+        return follow(tokens, at + 2, segments, paths);
+    }
+
+    paths.push(ImportedPath { segments, line });
+    at + 1
 }
 
 fn text_at<'code>(tokens: &[Token<'code>], at: usize) -> &'code str {

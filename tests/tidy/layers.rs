@@ -1,5 +1,5 @@
-//! No top-level modules of one of the server's crates import each other in a cycle. The crates are the
-//! server's layers, whose order `edges.rs` checks.
+//! No sibling modules of a product crate import each other in a cycle, and no command of the command line
+//! imports another. `edges.rs` checks the order of the crates.
 //!
 //! Unit tests are exempt, because they drive a module with the workers above it.
 
@@ -8,9 +8,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use crate::files::{Finding, Source};
 use crate::imports;
 
-const SERVER: &str = "node/server/";
+const PRODUCT: [&str; 5] = ["proto/", "storage/", "router/", "learner/", "node/"];
+const COMMANDS: &str = "node/cli/src/commands";
 
-/// One top-level module's use of another.
+/// The folders whose modules still form cycles. Add none.
+pub const FOLDERS_WITH_CYCLES: [&str; 3] =
+    ["proto/src/state", "proto/src/state/site", "router/src"];
+
+/// One module's use of a sibling.
 struct Import<'source> {
     from: &'source str,
     to: String,
@@ -18,28 +23,69 @@ struct Import<'source> {
     line: usize,
 }
 
-pub fn check(sources: &[Source]) -> Vec<Finding> {
-    let mut crates = BTreeMap::<&str, Vec<Import<'_>>>::new();
-    for source in sources.iter().filter(|source| !source.is_unit_test_file()) {
-        let Some((folder, module_path)) = module_path(source) else { continue };
-        let from = module_path[0];
+pub fn check(sources: &[Source], exempt: &[&str]) -> Vec<Finding> {
+    let folders = imports_by_folder(sources);
+    assert!(!folders.is_empty(), "no module imports another: the check would pass for nothing");
 
-        let named = imports::top_level_names(&source.text, module_path.len());
-        let others = named.into_iter().filter(|(to, _)| to != from);
-        let found = others.map(|(to, line)| Import { from, to, path: &source.path, line });
-        crates.entry(folder).or_default().extend(found);
+    let mut findings = Vec::new();
+    for (folder, imports) in &folders {
+        let cycles = cycles(imports);
+        if !exempt.contains(&folder.as_str()) {
+            findings.extend(cycles);
+        } else if cycles.is_empty() {
+            findings.push(Finding::new(
+                folder,
+                0,
+                "it has no cycle: remove it from FOLDERS_WITH_CYCLES",
+            ));
+        }
     }
-    assert!(!crates.is_empty(), "{SERVER} has no modules: the check would pass for nothing");
 
-    crates.values().flat_map(|imports| cycles(imports)).collect()
+    findings.extend(folders.get(COMMANDS).into_iter().flatten().map(|import| {
+        let message = format!(
+            "command {} imports {}: move the shared code below the commands",
+            import.from, import.to
+        );
+        Finding::new(import.path, import.line, message)
+    }));
+    findings
 }
 
-/// The crate's folder and the modules that lead to a file of the server. `None` for other files, and
-/// for `lib.rs`.
+/// The imports between the modules of each folder, including those of their submodules.
+fn imports_by_folder(sources: &[Source]) -> BTreeMap<String, Vec<Import<'_>>> {
+    let files = BTreeSet::from_iter(sources.iter().map(|source| source.path.as_str()));
+    let mut folders = BTreeMap::<String, Vec<Import<'_>>>::new();
+
+    for source in sources.iter().filter(|source| !source.is_unit_test_file()) {
+        let Some((root, module)) = module_path(source) else { continue };
+
+        for imported in imports::paths(&source.text, &module) {
+            let Some(depth) =
+                module.iter().zip(&imported.segments).position(|(own, other)| own != other)
+            else {
+                continue;
+            };
+
+            let folder = [&[root, "src"], &module[..depth]].concat().join("/");
+            let to = imported.segments[depth].clone();
+            if files.contains(format!("{folder}/{to}.rs").as_str()) {
+                let import =
+                    Import { from: module[depth], to, path: &source.path, line: imported.line };
+                folders.entry(folder).or_default().push(import);
+            }
+        }
+    }
+    folders
+}
+
+/// The crate's folder and the modules that lead to a product file. `None` for other files, and for the
+/// root of a crate.
 fn module_path(source: &Source) -> Option<(&str, Vec<&str>)> {
-    let path = source.path.strip_prefix(SERVER)?.strip_suffix(".rs")?;
-    let (folder, modules) = path.split_once("src/")?;
-    (modules != "lib").then(|| (folder, modules.split('/').collect()))
+    let (root, modules) = source.path.strip_suffix(".rs")?.split_once("/src/")?;
+    let is_product = PRODUCT.iter().any(|folder| source.path.starts_with(folder));
+
+    (is_product && !["lib", "main"].contains(&modules))
+        .then(|| (root, modules.split('/').collect()))
 }
 
 /// Reports the first import of each pair of modules that lies on a cycle.

@@ -36,8 +36,8 @@ fn crates_depend_only_as_designed() {
 }
 
 #[test]
-fn the_server_keeps_its_layers() {
-    assert_clean(&layers::check(&files::sources()));
+fn sibling_modules_form_no_cycle() {
+    assert_clean(&layers::check(&files::sources(), &layers::FOLDERS_WITH_CYCLES));
 }
 
 #[test]

@@ -182,8 +182,8 @@ const USES_REPAIR: (&str, &str) = ("regions.rs", "use crate::repair;");
 fn layer_messages(files: &[(&str, &str)]) -> Vec<String> {
     let source =
         |(path, text): &(&str, &str)| Source::new(&format!("node/server/data/src/{path}"), text);
-    let sources: Vec<Source> = files.iter().map(source).collect();
-    layers::check(&sources).into_iter().map(|finding| finding.message).collect()
+    let sources: Vec<Source> = files.iter().chain(&[("repair.rs", "")]).map(source).collect();
+    layers::check(&sources, &[]).into_iter().map(|finding| finding.message).collect()
 }
 
 #[test]
@@ -236,4 +236,23 @@ fn a_cycle_within_a_layer_is_found() {
 
     let messages = layer_messages(&[chain[0], chain[1], ("tiers/mover.rs", "use crate::packs;")]);
     assert_eq!(messages[0], "import cycle: packs -> repair -> tiers -> packs");
+}
+
+#[test]
+fn nested_cycles_and_imports_between_commands_are_found() {
+    let sources = [
+        Source::new("learner/src/advice/plan.rs", "use super::tree::Tree;"),
+        Source::new("learner/src/advice/tree.rs", "use crate::advice::plan;"),
+        Source::new("node/cli/src/commands/bucket.rs", "use crate::commands::user::name;"),
+        Source::new("node/cli/src/commands/user.rs", ""),
+    ];
+    let messages =
+        |exempt| Vec::from_iter(layers::check(&sources, exempt).into_iter().map(|one| one.message));
+
+    assert_eq!(messages(&[])[0], "import cycle: plan -> tree -> plan");
+    assert_eq!(
+        messages(&["learner/src/advice"]),
+        ["command bucket imports user: move the shared code below the commands"]
+    );
+    assert!(messages(&["learner/src/advice", "node/cli/src/commands"])[0].contains("has no cycle"));
 }

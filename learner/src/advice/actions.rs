@@ -4,19 +4,14 @@
 use std::cmp::Reverse;
 
 use serde::Serialize;
-use vaultaire_proto::prices::Book;
 
+use crate::advice::Advice;
 use crate::advice::besides::{Beside, BesideKind};
-use crate::advice::plan::Bucket;
-use crate::advice::{Advice, compact};
-use crate::bill::pricing::Mover;
-use crate::bill::report::{Report, per_month};
-use crate::bill::simulate::Options;
-use crate::guard;
 use crate::lifecycle::change::UPLOAD_DAYS;
 use crate::lifecycle::commands::quoted;
-use crate::lifecycle::provider::Provider;
-use crate::page::text::{money, share};
+use crate::options::{Invocation, Options};
+use crate::provider::Provider;
+use crate::text::money;
 
 /// The days after which former versions are proposed to be deleted.
 const VERSION_DAYS: u32 = 30;
@@ -25,27 +20,17 @@ const VERSION_DAYS: u32 = 30;
 pub(super) const BUCKETS_MAX: usize = 3;
 
 /// What saves less than this part of the bill is not worth a line.
-const WORTHWHILE_PART: i128 = 200;
+pub const WORTHWHILE_PART: i128 = 200;
 
 /// A smaller monthly saving is shown as $0.00.
 pub const SAVING_MIN_NANOUSD: i128 = 5_000_000;
 
 /// The files that commands name if the owner has named none.
 const RULES_PATH: &str = "rules.json";
-const PRESENT_PATH: &str = "present.json";
+pub const PRESENT_PATH: &str = "present.json";
 
 /// A book without a price for sending.
 const FREE_EGRESS_BOOK: &str = "cloudflare-r2";
-
-/// How `simulate` was called, so that commands can be pasted as they are.
-#[derive(Clone, Debug, Default)]
-pub struct Invocation {
-    /// The command with its log and inventories, and the options that rules depend on.
-    pub inputs: String,
-    pub options: String,
-    /// The file that `--rules` has written.
-    pub rules_path: Option<String>,
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -116,84 +101,10 @@ pub fn all(advice: &Advice, options: &Options, has_addresses: bool) -> Vec<Actio
     actions
 }
 
-impl Advice {
-    /// Adds compression and packs, if they are worth a line. A cluster's own log has the sizes after them.
-    pub(super) fn add_compact(&mut self, book: &Book, options: &Options, buckets: &[Bucket]) {
-        if options.mover == Mover::Provider {
-            let both = compact::compression(book, buckets).into_iter().chain(compact::packs(
-                book,
-                &options.allowed(book),
-                buckets,
-            ));
-            self.actions.extend(
-                both.filter(|action| {
-                    action.month_nanousd * WORTHWHILE_PART > self.paid.month_nanousd
-                }),
-            );
-            self.actions.sort_by_key(|action| Reverse(action.month_nanousd));
-        }
-    }
-
-    /// Drops the actions that save less than a cent, and those that need a cluster and do not pay for it.
-    pub fn drop_unprofitable_actions(&mut self, cluster_month_nanousd: i128) {
-        self.actions.retain(|action| {
-            let cost = if action.needs_vaultaire { cluster_month_nanousd } else { 0 };
-            action.month_nanousd - cost >= SAVING_MIN_NANOUSD
-        });
-    }
-
-    /// Saves the current rules of the buckets for `--lifecycle`. None: the provider has no rules.
-    pub fn fetch_rules_command(&self) -> Option<String> {
-        let invocation = Invocation::default();
-        let writer =
-            Writer { advice: self, provider: self.rules_provider?, invocation: &invocation };
-        Some(format!("{} > {PRESENT_PATH}", writer.fetch_rules(writer.is_one_file())))
-    }
-
-    /// Adds what a cluster would have saved beyond the provider's rules, if that is worth a line.
-    pub fn add_cluster(&mut self, report: &Report) {
-        let (Some(bill), Some(logged)) = (report.policies.get(guard::NAME), &self.logged) else {
-            return;
-        };
-        let saved = report.today.total_nanousd - bill.total_nanousd;
-        let more = per_month(saved - logged.rules_saving_nanousd.max(0), logged.days());
-        let Some(figures) =
-            bill.guard.as_ref().filter(|_| more * WORTHWHILE_PART > self.paid.month_nanousd)
-        else {
-            return;
-        };
-        let details = format!(
-            "A cluster moves each object to a colder or warmer tier based on a forecast of its \
-             next read. Over the period of the log it would have saved {} of today's bill{}. The \
-             cluster's servers are not deducted. Its loss budget is {}, and repeated reads of a \
-             cold object cost extra until the object has moved back.",
-            share(saved, report.today.total_nanousd),
-            if self.rules.is_empty() {
-                ""
-            } else {
-                "; the amount is in addition to what the rules save"
-            },
-            money(figures.budget_nanousd.values().sum()),
-        );
-        let live = |(bucket, budget): (&String, &i128)| {
-            format!(
-                "vaultaire tier bucket {} --live --risk {:.2}usd",
-                quoted(bucket),
-                (*budget as f64 / 1e9).max(0.01)
-            )
-        };
-        let title = "Serve the bucket through Vaultaire, and enable automatic tiering".to_owned();
-        let commands = figures.budget_nanousd.iter().take(BUCKETS_MAX).map(live).collect();
-        self.actions
-            .push(Action { commands, ..Action::new(ActionKind::Vaultaire, title, more, details) });
-        self.actions.sort_by_key(|action| Reverse(action.month_nanousd));
-    }
-}
-
-struct Writer<'a> {
-    advice: &'a Advice,
-    provider: Provider,
-    invocation: &'a Invocation,
+pub struct Writer<'a> {
+    pub advice: &'a Advice,
+    pub provider: Provider,
+    pub invocation: &'a Invocation,
 }
 
 impl Writer<'_> {
@@ -301,12 +212,12 @@ impl Writer<'_> {
         self.advice.change.buckets.iter().map(String::as_str)
     }
 
-    fn is_one_file(&self) -> bool {
+    pub fn is_one_file(&self) -> bool {
         self.advice.change.buckets.len() == 1 || self.provider == Provider::Azure
     }
 
     /// Prints the present rules as `--lifecycle` reads them: for several buckets, under each name.
-    fn fetch_rules(&self, is_one_file: bool) -> String {
+    pub fn fetch_rules(&self, is_one_file: bool) -> String {
         if is_one_file {
             return self.provider.fetch_command(self.buckets().next().unwrap_or_default());
         }

@@ -12,13 +12,13 @@ use vaultaire_proto::prices::exact::ExactAmount;
 use crate::advice::survey::Survey;
 use crate::bill::ledger::Ledger;
 use crate::bill::present::tier_of;
-use crate::bill::pricing::{ChargeKind, Meter};
-use crate::bill::report::per_month;
 use crate::error::Error;
 use crate::lifecycle::change::UPLOAD_DAYS;
 use crate::logs::inventory_stats::InventoryStats;
 use crate::logs::requests::RequestKind;
-use crate::page::text::{grouped, size};
+use crate::pricing::{ChargeKind, Meter};
+use crate::report::per_month;
+use crate::text::{grouped, size};
 
 /// The destination in a price book that readers are taken to be in.
 const INTERNET: &str = "internet";

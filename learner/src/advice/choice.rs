@@ -10,7 +10,7 @@ use crate::advice::tree::Folder;
 use crate::advice::usage::SIZES_BYTES;
 use crate::lifecycle::change::Change;
 use crate::lifecycle::json;
-use crate::lifecycle::provider::Provider;
+use crate::provider::Provider;
 
 /// What a change must save, as a share of what its objects cost without any rule: a new rule, and any
 /// change of what present rules do. The second keeps advice from changing with each new log.

@@ -11,17 +11,8 @@ use crate::advice::plan::Bucket;
 use crate::advice::tariff::Tariff;
 use crate::advice::usage::{AGES_DAYS, Stock, Usage};
 use crate::lifecycle::commands::quoted;
-use crate::lifecycle::provider::Provider;
-use crate::page::text::{grouped, money, size};
-
-/// No log has the bytes, so names have to tell.
-const TEXT_ENDINGS: [&str; 15] = [
-    "json", "jsonl", "ndjson", "geojson", "csv", "tsv", "log", "txt", "xml", "html", "sql", "js",
-    "css", "svg", "yaml",
-];
-
-/// A cluster stores smaller objects as they come.
-const TEXT_BYTES_MIN: u64 = 16 << 10;
+use crate::provider::Provider;
+use crate::text::{grouped, money, size};
 
 /// What is left of tables, which shrink least of all text that was measured.
 const TEXT_SHARE: f64 = 0.4;
@@ -35,11 +26,6 @@ struct Saving<'a> {
     stock: Stock,
     fee: f64,
     months: BTreeMap<&'a str, f64>,
-}
-
-pub fn is_text(key: &str, size_bytes: u64) -> bool {
-    let has = |ending: &str| TEXT_ENDINGS.iter().any(|known| known.eq_ignore_ascii_case(ending));
-    size_bytes >= TEXT_BYTES_MIN && key.rsplit_once('.').is_some_and(|(_, ending)| has(ending))
 }
 
 pub fn compression(book: &Book, buckets: &[Bucket]) -> Option<Action> {

@@ -6,8 +6,8 @@ use vaultaire_proto::prices::Book;
 use crate::advice::habits::Habits;
 use crate::advice::tariff::Tariff;
 use crate::advice::usage::{AGES_DAYS, MONTH_DAYS, Usage, ages_of};
-use crate::bill::pricing::TierStep;
 use crate::lifecycle::{Transition, descent};
+use crate::objects::history::TierStep;
 
 pub const MONTHS: usize = 12;
 

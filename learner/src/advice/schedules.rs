@@ -2,9 +2,9 @@
 
 use vaultaire_proto::prices::Book;
 
+use crate::default_tiers;
 use crate::lifecycle::Transition;
-use crate::lifecycle::provider::Provider;
-use crate::policies::idle;
+use crate::provider::Provider;
 
 /// Transitions by age.
 pub type Schedule = Vec<Transition>;
@@ -23,7 +23,7 @@ pub fn all(
     allowed: &[usize],
     paid_reads_days_min: u32,
 ) -> Vec<Schedule> {
-    let warm = idle::warm_tier(book, allowed);
+    let warm = default_tiers::warm_tier(book, allowed);
     let moves = |tier: usize| {
         let days_min = if Some(tier) == warm { provider.warm_days_min() } else { 0 };
         // A tier that moves its objects by itself waits for them to become idle.

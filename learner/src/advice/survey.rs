@@ -16,13 +16,13 @@ use crate::advice::tree::Folder;
 use crate::advice::usage::{FolderUsage, Period};
 use crate::bill::ledger::Ledger;
 use crate::bill::present::{Course, Present};
-use crate::bill::pricing::{Itinerary, Meter, Prices, TierStep, Total, charge_moves};
-use crate::bill::simulate::Options;
 use crate::error::Error;
 use crate::lifecycle::Lifecycle;
 use crate::logs::access::Operation;
 use crate::logs::{Log, ObjectFacts};
-use crate::objects::history::{self, Life, Window};
+use crate::objects::history::{self, Life, TierStep, Window};
+use crate::options::Options;
+use crate::pricing::{Itinerary, Meter, Prices, Total, charge_moves};
 use crate::shares;
 
 /// A log ends in a burst if its last days have read this many times as much as usual days, and this

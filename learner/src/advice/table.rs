@@ -11,9 +11,9 @@ use crate::advice::Advice;
 use crate::advice::forecast::MONTHS;
 use crate::advice::plan::{Bucket, Pick, Plan};
 use crate::advice::tree::Folder;
-use crate::bill::report::per_month;
 use crate::error::Error;
 use crate::lifecycle::change::NewRule;
+use crate::report::per_month;
 
 /// The most folders that are told.
 const FOLDERS_MAX: usize = 1_000;

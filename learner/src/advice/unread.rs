@@ -7,9 +7,9 @@ use vaultaire_proto::prices::Book;
 use crate::advice::plan::Bucket;
 use crate::advice::tariff::Tariff;
 use crate::advice::usage::Stock;
-use crate::bill::pricing::is_colder;
 use crate::lifecycle::bytes_min;
-use crate::lifecycle::provider::Provider;
+use crate::pricing::is_colder;
+use crate::provider::Provider;
 
 /// If every object moved to a tier that costs less there.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]

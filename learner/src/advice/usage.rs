@@ -8,7 +8,6 @@ use std::ops::Range;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::advice::compact;
 use crate::lifecycle::Lifecycle;
 use crate::objects::history::Life;
 
@@ -201,7 +200,7 @@ impl Usage {
         self.oldest_days = self.oldest_days.max(age_s / DAY_S);
         let one = Stock { objects: 1, bytes: size_bytes.into(), ages_s: age_s.into() };
         self.stock.entry((tier, ages_of(age_s / DAY_S))).or_default().add(one);
-        if compact::is_text(key, size_bytes) {
+        if is_text(key, size_bytes) {
             self.texts.entry(tier).or_default().add(one);
         }
     }
@@ -335,4 +334,18 @@ impl Stock {
     pub fn mean_days(&self) -> f64 {
         self.ages_s as f64 / (self.objects.max(1) * DAY_S) as f64
     }
+}
+
+/// No log has the bytes, so names have to tell.
+const TEXT_ENDINGS: [&str; 15] = [
+    "json", "jsonl", "ndjson", "geojson", "csv", "tsv", "log", "txt", "xml", "html", "sql", "js",
+    "css", "svg", "yaml",
+];
+
+/// A cluster stores smaller objects as they come.
+const TEXT_BYTES_MIN: u64 = 16 << 10;
+
+pub fn is_text(key: &str, size_bytes: u64) -> bool {
+    let has = |ending: &str| TEXT_ENDINGS.iter().any(|known| known.eq_ignore_ascii_case(ending));
+    size_bytes >= TEXT_BYTES_MIN && key.rsplit_once('.').is_some_and(|(_, ending)| has(ending))
 }

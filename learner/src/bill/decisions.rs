@@ -3,9 +3,9 @@
 use std::io::{self, Read, Write};
 use std::sync::{Mutex, PoisonError};
 
-use crate::bill::pricing::TierStep;
 use crate::error::Error;
 use crate::logs::Renewal;
+use crate::objects::history::TierStep;
 use crate::planner::record::Record as PlanRecord;
 use crate::spill::sorter::{Sorted, Sorter};
 use crate::spill::{Record, read_array};

@@ -10,9 +10,9 @@ use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Date, Ticks};
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::pricing::{ChargeKind, Meter};
 use crate::error::Error;
 use crate::objects::history::Window;
+use crate::pricing::{ChargeKind, Meter};
 
 const BLOCK_DAYS: usize = 8;
 

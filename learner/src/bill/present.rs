@@ -4,12 +4,12 @@
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::bill::pricing::{Itinerary, TierStep, is_colder};
 use crate::lifecycle::file::LifecycleFile;
 use crate::lifecycle::{Lifecycle, descent, due_s};
 use crate::logs::{Log, ObjectFacts, Renewal};
-use crate::objects::history::Life;
+use crate::objects::history::{Life, TierStep};
 use crate::objects::points::end_of_day;
+use crate::pricing::{Itinerary, is_colder};
 
 /// The class that is priced in place of one that the book lacks. Both are read and charged alike.
 const ALIKE: [(&str, &str); 1] = [("ONEZONE_IA", "STANDARD_IA")];

@@ -6,18 +6,17 @@ use serde::{Deserialize, Serialize};
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::bill::pricing::TierStep;
 use crate::digest::events::{Event, Note, Tagging};
 use crate::digest::joined::{Interpretation, Interpreter, JoinedObject};
-use crate::digest::stock::StockedObject;
 use crate::lifecycle;
 use crate::lifecycle::tags::{AGE_DAYS_MIN, StoreRules};
 use crate::logs::access::{Access, Operation};
 use crate::logs::read_options::LogDialect;
 use crate::logs::read_stats::ReadStats;
 use crate::logs::sizes;
-use crate::objects::history::{self, Life};
+use crate::objects::history::{self, Life, TierStep};
 use crate::objects::source::Standing;
+use crate::stock::StockedObject;
 
 /// A store dates an upload by its beginning, a log by its end, and their clocks differ.
 const PUT_EARLIER_S_MAX: u64 = 60;

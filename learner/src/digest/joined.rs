@@ -1,15 +1,14 @@
 //! Reads digests and the stock side by side, by key, and so has all that is known of one object after the other.
 
-use crate::bill::pricing::TierStep;
 use crate::digest::events::{Entry, Event};
-use crate::digest::stock::{Stock, StockedObject};
 use crate::error::Error;
 use crate::logs::access::Access;
 use crate::logs::{ObjectName, Renewal};
-use crate::objects::history::Life;
+use crate::objects::history::{Life, TierStep};
 use crate::objects::prefixes::{GroupCensus, PrefixGroups};
 use crate::objects::source::{KnownObject, ObjectSource, Standing, Visitor};
 use crate::spill::spool::{Lookahead, Spool};
+use crate::stock::{Stock, StockedObject};
 
 #[derive(Debug)]
 pub struct Join<'a> {

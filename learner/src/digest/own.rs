@@ -6,16 +6,15 @@ use std::sync::{Mutex, PoisonError};
 
 use vaultaire_proto::prices::Book;
 
-use crate::bill::pricing::TierStep;
 use crate::digest::events::Note;
 use crate::digest::joined::{Interpretation, Interpreter, JoinedObject};
-use crate::digest::stock::StockedObject;
 use crate::live::promotion::HOT_STAY_S;
 use crate::logs::read_options::LogDialect;
 use crate::logs::read_stats::ReadStats;
 use crate::logs::{ObjectName, Renewal, sizes, stored};
-use crate::objects::history;
+use crate::objects::history::{self, TierStep};
 use crate::objects::source::Standing;
+use crate::stock::StockedObject;
 
 /// Later plans find the others.
 const INFERRED_MOVES_MAX: usize = 20_000;

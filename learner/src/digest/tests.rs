@@ -13,15 +13,14 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::events::{Event, Note};
 use super::joined::{DigestedObjects, Join};
 use super::own::OwnObjects;
-use super::stock::{Stock, StockSorter, StockedObject};
 use super::update::DigestUpdate;
 use super::*;
-use crate::bill::pricing::TierStep;
 use crate::live::day::{BucketRules, Day};
 use crate::live::savings::Savings;
 use crate::live::tests::{END_S, Planned, day, made_up, planned, watched};
 use crate::logs::csv::HEADER;
-use crate::objects::history;
+use crate::objects::history::{self, TierStep};
+use crate::stock::{Stock, StockSorter, StockedObject};
 use crate::tests::read_text;
 use crate::traces::options::START_S;
 

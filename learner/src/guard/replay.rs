@@ -11,17 +11,17 @@ use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::bill::decisions::{Decision, DecisionKind, TierMove};
 use crate::bill::ledger::Ledger;
-use crate::bill::pricing::{Prices, TierStep};
 use crate::error::Error;
 use crate::guard::event_log::{Event, EventKind, LifeStart};
 use crate::guard::tracked::{Happening, TrackedObject};
-use crate::live::proposals::Stake;
 use crate::logs::Names;
 use crate::objects::hazards::Forecast;
-use crate::objects::history::Read;
+use crate::objects::history::{Read, TierStep};
 use crate::objects::points::end_of_day;
 use crate::policies::learned::Learned;
 use crate::policies::policy::{ObjectView, Policy, ReadTotals};
+use crate::pricing::Prices;
+use crate::stake::Stake;
 
 #[derive(Clone, Copy)]
 pub struct ReplayConfig<'a> {

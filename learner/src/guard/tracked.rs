@@ -6,10 +6,10 @@ use std::ops::Range;
 use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::bill::ledger::Ledger;
-use crate::bill::pricing::{ChargeKind, Meter, Prices, TierState, TierStep, Total};
 use crate::guard::event_log::LifeStart;
 use crate::logs::Renewal;
-use crate::objects::history::Read;
+use crate::objects::history::{Read, TierStep};
+use crate::pricing::{ChargeKind, Meter, Prices, TierState, Total};
 
 #[derive(Clone, Copy, Debug)]
 pub enum Happening {

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use vaultaire_proto::money::NanoUsd;
 
-use crate::page::text::{dollars, size};
+use crate::text::{dollars, size};
 
 const DOLLAR: i128 = 1_000_000_000;
 

@@ -5,7 +5,6 @@ use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Month};
 
-use crate::bill::report::ByKind;
 use crate::error::Error;
 use crate::guard;
 use crate::hosting::cache::{self, Cache};
@@ -13,7 +12,8 @@ use crate::hosting::option::{self, CloudClass, Costs, Feature, HostingOption, Ki
 use crate::hosting::workload::{Destination, Quantities, Split, Workload};
 use crate::hosting::{Inputs, providers};
 use crate::logs::requests::RequestKind;
-use crate::page::text::size;
+use crate::report::ByKind;
+use crate::text::size;
 
 /// The average month of the calendar.
 const MONTH_DAYS: f64 = 365.25 / 12.0;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use crate::hosting::Inputs;
 use crate::hosting::option::{HostingOption, Kind};
-use crate::page::text::dollars;
+use crate::text::dollars;
 
 pub const STEPS_FILE: &str = "steps.txt";
 

@@ -10,9 +10,9 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use super::*;
 use crate::advice::actions::{Action, ActionKind};
 use crate::bill::decisions::RecordingOptions;
-use crate::bill::simulate;
 use crate::lifecycle::file::LifecycleFile;
 use crate::progress::Progress;
+use crate::simulator::simulate;
 use crate::tests::read;
 
 /// 2025-01-01.

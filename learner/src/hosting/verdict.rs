@@ -5,7 +5,7 @@ use crate::advice::Advice;
 use crate::advice::actions::{ActionKind, SAVING_MIN_NANOUSD};
 use crate::hosting::assumptions::Assumptions;
 use crate::hosting::option::{Feature, HostingOption, Kind};
-use crate::page::text::{dollars, share};
+use crate::text::{dollars, share};
 
 /// A smaller difference is within the error of the estimates.
 const MARGIN_PERCENT: i128 = 10;

@@ -7,13 +7,13 @@ use vaultaire_proto::prices::{Book, Tier};
 
 use crate::advice::survey::{Survey, Version};
 use crate::bill::ledger::Ledger;
-use crate::bill::pricing::{Itinerary, Mover, Prices, charge_moves};
-use crate::bill::report::{Bill, ByKind, per_month};
 use crate::error::Error;
 use crate::hosting::{Inputs, providers};
-use crate::lifecycle::provider::Provider;
 use crate::lifecycle::{Lifecycle, Transition, due_s};
 use crate::objects::history::{Life, Window};
+use crate::pricing::{Itinerary, Mover, Prices, charge_moves};
+use crate::provider::Provider;
+use crate::report::{Bill, ByKind, per_month};
 
 /// Monthly egress allowances are applied to periods of this length.
 const PERIOD_DAYS: u64 = 30;

@@ -1,9 +1,9 @@
 //! What a row of a Cost and Usage Report is paid for (Amazon S3 User Guide, "Understanding your AWS
 //! billing and usage reports for Amazon S3"). Its usage type may begin with a region, as `EU-` does.
 
-use crate::bill::pricing::ChargeKind;
 use crate::invoice::columns::{Field, Row};
 use crate::invoice::items::{Item, Measure, first_of, has};
+use crate::pricing::ChargeKind;
 
 /// Deep Archive is billed as a product of its own.
 const PRODUCTS: [&str; 2] = ["AmazonS3", "AmazonS3GlacierDeepArchive"];

@@ -1,8 +1,8 @@
 //! What a row of Azure's cost export is paid for. Its meters have names such as `Cool LRS Data Stored`.
 
-use crate::bill::pricing::ChargeKind;
 use crate::invoice::columns::{Field, Row};
 use crate::invoice::items::{Item, Measure, first_of, has};
+use crate::pricing::ChargeKind;
 
 const CLASSES: [(&str, &str); 5] = [
     ("Smart", "Smart"),

@@ -3,10 +3,10 @@
 
 use vaultaire_proto::prices::{Book, Tier};
 
-use crate::bill::pricing::ChargeKind;
 use crate::invoice::items::Measure;
 use crate::invoice::sums::Amount;
-use crate::page::text::grouped;
+use crate::pricing::ChargeKind;
+use crate::text::grouped;
 
 /// Amounts are equal if they differ by at most a cent, or by at most one part in so many.
 const CENT_NANOUSD: i128 = 10_000_000;

@@ -5,10 +5,10 @@ use std::ops::Range;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::error::Error;
-use crate::lifecycle::provider::Provider;
 use crate::logs::TIME_MAX_S;
 use crate::logs::tables::Header;
 use crate::logs::times::{self, TimeColumn};
+use crate::provider::Provider;
 
 /// No row is for more than a year.
 const ROW_DAYS_MAX: u64 = 366;

@@ -6,14 +6,14 @@ use std::ops::Range;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
-use crate::bill::pricing::ChargeKind;
 use crate::error::Error;
 use crate::invoice::causes::{self, Basis, Sides};
 use crate::invoice::items::Item;
 use crate::invoice::sums::{Amount, Day};
 use crate::invoice::{Charge, Comparison, Invoice, Line};
-use crate::lifecycle::provider::Provider;
-use crate::page::text::{days, money};
+use crate::pricing::ChargeKind;
+use crate::provider::Provider;
+use crate::text::{days, money};
 
 /// The days that are compared, counted from 1970.
 type Days<'a> = BTreeMap<u64, &'a Day>;

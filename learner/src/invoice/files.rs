@@ -10,11 +10,11 @@ use crate::error::Error;
 use crate::invoice::columns::{Columns, FIELDS, GOOGLE, MARKS, Row};
 use crate::invoice::google;
 use crate::invoice::sums::{FileSums, Reports};
-use crate::lifecycle::provider::Provider;
 use crate::logs::input::{FileOpener, Input, Origin};
 use crate::logs::lines::{self, Line};
 use crate::logs::parquet::{ParquetRows, is_parquet};
 use crate::logs::tables::{self, Header, RowKind, Rows, TITLE_LINES_MAX};
+use crate::provider::Provider;
 
 /// The first bytes of a ZIP archive, as which AWS delivers reports on request.
 const ZIP_MAGIC: &[u8] = b"PK\x03\x04";

@@ -1,9 +1,9 @@
 //! What a row of Google's billing export is paid for. Its SKUs have names such as `Nearline Storage
 //! Iowa` and `Regional Coldline Class A Operations`.
 
-use crate::bill::pricing::ChargeKind;
 use crate::invoice::columns::{Field, Row};
 use crate::invoice::items::{Item, Measure, first_of, has};
+use crate::pricing::ChargeKind;
 
 /// Autoclass comes first, as its SKUs name the class that an object is in at the time too.
 const CLASSES: [(&str, &str); 4] = [

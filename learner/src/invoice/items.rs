@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::bill::pricing::ChargeKind;
+use crate::pricing::ChargeKind;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Item {

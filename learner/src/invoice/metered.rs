@@ -6,13 +6,13 @@ use std::ops::Range;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
-use crate::bill::pricing::ChargeKind;
 use crate::error::Error;
 use crate::invoice::causes::Basis;
 use crate::invoice::compare::{self, period};
 use crate::invoice::{Charge, Comparison, Invoice};
 use crate::metering::charges::Kind;
 use crate::metering::report::{DayCharge, StoreCosts};
+use crate::pricing::ChargeKind;
 
 impl Invoice {
     /// From its first day to the one after its last, counted from 1970.

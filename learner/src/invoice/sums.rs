@@ -15,9 +15,9 @@ use crate::error::Error;
 use crate::invoice::columns::{Field, Row};
 use crate::invoice::items::{Item, Measure};
 use crate::invoice::{Invoice, amazon, azure, google};
-use crate::lifecycle::provider::Provider;
 use crate::logs::builder::excerpt;
 use crate::logs::listings::UNNAMED_BUCKET;
+use crate::provider::Provider;
 
 /// Rows are priced to ten decimal places and more, and there are millions of them.
 const FEMTOS_PER_USD: f64 = 1e15;

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::lifecycle::file::LifecycleFile;
-use crate::page::text::size;
+use crate::text::size;
 
 /// After this many days an unfinished upload is given up. Its parts are paid for, though no listing
 /// shows them.

@@ -1,7 +1,7 @@
 //! The commands of each provider that fetch and set rules, and that switch on logs and inventories,
 //! ready to be pasted into a shell.
 
-use crate::lifecycle::provider::Provider;
+use crate::provider::Provider;
 
 const AZURE_ACCOUNT: &str = "--account-name ACCOUNT --resource-group GROUP";
 

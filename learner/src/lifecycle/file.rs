@@ -15,9 +15,9 @@ use serde_json::Value;
 use vaultaire_proto::prices::Book;
 
 use crate::error::Error;
-use crate::lifecycle::provider::Provider;
 use crate::lifecycle::{Lifecycle, Rule, Transition};
 use crate::logs::input::{FileOpener, Input};
+use crate::provider::Provider;
 
 /// A thousand long rules for each of many buckets fit.
 const BYTES_MAX: u64 = 64 << 20;

@@ -7,9 +7,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::lifecycle::change::{Change, NamedTransition, NewRule, UPLOAD_DAYS, UPLOADS, VERSIONS};
-use crate::lifecycle::provider::{
-    AZURE_PREFIXES_MAX, AZURE_RESTORED_DAYS, GOOGLE_PREFIXES_MAX, Provider,
-};
+use crate::provider::{AZURE_PREFIXES_MAX, AZURE_RESTORED_DAYS, GOOGLE_PREFIXES_MAX, Provider};
 
 /// The configuration of the bucket, or one for each by its name. Azure has one for all of them.
 /// None: there is no rule and none to drop, so that a file could only remove unknown ones.

@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::bill::pricing::is_colder;
-use crate::digest::stock::StockedObject;
 use crate::lifecycle::terraform::quoted;
 use crate::lifecycle::{Rule, due_s};
 use crate::logs::times;
+use crate::pricing::is_colder;
+use crate::stock::StockedObject;
 
 /// Its value is the class that the object is to go to.
 pub const TAG: &str = "vaultaire-class";

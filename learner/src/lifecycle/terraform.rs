@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::lifecycle::change::{Change, NamedTransition, NewRule, UPLOAD_DAYS, UPLOADS, VERSIONS};
 use crate::lifecycle::json::{azure_rules, azure_versions};
-use crate::lifecycle::provider::{AZURE_RESTORED_DAYS, Provider};
+use crate::provider::{AZURE_RESTORED_DAYS, Provider};
 
 pub fn resources(provider: Provider, change: &Change) -> String {
     let dropped = change

@@ -8,20 +8,18 @@ use std::collections::btree_map::Entry;
 use vaultaire_proto::prices::Book;
 
 use crate::bill::ledger::Ledger;
-use crate::bill::pricing::{Mover, Prices, charge_moves};
 use crate::error::Error;
-use crate::lifecycle;
 use crate::live::day::{BucketRules, Day};
 use crate::live::terms::Terms;
 use crate::logs::ObjectName;
 use crate::objects::forecasts::Subject;
 use crate::objects::history::{Life, Window};
 use crate::objects::points;
-use crate::optimum;
-use crate::planner::profiles;
 use crate::policies::intelligent_tiering::IntelligentTiering;
 use crate::policies::policy::Policy;
 use crate::policies::{self, PolicyContext};
+use crate::pricing::{Mover, Prices, charge_moves};
+use crate::{lifecycle, optimum, profiles};
 
 /// The names of these policies, in the order of their ledgers. A cluster moves its objects itself, so
 /// no provider's lifecycle rules are among them.

@@ -7,7 +7,6 @@ use vaultaire_proto::BucketId;
 use vaultaire_proto::prices::Book;
 
 use crate::live::copies::CopyHistory;
-use crate::live::in_place::WayUp;
 use crate::live::terms::Terms;
 use crate::model::network::Ensemble;
 use crate::objects::source::ObjectSource;
@@ -73,4 +72,11 @@ impl<'a> Day<'a> {
         let terms: BTreeSet<&Terms> = self.buckets.values().map(|rules| &rules.terms).collect();
         terms.into_iter().map(|terms| (terms, terms.applied_to(self.book))).collect()
     }
+}
+
+/// Whether an object can get back into the hot class.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WayUp {
+    Open,
+    Closed,
 }

@@ -5,13 +5,14 @@ use vaultaire_proto::prices::calendar::{DAY_S, MONTH_TICKS};
 use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::pricing::{Prices, is_colder};
 use crate::error::Error;
-use crate::live::proposals::{Proposal, Stake};
-use crate::live::risk::{fee, retrieved, risk};
-use crate::live::savings::rounded;
+use crate::live::day::WayUp;
+use crate::live::proposals::Proposal;
 use crate::objects::hazards::{BOUNDS_DAYS, CERTAIN};
 use crate::policies::policy::ObjectView;
+use crate::pricing::{Prices, is_colder};
+use crate::risk::{fee, retrieved, risk};
+use crate::stake::{Stake, rounded};
 
 /// One request copies no more.
 pub const COPY_BYTES_MAX: u64 = 5 << 30;
@@ -31,13 +32,6 @@ const WRONG_MONTHS: i128 = 12;
 
 /// A tier that takes this many months of its own storage to enter is never entered.
 const NEVER_MONTHS: i128 = 120;
-
-/// Whether an object can get back into the hot class.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WayUp {
-    Open,
-    Closed,
-}
 
 /// None: the object stays in its class. `reads_there` has those of the last [`RECENT_S`] only.
 pub fn proposal(view: ObjectView<'_>, way_up: WayUp) -> Result<Option<Proposal>, Error> {

@@ -6,9 +6,9 @@ use std::ops::Range;
 
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::pricing::{self, ChargeKind, Itinerary, Meter, Mover, Prices, TierStep};
 use crate::logs::Renewal;
-use crate::objects::history::{Life, Window};
+use crate::objects::history::{Life, TierStep, Window};
+use crate::pricing::{self, ChargeKind, Itinerary, Meter, Mover, Prices};
 
 /// The present tier of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

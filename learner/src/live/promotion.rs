@@ -5,7 +5,7 @@ use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::pricing::TierStep;
+use crate::objects::history::TierStep;
 
 /// No plan moves an object out of the hot tier for this long after it was sent there.
 pub const HOT_STAY_S: u64 = 7 * DAY_S;

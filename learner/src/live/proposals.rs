@@ -4,17 +4,14 @@
 mod packs;
 mod stored;
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::MONTH_TICKS;
-use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::error::Error;
 use crate::live::day::BucketRules;
-use crate::live::risk::{fee, risk};
-use crate::live::savings::{Planned, rounded};
+use crate::live::savings::Planned;
 use crate::live::terms::Terms;
 use crate::objects::hazards::Forecast;
 use crate::objects::source::Handle;
@@ -22,57 +19,17 @@ use crate::planner::record::{Record, Subject};
 use crate::planner::{Plan, Seat, Situation, plan};
 use crate::policies::learned;
 use crate::policies::policy::ObjectView;
+use crate::risk::fee;
 use crate::spill;
 use crate::spill::sorter::Sorter;
 use crate::spill::spool::Spool;
+use crate::stake::{Stake, rounded};
 
 /// Of the moves in buckets that are only watched, so many are kept. Totals include all of them.
 pub const WATCHED_MAX: usize = 10_000;
 
 /// Some 30 MiB.
 const IN_MEMORY_MAX: usize = if cfg!(test) { 50 } else { 64 << 10 };
-
-/// The tier that an object should move to, and what that saves and risks, in nano-dollars.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stake {
-    pub to: usize,
-    pub saves: i64,
-    pub risk: i64,
-}
-
-impl Stake {
-    /// None: the object stays in its tier.
-    pub fn of(view: ObjectView<'_>) -> Result<Option<Self>, Error> {
-        let allowed = learned::allowed(view);
-        let moving = learned::planned(view, &allowed).filter(|plan| plan.tier != view.tier);
-        moving.map(|plan| Self::of_plan(view, &allowed, &plan)).transpose()
-    }
-
-    /// The same for a tier that a rule has chosen. The move may well be expected to lose.
-    pub fn of_rule(view: ObjectView<'_>, tier: usize) -> Result<Option<Self>, Error> {
-        let allowed = learned::allowed(view);
-        let situation = learned::situation(view, &allowed).filter(|_| tier != view.tier);
-        situation
-            .map(|situation| Self::of_plan(view, &allowed, &Plan { tier, ..plan(&situation) }))
-            .transpose()
-    }
-
-    fn of_plan(view: ObjectView<'_>, allowed: &[usize], plan: &Plan) -> Result<Self, Error> {
-        let to = plan.tier;
-        let goes = allowed.iter().position(|tier| *tier == to).map(|place| plan.costs[place]);
-        let saved = plan.stays.unwrap_or(0) - goes.unwrap_or(0);
-        let saved = ExactAmount::of_units(i128::from(saved))
-            .times(2_i128.saturating_pow(plan.dropped_bits));
-        let book = view.prices.book;
-        Ok(Self { to, saves: rounded(book, saved)?, risk: rounded(book, risk(view, to))? })
-    }
-
-    /// What saves more for its risk comes first. A risk of zero counts as one nano-dollar.
-    pub fn by_merit(self, other: Self) -> Ordering {
-        let saves = |own: Self, than: Self| i128::from(own.saves) * i128::from(than.risk.max(1));
-        saves(other, self).cmp(&saves(self, other))
-    }
-}
 
 /// A proposed move. There may be one for each object, so only the input of the plan is kept.
 #[derive(Clone, Debug, PartialEq, Eq)]

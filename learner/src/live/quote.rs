@@ -4,9 +4,9 @@ use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, MONTH_TICKS};
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::pricing::TierStep;
-use crate::live::risk::retrieved;
 use crate::live::terms::client_byte;
+use crate::objects::history::TierStep;
+use crate::risk::retrieved;
 
 /// In nano-dollars.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

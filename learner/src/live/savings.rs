@@ -6,12 +6,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
-use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::error::Error;
-use crate::live::proposals::Stake;
+use crate::stake::Stake;
 
 /// The most moves that are listed. Totals include all of them.
 pub const MOVES_MAX: usize = 100;
@@ -340,13 +337,4 @@ impl Planned {
         self.fees = self.fees.saturating_add(other.fees);
         self.month = self.month.saturating_add(other.month);
     }
-}
-
-pub fn rounded(book: &Book, amount: ExactAmount) -> Result<i64, Error> {
-    nano_usd(book.rounded(amount).ok_or(Error::TooLarge)?.0)
-}
-
-/// Money as it is stored. An amount that does not fit is an error.
-pub fn nano_usd(amount: i128) -> Result<i64, Error> {
-    i64::try_from(amount).map_err(|_| Error::TooLarge)
 }

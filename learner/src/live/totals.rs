@@ -9,18 +9,17 @@ use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::bill::ledger::{BillLine, Ledger, OtherCopies};
-use crate::bill::pricing::{ChargeKind, Meter};
-use crate::bill::report::Bill;
 use crate::error::Error;
 use crate::live::compared;
 use crate::live::day::{BucketRules, Day};
 use crate::live::placed::Place;
 use crate::live::proposals::Proposal;
-use crate::live::savings::{
-    self, Estimate, Estimates, Move, OfBucket, OfTier, Savings, nano_usd, rounded,
-};
+use crate::live::savings::{self, Estimate, Estimates, Move, OfBucket, OfTier, Savings};
 use crate::logs::Names;
 use crate::objects::history::{Life, Window};
+use crate::pricing::{ChargeKind, Meter};
+use crate::report::Bill;
+use crate::stake::{nano_usd, rounded};
 
 pub struct Totals<'a> {
     pub all_hot: Ledger<'a>,

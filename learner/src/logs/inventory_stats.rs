@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use crate::lifecycle::provider::Provider;
 use crate::logs::Names;
 use crate::logs::reasons::SkipReasons;
-use crate::page::text::size;
+use crate::provider::Provider;
+use crate::text::size;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct InventoryStats {

@@ -12,9 +12,10 @@ use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::error::Error;
 use crate::live::copies::CopyHistory;
-use crate::live::savings::{Estimate, Savings, rounded};
+use crate::live::savings::{Estimate, Savings};
 use crate::metering::charges::{Account, Kind, StoreDay, StorePrices};
 use crate::metering::quantities::SHARED;
+use crate::stake::rounded;
 
 /// A bucket of the ledger.
 #[derive(Clone, Debug)]

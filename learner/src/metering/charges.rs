@@ -10,10 +10,10 @@ use vaultaire_proto::prices::exact::ExactAmount;
 use vaultaire_proto::prices::{Book, Tier};
 
 use crate::error::Error;
-use crate::lifecycle::provider::Provider;
-use crate::live::savings::rounded;
 use crate::live::terms::{self, TO_NODES};
 use crate::metering::quantities::{Records, Stored, Usage};
+use crate::provider::Provider;
+use crate::stake::rounded;
 
 /// The cluster's price book with the provider's names, and what its stores are in that book.
 #[derive(Clone, Debug)]

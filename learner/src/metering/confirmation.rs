@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use vaultaire_proto::prices::Book;
 
 use crate::error::Error;
-use crate::live::savings::{Estimate, Savings, rounded};
+use crate::live::savings::{Estimate, Savings};
 use crate::metering::buckets::TieredBucket;
 use crate::metering::charges::{StoreDay, StorePrices};
 use crate::metering::quantities::{ByBucket, Records, Stored};
+use crate::stake::rounded;
 
 pub struct Scans<'a> {
     /// The book of the plan, in which tiers have the names of the cluster's.

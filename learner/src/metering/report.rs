@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use vaultaire_proto::prices::calendar::{DAY_S, Date, MONTH_TICKS};
 
 use crate::error::Error;
-use crate::live::savings::rounded;
 use crate::metering::charges::{Kind, StoreDay, StorePrices};
 use crate::metering::quantities::{Records, Stored, Usage};
+use crate::stake::rounded;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

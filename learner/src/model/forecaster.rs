@@ -270,11 +270,12 @@ mod tests {
 
     use super::*;
     use crate::bill::decisions::Decision;
-    use crate::bill::simulate::{Options, Outcome};
     use crate::logs::Log;
     use crate::model::train::train;
     use crate::objects::source::LoggedObjects;
+    use crate::options::Options;
     use crate::policies::learned;
+    use crate::simulator::simulate::Outcome;
     use crate::tests::{forecast, read_text, run};
     use crate::traces;
     use crate::traces::classes::Class;

@@ -6,7 +6,7 @@ use crate::logs::ObjectName;
 use crate::objects::hazards::Forecast;
 use crate::objects::history::{Life, Window};
 use crate::objects::points::{self, Point};
-use crate::planner::profiles;
+use crate::profiles;
 
 /// An object of a log.
 #[derive(Debug)]

@@ -55,6 +55,17 @@ impl Hazards {
     }
 }
 
+/// The spans of days with a probability above half a percent.
+pub fn likely_spans(chances: &[u16]) -> String {
+    let likely = chances.iter().enumerate().filter(|(_, chance)| **chance > u16::MAX / 200);
+    let likely = likely.map(|(span, chance)| {
+        let share = f64::from(*chance) / f64::from(u16::MAX) * 100.0;
+        format!("{share:.0} % in days {} to {}", BOUNDS_DAYS[span], BOUNDS_DAYS[span + 1])
+    });
+    let likely: Vec<String> = likely.collect();
+    if likely.is_empty() { "not expected".to_owned() } else { likely.join(", ") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -265,3 +265,10 @@ fn existing(access: &Access, (from_s, until_s): (u64, u64)) -> Result<Life, Acce
         reads: Vec::new(),
     })
 }
+
+/// The object is in `tier` from `at_s` on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TierStep {
+    pub at_s: u64,
+    pub tier: usize,
+}

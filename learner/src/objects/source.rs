@@ -3,12 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::bill::pricing::TierStep;
 use crate::error::Error;
 use crate::logs::access::Access;
 use crate::logs::accesses::AccessShare;
 use crate::logs::{Log, ObjectName, Renewal};
-use crate::objects::history::{self, Life};
+use crate::objects::history::{self, Life, TierStep};
 use crate::objects::prefixes::PrefixGroups;
 use crate::shares;
 
@@ -127,3 +126,9 @@ impl ObjectSource for LoggedObjects<'_> {
         Ok(())
     }
 }
+
+/// A batch of objects is simulated once it has this many decision points.
+pub const BATCH_POINTS: usize = 4_096;
+
+/// A batch is also simulated once it has this many accesses, at about 50 bytes of memory each.
+pub const BATCH_ACCESSES: usize = 1 << 18;

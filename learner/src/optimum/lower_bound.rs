@@ -10,9 +10,9 @@
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::pricing::{Prices, readable_until, renewal_cost, restore_cost};
 use crate::objects::history::{Life, Read};
 use crate::objects::points::end_of_day;
+use crate::pricing::{Prices, readable_until, renewal_cost, restore_cost};
 
 /// The least that the rest costs from `at_s` on, by tier.
 #[derive(Clone, Debug)]

@@ -7,7 +7,7 @@ use vaultaire_proto::prices::calendar::Ticks;
 use vaultaire_proto::prices::{AutoTiering, Book, NativeStep, Restore, books};
 
 use super::*;
-use crate::bill::pricing::{Mover, Total, charge_moves};
+use crate::pricing::{Mover, Total, charge_moves};
 
 /// How many midnights to combine, by the number of tiers: some thousand sequences.
 const MIDNIGHTS_MAX: [u64; 7] = [0, 0, 11, 7, 5, 4, 4];

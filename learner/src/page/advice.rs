@@ -6,7 +6,7 @@ use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use crate::advice::Advice;
 use crate::advice::actions::Action;
 use crate::invoice::Comparison;
-use crate::page::text::{grouped, money, rounded};
+use crate::text::{grouped, money, rounded};
 
 /// The most rules in the table. The file has all.
 const RULES_MAX: usize = 25;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::page::text::{dollars, escaped, size};
+use crate::text::{dollars, escaped, size};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {

@@ -5,7 +5,7 @@ use maud::{Markup, PreEscaped, html};
 use crate::hosting::Hosting;
 use crate::hosting::option::{Costs, HostingOption};
 use crate::page::bars::{self, Row, Unit};
-use crate::page::text::dollars;
+use crate::text::dollars;
 
 pub fn html(hosting: &Hosting) -> Markup {
     let rows: Vec<Row> = hosting.options.iter().map(bar).collect();

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use vaultaire_proto::prices::calendar::Date;
 
-use crate::page::text::{escaped, grouped};
+use crate::text::{escaped, grouped};
 
 /// In units of the drawing, which is scaled to the width of the page.
 const WIDTH: f64 = 480.0;

@@ -5,15 +5,14 @@ use std::fmt::Write as _;
 use maud::{Markup, html};
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::bill::report::{Bill, Report, Saving};
-use crate::bill::series::Series;
-use crate::guard;
-use crate::lifecycle;
 use crate::page::bars::{self, Unit, legend};
 use crate::page::plot::{self, Dot, Line};
-use crate::page::text::{days, dollars, escaped, grouped, money, share};
 use crate::page::{BUCKETS_MAX, section};
 use crate::policies::{self, idle, learned, own_rule};
+use crate::report::series::Series;
+use crate::report::{Bill, Report, Saving};
+use crate::text::{days, dollars, escaped, grouped, money, share};
+use crate::{guard, lifecycle};
 
 /// Names of the lines that are not policies.
 const TODAY: &str = "today";

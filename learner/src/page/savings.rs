@@ -17,12 +17,12 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
-use crate::bill::series::Series;
 use crate::live::savings::{Day, Demonstration, Savings, UNCONFIRMED};
 use crate::page::bars::legend;
 use crate::page::plot::{self, Line};
-use crate::page::text::{grouped, money, rounded, share};
 use crate::page::{BUCKETS_MAX, document, section};
+use crate::report::series::Series;
+use crate::text::{grouped, money, rounded, share};
 
 /// The colours that the report of a simulation uses for the same lines.
 const ALL_HOT_COLOUR: usize = 0;

@@ -8,10 +8,11 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use crate::advice::actions::{Action, ActionKind};
 use crate::advice::{Advice, Logged};
 use crate::bill::calibration::{Bin, Calibration};
-use crate::bill::report::{Bill, Findings, Report};
-use crate::bill::series::Series;
 use crate::page;
-use crate::page::text::{dollars, money, rounded, size};
+use crate::report::series::Series;
+use crate::report::{Bill, Report};
+use crate::simulator::findings::Findings;
+use crate::text::{dollars, money, rounded, size};
 
 /// A bill with these amounts from 2026-01-01 on.
 fn bill(days: &[i128]) -> Bill {

@@ -6,17 +6,18 @@ use std::num::NonZeroUsize;
 use vaultaire_proto::prices::books;
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::bill::simulate::Options;
 use crate::error::Error;
 use crate::logs::Log;
 use crate::objects::forecasts::{Forecaster, Object};
 use crate::objects::hazards::{Forecast, Hazards};
 use crate::objects::history::Life;
 use crate::objects::points::end_of_day;
+use crate::options::Options;
 use crate::planner::record::Record;
 use crate::planner::{Plan, Seat, Situation, copy_days, plan};
 use crate::tests::{forecast, read_text};
-use crate::traces::{self, classes::Class};
+use crate::traces;
+use crate::traces::classes::Class;
 
 /// Forecasts the next two gaps of every object correctly.
 struct Knows;

@@ -3,9 +3,9 @@
 //! is read: that one is in `lifecycle`. This one also leaves objects alone that a minimum billed
 //! size would make more expensive.
 
-use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
+use crate::default_tiers::{cold_tier, warm_tier};
 use crate::policies::policy::{ObjectView, Policy};
 
 const WARM_AFTER_S: u64 = 30 * DAY_S;
@@ -34,23 +34,4 @@ impl Policy for Idle {
         let here = view.least_storage();
         wanted.filter(|tier| view.card(*tier).storage() < here).unwrap_or(view.tier)
     }
-}
-
-/// All tiers except the hot one and those that move their objects by themselves.
-fn plain_tiers(book: &Book, allowed: &[usize]) -> impl Iterator<Item = usize> {
-    let tiers = allowed.iter().copied();
-    tiers.filter(|tier| *tier != book.hot && book.tiers[*tier].native.is_none())
-}
-
-/// The most expensive tier without restores.
-pub fn warm_tier(book: &Book, allowed: &[usize]) -> Option<usize> {
-    let instant = plain_tiers(book, allowed).filter(|tier| book.tiers[*tier].restore.is_none());
-    instant.max_by_key(|tier| book.tiers[*tier].storage)
-}
-
-/// The most expensive archive, which is also the fastest. Without archives, the cheapest tier.
-pub fn cold_tier(book: &Book, allowed: &[usize]) -> Option<usize> {
-    let storage = |tier: &usize| book.tiers[*tier].storage;
-    let archives = plain_tiers(book, allowed).filter(|tier| book.tiers[*tier].restore.is_some());
-    archives.max_by_key(storage).or_else(|| plain_tiers(book, allowed).min_by_key(storage))
 }

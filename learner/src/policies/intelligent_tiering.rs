@@ -1,8 +1,8 @@
 //! Puts every object that is large enough into the tier that moves its objects by itself. The provider
 //! moves those that are elsewhere today, by a lifecycle rule.
 
-use crate::bill::pricing::{Mover, is_colder};
 use crate::policies::policy::{ObjectView, Policy};
+use crate::pricing::{Mover, is_colder};
 
 #[derive(Debug)]
 pub struct IntelligentTiering;

@@ -3,14 +3,17 @@
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::card::Phase;
 
-use crate::bill::pricing::TierStep;
 use crate::logs::{Names, Renewal};
+use crate::objects::history::TierStep;
 use crate::planner::costs::half_days;
 use crate::planner::record::{Record, Subject};
 use crate::planner::{Plan, Seat, Situation, copy_days, plan};
 use crate::policies::policy::{ObjectView, Policy};
 
 pub const NAME: &str = "learned";
+
+/// The same policy within a risk budget.
+pub const GUARDED_NAME: &str = "guarded";
 
 #[derive(Debug)]
 pub struct Learned;
@@ -93,11 +96,11 @@ mod tests {
     use vaultaire_proto::prices::{Book, books};
 
     use super::*;
-    use crate::bill::pricing::Prices;
     use crate::logs::ObjectName;
     use crate::objects::hazards::{Forecast, Hazards};
     use crate::objects::history::{self, Window};
     use crate::policies::policy::ReadTotals;
+    use crate::pricing::Prices;
 
     /// The tier for an object in `class` that is read 50 times a day.
     fn decision(book: &Book, class: &str, size_bytes: u64) -> usize {

@@ -3,11 +3,11 @@
 use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::pricing::{Mover, Prices, TierStep};
 use crate::logs::{Names, ObjectName, Renewal};
 use crate::objects::hazards::Forecast;
-use crate::objects::history::Read;
+use crate::objects::history::{Read, TierStep};
 use crate::planner::record::Record;
+use crate::pricing::{Mover, Prices};
 
 /// What a policy knows about an object.
 #[derive(Clone, Copy, Debug)]

@@ -7,9 +7,9 @@ use std::io::Write as _;
 
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::bill::report::Report;
-use crate::bill::simulate::Options;
 use crate::logs::{Log, csv, files};
+use crate::options::Options;
+use crate::report::Report;
 use crate::tests::run;
 
 /// 2025-01-01.

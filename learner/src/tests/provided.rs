@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::bill::simulate::Options;
+use crate::options::Options;
 use crate::tests::{read, run};
 
 /// 2025-01-01.

@@ -9,9 +9,9 @@ use vaultaire_proto::prices::books;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::advice::Advice;
-use crate::bill::report::Report;
-use crate::bill::simulate::Options;
 use crate::logs::Log;
+use crate::options::Options;
+use crate::report::Report;
 use crate::tests::old_objects::read_with_inventory;
 use crate::tests::{ROUNDING_MAX, run};
 

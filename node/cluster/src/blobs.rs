@@ -1,7 +1,7 @@
 //! Access to the backends of other nodes over gRPC. To its users a remote backend is like any
 //! other. The server's `backends::sync` decides which ones exist.
 //!
-//! In reading order: `faults` (errors that survive the transfer), `upload` (a body as messages),
+//! In reading order: `upload` (a body as messages),
 //! `client` (a backend of another node), `relay` (a shared store that only other nodes have
 //! configured), `server` (serves this node's backends), `reserve` and `backup_reserve` (space on a disk for the node
 //! itself), `capped` (what a store may cost in a month).
@@ -10,7 +10,6 @@ pub mod attributes;
 mod backup_reserve;
 pub mod capped;
 pub mod client;
-pub mod faults;
 pub mod relay;
 pub mod reserve;
 pub mod server;

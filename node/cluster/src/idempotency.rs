@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use ring::digest;
-use vaultaire_proto::convert::Stored;
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::{GroupId, Operation, RequestId};
 
 tokio::task_local! {

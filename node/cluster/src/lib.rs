@@ -20,3 +20,7 @@ pub mod runtime;
 pub mod status;
 pub mod error;
 pub mod idempotency;
+pub mod peer_services;
+pub mod exclusion;
+pub mod blob_errors;
+pub mod refusal;

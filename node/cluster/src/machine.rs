@@ -5,22 +5,18 @@ use std::fmt::Debug;
 use std::path::Path;
 use std::sync::Arc;
 
-use rustix::process::{Resource, getrlimit};
-
 use crate::data_dir::files;
 use crate::error::Error;
 use crate::journal::disk::{Disk, RealDisk};
 use crate::journal::{Identity, Options};
 use crate::runtime::executor::Executor;
 use crate::tables::engine::Engine;
+use crate::tables::limits::METADATA_CACHE_BYTES_MIN;
 use crate::tables::on_disk::OnDisk;
 use crate::tables::stream::CHUNK_BYTES;
 
 /// Memory for recent log entries, which followers and `apply` read soon after they are written.
 const JOURNAL_CACHE_BYTES: u64 = 16 << 20;
-
-/// The upper levels of the tables, and the rows that every request reads, fit into this.
-pub const METADATA_CACHE_BYTES_MIN: u64 = 64 << 20;
 
 pub trait Machine: Debug + Send + Sync {
     /// The disk that the journal writes to.
@@ -72,10 +68,4 @@ impl Machine for ThisMachine {
     fn end(&self, _why: &str) {
         std::process::abort();
     }
-}
-
-/// How many files this process may have open now.
-pub fn open_files_max() -> usize {
-    let soft = getrlimit(Resource::Nofile).current;
-    soft.and_then(|soft| usize::try_from(soft).ok()).unwrap_or(usize::MAX)
 }

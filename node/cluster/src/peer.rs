@@ -1,28 +1,16 @@
-//! Communication between the nodes of a cluster, over gRPC and mutual TLS: connections,
-//! certificates and joining. `raft` and `catalog` define what the calls mean.
+//! Calls between the nodes of a cluster, over gRPC and mutual TLS. `peer_services` answers them.
 //!
 //! `authority` (who is trusted), `token` (invitations), `calls` (to other nodes), `pool` (their
-//! connections), `exchange` (one stream for small calls),
-//! `seeds` (nodes that have moved), `clones` (nodes that run twice), `guard` (who may
-//! call), `exclusion` (nodes that must not run), `join` (becoming a member), `about` (what a node
-//! reports), `command_level` (what all nodes can apply), `wall_clocks` (whose clock is wrong). `port`
-//! serves the calls.
+//! connections), `exchange` (one stream for small calls), `seeds` (nodes that have moved), `guard` (who may call).
 
-pub mod about;
 pub mod authority;
 pub mod calls;
-pub mod clones;
-pub mod command_level;
 pub mod exchange;
-pub mod exclusion;
 pub mod guard;
-pub mod join;
 pub mod pool;
 pub mod seeds;
 pub mod snapshots;
 pub mod token;
-pub mod wall_clocks;
-pub mod port;
 
 use vaultaire_proto::{ClusterId, NodeId};
 

@@ -27,7 +27,6 @@ pub mod positions;
 pub mod proposer;
 pub mod purge;
 pub mod rebuild;
-pub mod refusal;
 pub mod replica;
 pub mod rpc_handler;
 pub mod runtime;

@@ -7,10 +7,10 @@ use vaultaire_proto::wire::v1::exchange_answer::Failure;
 use vaultaire_proto::{CatalogError, Rejection};
 use vaultaire_storage::error::Class;
 
-use crate::blobs::faults;
+use crate::blob_errors;
 use crate::error::Error;
-use crate::peer::exclusion::{Exclusion, Reason};
-use crate::raft::refusal::Refusal;
+use crate::exclusion::{Exclusion, Reason};
+use crate::refusal::Refusal;
 
 /// What a gRPC handler returns.
 pub type Reply<T> = Result<Response<T>, Status>;
@@ -111,7 +111,7 @@ pub fn foreign_backend(backend: u32) -> Status {
 /// A backend error for another node, which reads the exact error from the details of the status.
 pub fn of_blobs(error: &vaultaire_storage::error::Error) -> Status {
     let code = of_storage(error);
-    let fault = faults::to_proto(error);
+    let fault = blob_errors::to_proto(error);
     Status::with_details(code, fault.message.clone(), encode_fault(&fault).into())
 }
 

@@ -26,20 +26,22 @@ pub mod table;
 pub mod tail;
 pub mod view;
 pub mod writer;
+pub mod limits;
+mod failure_marker;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use vaultaire_proto::GroupId;
-
-use crate::data_dir::files;
-use crate::error::Error;
-use crate::machine::METADATA_CACHE_BYTES_MIN;
-use crate::runtime::executor::Executor;
 use engine::Engine;
 use on_disk::OnDisk;
 use table::Table;
+use vaultaire_proto::GroupId;
 use writer::Writer;
+
+use crate::data_dir::files;
+use crate::error::Error;
+use crate::runtime::executor::Executor;
+use crate::tables::limits::METADATA_CACHE_BYTES_MIN;
 
 /// Files that stay open: enough for the upper levels of the tables of 65 groups.
 const OPEN_FILES_MAX: usize = 512;
@@ -102,7 +104,7 @@ pub fn files_max(limit: usize) -> usize {
 /// Stops the process, as the top of this file explains.
 fn stop_process(action: &'static str, error: &dyn std::fmt::Display) -> ! {
     tracing::error!(action, %error, "the tables failed; this process stops because it cannot read its metadata");
-    inspection::report_failure();
+    failure_marker::report_failure();
     std::process::abort();
 }
 

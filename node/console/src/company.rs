@@ -13,17 +13,16 @@ use serde_json::Value;
 use vaultaire_cluster::catalog::commands::unexpected;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::policy::NO_RIGHTS;
-use vaultaire_proto::row::User;
 use vaultaire_proto::row::audit::Attribution;
+use vaultaire_proto::row::{User, replication};
 use vaultaire_proto::site::change::SiteChange;
-use vaultaire_proto::site::entry::SubjectKind;
 use vaultaire_proto::site::field::GROUP_PREFIX;
-use vaultaire_proto::{Operation, Rejection, Response, region};
+use vaultaire_proto::site::subject::SubjectKind;
+use vaultaire_proto::{Operation, Rejection, Response};
 use vaultaire_router::sites;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::config::http::OidcSettings;
-use vaultaire_runtime::grpc::names;
-use vaultaire_runtime::grpc::names::USERS;
+use vaultaire_runtime::grpc::names::{self, USERS};
 
 use crate::company::attempt::Attempt;
 use crate::company::claims::Account;
@@ -31,7 +30,7 @@ use crate::company::failures::recorded;
 use crate::html::frame;
 use crate::html::words::quoted;
 use crate::problem::{Outcome, Problem};
-use crate::request::PageRequest;
+use crate::request::{self, PageRequest};
 use crate::session::{self, Proof};
 use crate::visit::call;
 
@@ -113,7 +112,8 @@ async fn enrol(request: &PageRequest, oidc: &OidcSettings, claims: &Value) -> Ou
         .into_iter()
         .filter_map(|claim| claims[claim].as_str());
     let name = offered.find(|name| {
-        names::user(&format!("{USERS}{name}")).is_ok() && !name.starts_with(region::USER_PREFIX)
+        names::user(&format!("{USERS}{name}")).is_ok()
+            && !name.starts_with(replication::USER_PREFIX)
     });
     let (subject, name) =
         subject.zip(name).ok_or_else(|| unusable("its claims contain no valid user name"))?;
@@ -155,7 +155,7 @@ async fn follow_groups(
     claim: &Value,
 ) -> Outcome<Vec<String>> {
     let (ctx, user) = (&request.console.admin, format!("{USERS}{}", row.name));
-    let caller = || Attribution { user: Some(row.id), ..session::caller(request) };
+    let caller = || Attribution { user: Some(row.id), ..request::caller(request) };
     let claimed = claim.as_array().map_or(std::slice::from_ref(claim), Vec::as_slice);
     let existing = call(ctx, caller(), admin::ListUserGroupsRequest {}).await?.groups;
     let former = call(ctx, caller(), admin::GetUserRulesRequest { user: user.clone() }).await?;

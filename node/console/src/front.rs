@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
-use axum::http::{HeaderMap, HeaderValue, Request};
+use axum::http::{HeaderMap, HeaderValue, Method, Request, Uri};
 use futures::future::BoxFuture;
 use vaultaire_router::reply::{Payload, Reply, set_header};
 use vaultaire_router::server::Responder;
 
 use crate::html::frame;
+use crate::person::ClusterRight;
 use crate::problem::{Outcome, Problem};
 use crate::request::{PageRequest, header};
 use crate::routes::{self, Page, Route};
-use crate::visit::ClusterRight;
 use crate::{Console, session};
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; media-src 'self'; \
@@ -23,6 +23,8 @@ pub struct Front(pub Arc<Console>);
 impl Responder for Front {
     fn respond(&self, request: Request<Payload>) -> BoxFuture<'static, Reply> {
         let mut request = PageRequest::new(Arc::clone(&self.0), request);
+        request.referring_page = referring_page(&request);
+
         Box::pin(async move {
             let outcome = answer(&mut request).await;
             let mut reply =
@@ -32,6 +34,12 @@ impl Responder for Front {
             guarded(reply)
         })
     }
+}
+
+fn referring_page(request: &PageRequest) -> Option<String> {
+    let from = request.header("referer").parse::<Uri>().ok()?;
+    routes::find(&Method::GET, from.path())?;
+    Some(from.path_and_query()?.to_string())
 }
 
 async fn answer(request: &mut PageRequest) -> Outcome {

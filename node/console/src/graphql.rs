@@ -25,8 +25,8 @@ use tokio::sync::oneshot;
 use vaultaire_router::reply::Payload;
 
 use crate::graphql::context::QueryContext;
-use crate::pages::ask::{Answer, AnswerKind, Question, SCHEMA_TEXT};
 use crate::problem::{Outcome, Problem};
+use crate::query_types::{Answer, AnswerKind, Question, SCHEMA_TEXT};
 use crate::request::PageRequest;
 use crate::visit::Visit;
 

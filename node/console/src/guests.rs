@@ -11,8 +11,9 @@ use vaultaire_router::functions::request::FUNCTION;
 use vaultaire_router::reply::{Payload, Reply, set_header};
 use vaultaire_router::server::Responder;
 
+use crate::address::link;
 use crate::html::frame;
-use crate::html::parts::{link, next_page, prose, table};
+use crate::html::parts::{next_page, prose, table};
 use crate::html::words::{size, time};
 use crate::pages::selection::Selection;
 use crate::permissions::Permissions;

@@ -27,6 +27,9 @@ mod download;
 mod minutes;
 mod html;
 mod problem;
+mod address;
+mod person;
+mod query_types;
 
 use std::sync::Arc;
 

@@ -55,3 +55,5 @@ pub mod batch;
 mod confirmed;
 pub mod edit;
 pub mod pickers;
+mod bucket_frame;
+mod object_request;

@@ -9,12 +9,14 @@ use axum::http::{HeaderMap, HeaderValue, Method, Request};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use parking_lot::Mutex;
+use vaultaire_proto::row::audit::Attribution;
+use vaultaire_router::audit::CONSOLE;
 use vaultaire_router::local::LocalClient;
 use vaultaire_router::reply::{Payload, Reply};
 
 use crate::Console;
+use crate::address::link;
 use crate::admission::Slot;
-use crate::html::parts::link;
 use crate::problem::{Outcome, Problem};
 
 const FORM_BYTES_MAX: usize = 1024 * 1024;
@@ -28,6 +30,8 @@ pub struct PageRequest {
     pub form: Vec<(String, String)>,
     body: Mutex<Payload>,
     pub slot: Slot,
+    /// The path and query of the console page that the request came from.
+    pub referring_page: Option<String>,
 }
 
 impl PageRequest {
@@ -41,6 +45,7 @@ impl PageRequest {
             form: Vec::new(),
             body: Mutex::new(body),
             slot: Slot::default(),
+            referring_page: None,
         }
     }
 
@@ -176,4 +181,13 @@ pub fn header<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
 
 fn pairs(encoded: &[u8]) -> Vec<(String, String)> {
     form_urlencoded::parse(encoded).into_owned().collect()
+}
+
+/// Where a change comes from.
+pub fn caller(request: &PageRequest) -> Attribution {
+    Attribution {
+        via: CONSOLE.to_owned(),
+        address: request.sender().address(),
+        ..Attribution::default()
+    }
 }

@@ -14,7 +14,7 @@ use vaultaire_router::attributes::url_encode;
 use vaultaire_router::local::{IF_REVISION, LocalClient};
 use vaultaire_router::reply::{Payload, Reply};
 
-use crate::html::parts::link;
+use crate::address::link;
 use crate::problem::{Outcome, Problem};
 use crate::request::PageRequest;
 use crate::s3::xml::Element;

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use maud::html;
 use vaultaire_data::buckets;
 use vaultaire_identity::sign_in;
-use vaultaire_proto::command::level::IDENTITY_LEVEL;
+use vaultaire_proto::level::IDENTITY_LEVEL;
 use vaultaire_proto::policy::actions::{OPERATE, VIEW};
 use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::audit::Attribution;
@@ -21,12 +21,14 @@ use vaultaire_router::principal::admin_token_of;
 use vaultaire_router::reply::Reply;
 use vaultaire_server::observe::http::page_guard::is_for_this_machine;
 
+use crate::address::link;
 use crate::html::frame;
-use crate::html::parts::{form, link, prose};
+use crate::html::parts::{form, prose};
+use crate::person::{ClusterRight, Person};
 use crate::problem::{Outcome, Problem};
-use crate::request::PageRequest;
+use crate::request::{PageRequest, caller};
 use crate::s3::S3;
-use crate::visit::{ClusterRight, Person, Visit};
+use crate::visit::Visit;
 
 const COOKIE: &str = "session";
 const CODE_ACTION: &str = "SignInWithCode";
@@ -201,15 +203,6 @@ pub async fn begin(request: &PageRequest, user: UserId, proof: Proof<'_>, to: &s
         )
         .await?;
     Ok(reply)
-}
-
-/// Where a change comes from.
-pub fn caller(request: &PageRequest) -> Attribution {
-    Attribution {
-        via: CONSOLE.to_owned(),
-        address: request.sender().address(),
-        ..Attribution::default()
-    }
 }
 
 pub async fn sign_out(visit: &Visit<'_>) -> Outcome {

@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use maud::{Markup, html};
 use tokio::sync::OwnedMutexGuard;
 use tonic::Code;
-use vaultaire_proto::command::level::IDENTITY_LEVEL;
+use vaultaire_proto::level::IDENTITY_LEVEL;
 use vaultaire_proto::policy::actions::{OPERATE, VIEW};
 use vaultaire_proto::row::audit::Attribution;
 use vaultaire_router::field_hasher::FieldHasher;
@@ -18,12 +18,13 @@ use vaultaire_runtime::grpc::method::{Answer, Answers, Method, encode};
 use vaultaire_runtime::grpc::names::{BUCKETS, USERS};
 use vaultaire_server::start::console::ConsoleContext;
 
+use crate::address::link;
 use crate::html::frame;
-use crate::html::parts::{REQUEST_ID, REVISION, enabled_if, hidden, link, prose, request_id};
+use crate::html::parts::{REQUEST_ID, REVISION, enabled_if, hidden, prose, request_id};
+use crate::person::{ClusterRight, Person};
 use crate::problem::{Outcome, Problem};
-use crate::request::PageRequest;
+use crate::request::{self, PageRequest};
 use crate::s3::S3;
-use crate::session;
 
 /// The field that a second step adds.
 const CONFIRMED: &str = "confirmed";
@@ -34,21 +35,6 @@ pub struct Visit<'a> {
     pub request: &'a PageRequest,
     pub person: Person,
     pub s3: S3,
-}
-
-#[derive(Clone)]
-pub struct Person {
-    /// `users/alice`.
-    pub user: String,
-    pub right: ClusterRight,
-}
-
-/// Each includes the one before.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ClusterRight {
-    None,
-    View,
-    Operate,
 }
 
 impl Deref for Visit<'_> {
@@ -128,7 +114,7 @@ impl Visit<'_> {
             user: identity.user,
             access_key: identity.access_key.clone(),
             principal: self.principal(),
-            ..session::caller(self)
+            ..request::caller(self)
         };
         call_if(&self.console.admin, caller, conditions, request).await
     }

@@ -4,10 +4,10 @@ use super::{
     Catalog, CatalogError, Consistency, ListItem, ListVersions, ListedObject, ListedVersion,
     queries,
 };
-use crate::command::VersionSelector;
 use crate::id::BucketId;
 use crate::name::ObjectKey;
 use crate::object::VersionEntry;
+use crate::object::selector::VersionSelector;
 
 const PAGE: usize = 1000;
 

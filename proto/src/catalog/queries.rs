@@ -6,22 +6,21 @@ use crate::catalog::{
     Answer, Catalog, CatalogError, Consistency, ListObjects, ListPage, ListUploads, ListVersions,
     ListedObject, ListedUpload, ListedVersion, Query, ScanPosition,
 };
-use crate::command::VersionSelector;
-use crate::command::level::{REGIONS_LEVEL, ROLES_LEVEL};
-use crate::row::identity::{ChangeRecord, Entity, SsoAccount, SsoBinding};
-
 use crate::id::form::{BlobForm, Extent, MEMBERS_MAX};
 use crate::id::{
     BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, RequestId, UploadId, UserId,
     VersionId,
 };
+use crate::level::{REGIONS_LEVEL, ROLES_LEVEL};
 use crate::name::{BucketName, ObjectKey};
 use crate::object::parts::{PartRange, PartSelection};
+use crate::object::selector::VersionSelector;
 use crate::object::{Blob, Location, VersionEntry};
 use crate::row::audit::AuditRecord;
 use crate::row::completed_call::CompletedCall;
 use crate::row::custody::{Deviation, OriginTotals, Stray, WritePermit};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
+use crate::row::identity::{ChangeRecord, Entity, SsoAccount, SsoBinding};
 use crate::row::inventory::Inventory;
 use crate::row::link::{Lane, Links, Taken, Unsent, UnsentPlace};
 use crate::row::move_source::{MoveSource, Successor};

@@ -1,9 +1,10 @@
 //! Changes of rules and guards: what a bucket prescribes, what users may do, and what protects one
 //! version.
 
-use crate::command::{Target, VersionSelector};
+use crate::command::Target;
 use crate::id::UserId;
 use crate::object::guards::{Acl, Retention};
+use crate::object::selector::VersionSelector;
 use crate::row::archive::ArchiveRules;
 use crate::row::events::EventRule;
 use crate::row::function::{Function, FunctionInput};

@@ -1,8 +1,6 @@
 //! The command that changes where blobs are stored. Repair, rebalancing, moves between tiers, packs and
 //! relinking all use it.
 
-use crate::catalog::Catalog;
-use crate::command::level::PLACEMENT_LEVEL;
 use crate::command::packs::{PackBlobs, PackMember};
 use crate::command::tiers::{BackendTier, RelinkCopy};
 use crate::command::{MoveBlobs, MovedBlob, Operation, PutCopy};
@@ -53,14 +51,6 @@ impl SetPlacement {
 
     pub fn blobs(&self) -> impl Iterator<Item = &MovedBlob> {
         self.changes.iter().flat_map(|change| &change.blobs)
-    }
-
-    /// This command, or during an upgrade its equivalents that earlier releases can apply.
-    pub fn into_operations(self, catalog: &dyn Catalog) -> Vec<Operation> {
-        if catalog.supports(PLACEMENT_LEVEL) {
-            return vec![Operation::SetPlacement(self)];
-        }
-        self.for_earlier_releases()
     }
 
     pub(crate) fn for_earlier_releases(self) -> Vec<Operation> {

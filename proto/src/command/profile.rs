@@ -21,6 +21,7 @@ use super::{
 use crate::id::GroupId;
 use crate::name::ObjectKey;
 use crate::object::guards::Encryption;
+use crate::object::replication_status::MirrorState;
 use crate::object::{Attributes, Blob, ChecksumAlgorithm, VersionEntry};
 use crate::row::audit::Attribution;
 use crate::row::endpoint::EndpointOptions;
@@ -28,7 +29,6 @@ use crate::row::events::{EventRule, Webhook};
 use crate::row::function::FunctionInput;
 use crate::row::history::SourceVersion;
 use crate::row::lifecycle::LifecycleRule;
-use crate::row::mirror::MirrorState;
 use crate::row::named_key::NamedKey;
 use crate::row::replication::{Remote, ReplicationRule, ShardReplication};
 use crate::row::role::Role;
@@ -763,8 +763,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::command::level::{COMMAND_LEVEL, COMMAND_LEVEL_MIN};
     use crate::convert::values;
+    use crate::level::{COMMAND_LEVEL, COMMAND_LEVEL_MIN};
 
     proptest! {
         #[test]

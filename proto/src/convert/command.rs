@@ -8,7 +8,6 @@ use super::shape::{Choice, ConversionError, Field, Wire};
 use super::twins;
 use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::command::disks::{MoveCopy, PutDisk};
-use crate::command::level::{COMMAND_LEVEL, NAMED_LEVEL};
 use crate::command::members::MemberChange;
 use crate::command::placement::{NewCopies, PlacementChange, SetPlacement, TierMove};
 use crate::command::retries::{Attempt, LatestRetry, RetryScope};
@@ -17,8 +16,10 @@ use crate::command::{
     BucketShare, Command, CompleteUpload, ConfigureBucket, ConfigureTiering, CreateUpload,
     DeleteMode, DeleteVersion, ETagCondition, Entry, Expire, Expiring, InitCluster, ListedPart,
     MoveBlobs, MovedBlob, Operation, Preconditions, PutCopy, PutPart, PutVersion, ReplaceMetadata,
-    SendToTier, SetTiering, ShareQuota, Target, VersionSelector,
+    SendToTier, SetTiering, ShareQuota, Target,
 };
+use crate::level::{COMMAND_LEVEL, NAMED_LEVEL};
+use crate::object::selector::VersionSelector;
 use crate::wire::v1 as wire;
 use crate::wire::v1::change_members::{self, Change as ChangeOneof};
 use crate::wire::v1::command::Operation as Kind;

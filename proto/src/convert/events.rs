@@ -3,12 +3,12 @@
 #[cfg(test)]
 use proptest::prelude::{BoxedStrategy, Strategy};
 
-use super::Stored;
 use super::shape::{ConversionError, Field, Wire};
 #[cfg(test)]
 use crate::command::DeleteVersion;
 use crate::command::{Operation, Reported};
 use crate::row::events::{EventRule, Origin, Outbox, PendingEvent, ShardEvents, Webhook};
+use crate::stored::Stored;
 use crate::wire::v1 as wire;
 
 record!(Webhook, "webhook", { name, url, sealed_token, database, authority, endpoint }, renamed { created: created_ms });

@@ -19,7 +19,7 @@ use crate::id::{
 use crate::name::{BucketName, ObjectKey};
 use crate::object::archived::RestoreSpeed;
 use crate::object::guards::{Permission, RetentionMode};
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::ReplicationStatus;
 use crate::object::{ChecksumAlgorithm, ChecksumScope};
 use crate::rejection::Rejection;
 use crate::row::function::FunctionInput;
@@ -32,8 +32,8 @@ use crate::row::stored_operation::{StoredOperationKind, StoredOperationPhase};
 use crate::row::switchover::SwitchoverPhase;
 use crate::row::tombstone::{Removal, Revival};
 use crate::row::{BackendState, BucketPhase, NodePhase, NodeRole, Settings, Spread, Versioning};
-use crate::site::entry::SubjectKind;
 use crate::site::membership::JoinPhase;
+use crate::site::subject::SubjectKind;
 use crate::time::TimeMs;
 use crate::wire::v1 as wire;
 

@@ -10,6 +10,7 @@ use crate::name::ObjectKey;
 use crate::object::lock_changes::LockChange;
 use crate::object::lock_history::LockHistory;
 use crate::object::replication::ReplicationState;
+use crate::object::replication_status::MirrorState;
 use crate::region::{
     FarBucket, FarLag, FarMark, FarNote, FarRemoval, RegionAnswer, RegionCall, RegionRequest,
     Replica, ShardReceipt, TierPrice, Verdict,
@@ -18,17 +19,16 @@ use crate::row::link::{
     Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerBrake, Pass, Presence, Taken, Unsent,
     UnsentPlace, UnsentPlaces,
 };
-use crate::row::mirror::{MirrorState, MirroredRemoval};
+use crate::row::mirror::MirroredRemoval;
 use crate::row::replication::{
     Mark, MarkNote, Receipt, Remote, Replication, ReplicationRule, ShardReplication, SharedBucket,
 };
 use crate::row::tombstone::{RemovedElsewhere, Tombstone};
 use crate::wire::v1 as wire;
 use crate::wire::v1::change_mirror::{self, Change as MirrorOneof};
-use crate::wire::v1::put_replica::Bytes as BytesOneof;
-use crate::wire::v1::region_answer::Answer as AnswerOneof;
-use crate::wire::v1::region_call::Request as RequestOneof;
-use crate::wire::v1::{put_replica, region_answer, region_call};
+use crate::wire::v1::put_replica::{self, Bytes as BytesOneof};
+use crate::wire::v1::region_answer::{self, Answer as AnswerOneof};
+use crate::wire::v1::region_call::{self, Request as RequestOneof};
 
 record!(
     ReplicationState, "replication of a version", { status, tags_changed, manifest, locks, mirror },

@@ -8,12 +8,12 @@ use crate::site::call::{
 };
 use crate::site::change::{SiteChange, SiteQuery};
 use crate::site::digest::{Agreement, SharedName, VersionDigest, VersionRange};
-use crate::site::entry::{
-    FieldDigest, LocalState, Register, SiteEntry, Stamp, StampedValue, Subject,
-};
+use crate::site::entry::{FieldDigest, LocalState, SiteEntry};
 use crate::site::field::{SiteReference, SiteSecret};
 use crate::site::membership::{PeerProgress, SiteMember, SiteMembership, SiteView};
 use crate::site::problem::Problem;
+use crate::site::register::{Register, Stamp, StampedValue};
+use crate::site::subject::Subject;
 use crate::wire::v1 as wire;
 use crate::wire::v1::site_answer::{self, Answer as AnswerOneof};
 use crate::wire::v1::site_call::{self, Request as RequestOneof};

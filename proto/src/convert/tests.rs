@@ -31,7 +31,7 @@ use proptest::prelude::any;
 use proptest::test_runner::{Config, TestRunner};
 
 use super::shape::Field;
-use super::{DecodeError, FORMAT, Stored, values};
+use super::{FORMAT, values};
 use crate::catalog::{Answer, Query};
 use crate::command::{Command, Entry, Operation};
 use crate::object::{Body, DeleteMarker, Manifest, Version, VersionEntry};
@@ -41,6 +41,7 @@ use crate::row::{
     AccessKey, BackendRow, BlobRow, Bucket, ClusterRow, ClusterStatus, Epoch, JoinToken, NodeRow,
     Settings, ShardBackend, ShardBucket, Upload, UploadPart, User,
 };
+use crate::stored::{DecodeError, Stored};
 
 /// Encodings are truncated at every length up to this.
 const TRUNCATIONS_MAX: usize = 600;

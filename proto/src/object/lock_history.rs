@@ -10,7 +10,7 @@ use crate::id::VersionId;
 use crate::object::Version;
 use crate::object::guards::{Retention, RetentionMode};
 use crate::object::lock_changes::{self, LockChange};
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::ReplicationStatus;
 use crate::rejection::Rejection;
 use crate::time::TimeMs;
 

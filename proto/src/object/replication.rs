@@ -4,25 +4,9 @@ use crate::id::VersionId;
 use crate::object::Version;
 use crate::object::guards::Encryption;
 use crate::object::lock_history::{LockHistory, is_stronger};
+use crate::object::replication_status::{MirrorState, ReplicationStatus};
 use crate::rejection::Rejection;
-use crate::row::mirror::MirrorState;
 use crate::time::TimeMs;
-
-/// Whether a version goes to other regions, or has come from one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ReplicationStatus {
-    /// No rule has asked for it.
-    #[default]
-    Unasked,
-    /// It was queued. Where it still waits, answers have `Pending` or `Failed` instead; rows do not.
-    Completed,
-    Pending,
-    /// A destination refuses it, or its rule was removed while it waited.
-    Failed,
-    Replica,
-    /// A delete marker of a lifecycle rule, which travels only between sites that mirror the bucket.
-    Local,
-}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReplicationState {

@@ -2,9 +2,10 @@
 
 use std::borrow::Cow;
 
-use super::condition::{Condition, EXISTING_TAG};
+use super::condition::Condition;
 use super::pattern::Pattern;
 use super::{Choice, Effect, Facts, Policy, Request, Statement};
+use crate::policy::condition_keys::EXISTING_TAG;
 
 impl Policy {
     /// Whether an Allow that is not public matches the request. It does not consider Deny statements.

@@ -3,7 +3,9 @@
 
 use std::borrow::Cow;
 
-use super::{Facts, ID_KEYS, condition};
+use super::{Facts, ID_KEYS};
+use crate::policy::condition_keys;
+use crate::row::role::TrustedTokens;
 
 /// A pattern of an action, a resource, or a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,7 +82,7 @@ impl Pattern {
     pub(super) fn widen_unknown_variables(&mut self) {
         for piece in &mut self.0 {
             if let Piece::Variable { name, default: None } = piece
-                && !condition::is_known(name)
+                && !condition_keys::is_known(name)
             {
                 *piece = Piece::AnyText;
             }
@@ -203,4 +205,11 @@ fn fits(mut pieces: &[Piece], mut text: &str) -> bool {
 fn without_first(text: &str) -> Option<&str> {
     let mut characters = text.chars();
     characters.next().map(|_| characters.as_str())
+}
+
+impl TrustedTokens {
+    pub fn has_subject(&self, subject: &str) -> bool {
+        let mut patterns = self.subjects.iter().filter_map(|text| Pattern::parse(text, false).ok());
+        patterns.any(|pattern| pattern.matches(subject, &Facts::new()))
+    }
 }

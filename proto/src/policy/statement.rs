@@ -4,13 +4,12 @@
 //! grants nothing. A Deny that cannot be enforced is refused, and so is a misspelled name.
 
 use super::actions::{self, ASSUME_ROLE, Level, MANAGE_OWN_KEYS, OPERATE, SHARE, VIEW};
-use super::condition::{
-    self, Condition, KMS_KEY_ID, OBJECT_CREATION, PASSED_TO_SERVICE, ROLE_SESSION_NAME,
-};
-use super::document::{OneOrMany, Pairs, Subject, Value, Written, WrittenPrincipal};
+use super::condition::{Condition, KMS_KEY_ID};
 use super::pattern::Pattern;
 use super::resource::{self, Arn};
 use super::{Choice, Effect, Facts, Findings, PrincipalName, Principals, Statement, unsupported};
+use crate::policy::condition_keys::{self, OBJECT_CREATION, PASSED_TO_SERVICE, ROLE_SESSION_NAME};
+use crate::policy::syntax::{OneOrMany, Pairs, Subject, Value, Written, WrittenPrincipal};
 use crate::row::{named_key, role};
 
 const LEVEL_ADVICE: &str =
@@ -333,7 +332,7 @@ impl Reader<'_> {
                 let mut values: Vec<String> =
                     values.into_vec().iter().map(Value::to_string).collect();
                 let lower = key.to_ascii_lowercase();
-                if !condition::is_known(&lower) {
+                if !condition_keys::is_known(&lower) {
                     self.note_newer(&key);
                 }
 
@@ -411,7 +410,7 @@ impl Reader<'_> {
         let is_of_other_service = key
             .split_once(':')
             .is_some_and(|(service, _)| !["aws", "s3", "jwt", "vaultaire"].contains(&service));
-        !condition::is_known(key)
+        !condition_keys::is_known(key)
             && (unsupported::has_key(key) || is_of_other_service && self.is_of_user())
     }
 
@@ -420,7 +419,7 @@ impl Reader<'_> {
             if [OBJECT_CREATION, PASSED_TO_SERVICE, ROLE_SESSION_NAME].contains(&key) {
                 self.note_newer(key);
             }
-            if condition::is_known(key) {
+            if condition_keys::is_known(key) {
                 continue;
             }
 

@@ -9,9 +9,9 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::catalog::local::LocalCatalog;
 use crate::command::NewBucket;
 use crate::command::changes::{BucketChange, UserRulesChange};
+use crate::local_catalog::LocalCatalog;
 use crate::name::BucketName;
 use crate::row::quota::Quota;
 use crate::settle::settle_bucket;

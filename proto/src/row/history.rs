@@ -3,11 +3,11 @@
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::command::VersionSelector;
 use crate::etag::ETag;
 use crate::id::VersionId;
 use crate::name::ObjectKey;
 use crate::object::VersionEntry;
+use crate::object::selector::VersionSelector;
 use crate::row::Versioning;
 use crate::row::custody::Fingerprint;
 use crate::row::rules::ObjectLock;

@@ -2,9 +2,9 @@
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::convert::Stored;
 use crate::id::{BucketId, UserId};
 use crate::row::{AccessKey, Bucket, BucketExtras};
+use crate::stored::Stored;
 use crate::time::TimeMs;
 
 /// The last use of a key is recorded at most this often.

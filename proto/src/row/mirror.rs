@@ -3,7 +3,7 @@
 use crate::id::{BucketId, VersionId};
 use crate::object::VersionEntry;
 use crate::object::lock_changes::LockChange;
-use crate::time::TimeMs;
+use crate::object::replication_status::MirrorState;
 
 /// An operator can recover a version for so long after its deletion.
 pub const RECOVERY_DAYS: u64 = 7;
@@ -14,14 +14,6 @@ pub const RECOVERY_GENERATION: u64 = 1;
 
 /// No log position reaches this bit.
 const RECOVERY_BIT: u64 = 1 << 63;
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct MirrorState {
-    /// How often the version was restored after a deletion. It wins over deletions with a lower number.
-    pub revivals: u32,
-    /// When this site has applied the deletion. 0: the version is not in a recovery area.
-    pub deleted_at: TimeMs,
-}
 
 /// What a site knew of a version when it deleted it. Other sites keep a version that has a lock that it did not know.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,15 +1,14 @@
 //! Replication as the control group knows it: other regions, the rules of buckets, and how far others
 //! have got with what they send here. What a shard has still to send is in `link.rs`.
 
-use crate::command::level::SITES_LEVEL;
 use crate::id::{BucketId, ClusterId, GroupId, LinkId};
+use crate::level::SITES_LEVEL;
 use crate::name::{BucketName, ObjectKey};
 use crate::object::guards::Encryption;
 use crate::object::{Version, VersionEntry};
 use crate::row::ClusterStatus;
 use crate::row::endpoint::EndpointOptions;
 use crate::row::lifecycle::LifecycleFilter;
-use crate::site::membership::RULE_PREFIX;
 use crate::time::TimeMs;
 
 /// Another cluster, which buckets may replicate to.
@@ -263,3 +262,9 @@ pub fn marks(notes: &[MarkNote]) -> Vec<(&str, Mark)> {
     }
     found
 }
+
+/// The start of the IDs of the replication rules that site replication maintains.
+pub const RULE_PREFIX: &str = "vaultaire-site:";
+
+/// What the names of the users begin with that other regions sign as.
+pub const USER_PREFIX: &str = "remote@";

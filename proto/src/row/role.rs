@@ -1,8 +1,6 @@
 //! Roles, and the temporary access keys that STS gives out.
 
 use crate::id::UserId;
-use crate::policy::Facts;
-use crate::policy::pattern::Pattern;
 use crate::row::endpoint::EndpointOptions;
 use crate::time::TimeMs;
 
@@ -40,13 +38,6 @@ pub struct TrustedTokens {
     /// A JSON Web Key Set that replaces discovery. Empty: the provider is asked.
     pub key_set: String,
     pub endpoint: EndpointOptions,
-}
-
-impl TrustedTokens {
-    pub fn has_subject(&self, subject: &str) -> bool {
-        let mut patterns = self.subjects.iter().filter_map(|text| Pattern::parse(text, false).ok());
-        patterns.any(|pattern| pattern.matches(subject, &Facts::new()))
-    }
 }
 
 /// What makes an access key a temporary one.

@@ -5,8 +5,9 @@ use crate::id::{ClusterId, GroupId, VersionId};
 use crate::name::ObjectKey;
 use crate::row::rules::DefaultRetention;
 use crate::site::digest::{Agreement, Position, SharedName, VersionDigest, VersionRange};
-use crate::site::entry::{SiteEntry, Subject};
+use crate::site::entry::SiteEntry;
 use crate::site::membership::SiteMember;
+use crate::site::subject::Subject;
 use crate::time::TimeMs;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

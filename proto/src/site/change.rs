@@ -2,8 +2,9 @@
 
 use crate::row::replication::Remote;
 use crate::site::digest::Agreement;
-use crate::site::entry::{SiteEntry, Subject};
+use crate::site::entry::SiteEntry;
 use crate::site::membership::{JoinPhase, SiteMember};
+use crate::site::subject::Subject;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SiteChange {

@@ -6,63 +6,18 @@
 //! `field::resolve` derives the effective value from them. No clock decides what a write has seen.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::row::identity::SsoAccount;
 use crate::site::field::{self, Fields};
-use crate::site::membership::INVITATION_USER;
 use crate::site::problem::Problem;
+use crate::site::register::{self, Register, Stamp, StampedValue};
+use crate::site::subject::{Subject, SubjectKind};
 use crate::time::TimeMs;
 
 /// A sequence number is at least the time of its change in milliseconds, times this. A site that was
 /// rolled back therefore does not issue a number again.
 pub const SEQUENCES_PER_MS: u64 = 1024;
-
-/// A subject refers only to subjects of earlier kinds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[repr(u8)]
-pub enum SubjectKind {
-    Member = 1,
-    Group = 2,
-    User = 3,
-    Key = 4,
-    Role = 5,
-    Bucket = 6,
-    /// The SSO account of a deleted user. Its entry exists while the account is blocked.
-    BlockedAccount = 7,
-}
-
-/// Subjects go by name, since IDs differ between sites.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Subject {
-    pub kind: SubjectKind,
-    pub name: String,
-}
-
-/// Identifies one write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Stamp {
-    pub sequence: u64,
-    pub writer: u64,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StampedValue {
-    pub stamp: Stamp,
-    /// Empty: the field's default.
-    pub value: Vec<u8>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Register {
-    pub field: String,
-    /// The latest known write of each writer, ordered by writer.
-    pub seen: Vec<Stamp>,
-    /// The writes that no other has replaced, ordered by stamp.
-    pub values: Vec<StampedValue>,
-}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SiteEntry {
@@ -97,82 +52,6 @@ pub struct LocalState {
 pub struct FieldDigest {
     pub field: String,
     pub digest: [u8; 16],
-}
-
-impl SubjectKind {
-    pub fn named(self, name: &str) -> Subject {
-        Subject { kind: self, name: name.to_owned() }
-    }
-}
-
-impl Subject {
-    pub fn of_account(SsoAccount { issuer, subject }: &SsoAccount) -> Self {
-        SubjectKind::BlockedAccount.named(&format!("{issuer}\0{subject}"))
-    }
-
-    /// The inverse of [`Self::of_account`].
-    pub fn account(&self) -> Option<SsoAccount> {
-        let parts = self.name.split_once('\0').filter(|_| self.kind == SubjectKind::BlockedAccount);
-        let (issuer, subject) = parts?;
-        Some(SsoAccount { issuer: issuer.to_owned(), subject: subject.to_owned() })
-    }
-}
-
-impl fmt::Display for Subject {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind = match self.kind {
-            SubjectKind::Member => "site",
-            SubjectKind::Group => "group",
-            SubjectKind::User => "user",
-            SubjectKind::Key => "access key",
-            SubjectKind::Role => "role",
-            SubjectKind::Bucket => "bucket",
-            SubjectKind::BlockedAccount => "SSO account",
-        };
-        write!(formatter, "{kind} {}", self.name.replace('\0', " "))
-    }
-}
-
-impl Register {
-    pub fn has_seen(&self, stamp: Stamp) -> bool {
-        self.seen.iter().any(|seen| seen.writer == stamp.writer && seen.sequence >= stamp.sequence)
-    }
-
-    /// Whether concurrent writes have left different values.
-    pub fn has_conflict(&self) -> bool {
-        // Users of one name and different epochs are different owners.
-        if self.field == field::OWNER {
-            return self.values.iter().any(|one| one.value != field::resolve(self));
-        }
-
-        let mut values = self.values.iter().map(|one| field::comparable(&self.field, &one.value));
-        let first = values.next();
-        !field::is_event(&self.field) && values.any(|other| Some(other) != first)
-    }
-
-    fn see(&mut self, stamp: Stamp) {
-        if !self.has_seen(stamp) {
-            self.seen.retain(|seen| seen.writer != stamp.writer);
-            self.seen.push(stamp);
-            self.seen.sort_by_key(|seen| seen.writer);
-        }
-    }
-
-    fn has_value(&self, stamp: Stamp) -> bool {
-        self.values.iter().any(|one| one.stamp == stamp)
-    }
-
-    fn merge(&mut self, other: &Self) {
-        let unseen = other.values.iter().filter(|one| !self.has_seen(one.stamp));
-        let unseen: Vec<StampedValue> = unseen.cloned().collect();
-
-        self.values.retain(|one| other.has_value(one.stamp) || !other.has_seen(one.stamp));
-        self.values.extend(unseen);
-        self.values.sort_by_key(|one| one.stamp);
-        for stamp in &other.seen {
-            self.see(*stamp);
-        }
-    }
 }
 
 impl SiteEntry {
@@ -220,7 +99,7 @@ impl SiteEntry {
 
     /// The effective value of a field.
     pub fn value(&self, field: &str) -> Vec<u8> {
-        self.register(field).map(field::resolve).unwrap_or_default()
+        self.register(field).map(register::resolve).unwrap_or_default()
     }
 
     pub fn is_set(&self, field: &str) -> bool {
@@ -229,7 +108,7 @@ impl SiteEntry {
 
     /// The effective values of all fields.
     pub fn fields(&self) -> Fields {
-        let resolved = |register: &Register| (register.field.clone(), field::resolve(register));
+        let resolved = |register: &Register| (register.field.clone(), register::resolve(register));
         Fields(self.registers.iter().map(resolved).collect::<BTreeMap<_, _>>())
     }
 
@@ -360,3 +239,6 @@ impl SiteEntry {
         &mut self.registers[index]
     }
 }
+
+/// The keys of this user are site tokens. No remote can have the name, since it contains `+`.
+pub const INVITATION_USER: &str = "remote@+site-token";

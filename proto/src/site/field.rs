@@ -5,12 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::convert::Stored;
-use crate::row::rules::{BucketRules, ObjectOwnership};
-use crate::row::share::ShareSettings;
-use crate::row::{BucketExtras, PublicAccessBlock};
-use crate::site::entry::Register;
-use crate::site::policy;
+use crate::stored::Stored;
 
 pub const MEMBER: &str = "member";
 /// The site mirrors its buckets if all others do. Sites that an earlier release has joined lack the flag.
@@ -199,56 +194,6 @@ pub fn comparable(field: &str, value: &[u8]) -> Vec<u8> {
     value.to_vec()
 }
 
-/// The effective value of a register. Of concurrent values that control access or destroy data, the
-/// result permits no more than any of them. Of other values, the one with the latest stamp counts.
-pub fn resolve(register: &Register) -> Vec<u8> {
-    let values: Vec<&[u8]> = register.values.iter().map(|one| one.value.as_slice()).collect();
-    let latest = values.last().copied().unwrap_or_default();
-    let least = values.iter().copied().min().unwrap_or_default();
-    let greatest = values.iter().copied().max().unwrap_or_default();
-    if least == greatest {
-        return latest.to_vec();
-    }
-
-    match register.field.as_str() {
-        POLICY => policy::intersection(&values).into_bytes(),
-        PUBLIC_ACCESS => strictest_block(&values),
-        SHARING => strictest_sharing(&values),
-        OWNERSHIP => {
-            let ownership = Some(ObjectOwnership::BucketOwnerEnforced);
-            encoded(&BucketRules { ownership, ..BucketRules::default() })
-        }
-        ACCOUNT | PROVIDER | EXPIRATION => Vec::new(),
-        DISABLED | RESTRICTED | QUARANTINED | LOCK | ENCRYPTION | EXCLUDED | HAS_ACL => {
-            greatest.to_vec()
-        }
-        DURATION | SHARES_EXPIRATION | SHARES_RETENTION => least.to_vec(),
-        WEBSITE | RETENTION if least.is_empty() => Vec::new(),
-        field if is_element(field) && least.is_empty() => Vec::new(),
-        field if is_element(field) => greatest.to_vec(),
-        _ => latest.to_vec(),
-    }
-}
-
-fn encoded<T: Stored + Default + PartialEq>(row: &T) -> Vec<u8> {
+pub fn encoded<T: Stored + Default + PartialEq>(row: &T) -> Vec<u8> {
     if *row == T::default() { Vec::new() } else { row.encode() }
-}
-
-fn strictest_block(values: &[&[u8]]) -> Vec<u8> {
-    let blocks = values.iter().map(|value| {
-        BucketExtras::decode(value).unwrap_or_default().public_access.unwrap_or_default()
-    });
-    let public_access = blocks.reduce(|one, other| PublicAccessBlock {
-        block_acls: one.block_acls || other.block_acls,
-        ignore_acls: one.ignore_acls || other.ignore_acls,
-        block_policies: one.block_policies || other.block_policies,
-        restrict_buckets: one.restrict_buckets || other.restrict_buckets,
-        is_removed: one.is_removed && other.is_removed,
-    });
-    encoded(&BucketExtras { public_access, ..BucketExtras::default() })
-}
-
-fn strictest_sharing(values: &[&[u8]]) -> Vec<u8> {
-    let settings = values.iter().map(|value| ShareSettings::decode(value).unwrap_or_default());
-    encoded(&settings.fold(ShareSettings::default(), ShareSettings::combined))
 }

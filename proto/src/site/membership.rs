@@ -2,17 +2,14 @@
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::convert::Stored;
 use crate::id::ClusterId;
-use crate::region;
-use crate::row::role;
+use crate::row::{replication, role};
 use crate::site::digest::Agreement;
-use crate::site::entry::{SiteEntry, SubjectKind};
+use crate::site::entry::{INVITATION_USER, SiteEntry};
 use crate::site::field::{self, SiteSecret};
+use crate::site::subject::SubjectKind;
+use crate::stored::Stored;
 use crate::time::TimeMs;
-
-/// The keys of this user are site tokens. No remote can have the name, since it contains `+`.
-pub const INVITATION_USER: &str = "remote@+site-token";
 
 /// The description of a site token from below command level 23.
 pub const TOKEN_OF_UNKNOWN_CREATOR: &str = "site token";
@@ -28,12 +25,6 @@ pub const PROBE_PREFIX: &str = "VTSITEPROBE";
 
 /// The message with which a site refuses the key of a site that it has removed. Other releases compare it.
 pub const REMOVED_MESSAGE: &str = "The site with this access key has been removed.";
-
-/// The start of the IDs of the replication rules that site replication maintains.
-pub const RULE_PREFIX: &str = "vaultaire-site:";
-
-/// The group that denies everything to users whose memberships are in doubt. Each site has its own.
-pub const QUARANTINE_GROUP: &str = "vaultaire-site-quarantine";
 
 /// A site, as all sites know it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -144,7 +135,7 @@ pub fn is_mirroring(entries: &[SiteEntry]) -> bool {
 
 /// Whether each site has its own user of this name: another region signs as it, or a role acts as it.
 pub fn is_local_user(name: &str) -> bool {
-    let is_remote = name.starts_with(region::USER_PREFIX) && name != INVITATION_USER;
+    let is_remote = name.starts_with(replication::USER_PREFIX) && name != INVITATION_USER;
     is_remote || role::of_user(name).is_some()
 }
 

@@ -2,8 +2,7 @@
 //! reword a text without making the replicas of the control group differ.
 
 use crate::rejection::Rejection;
-use crate::site::entry::Subject;
-use crate::site::membership::QUARANTINE_GROUP;
+use crate::site::subject::Subject;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
@@ -90,3 +89,6 @@ impl Problem {
         }
     }
 }
+
+/// The group that denies everything to users whose memberships are in doubt. Each site has its own.
+pub const QUARANTINE_GROUP: &str = "vaultaire-site-quarantine";

@@ -3,8 +3,8 @@
 
 use crate::command::NewBucket;
 use crate::command::changes::BucketChange;
-use crate::command::level::EVALUATOR_LEVEL;
 use crate::id::{BucketId, UserId};
+use crate::level::EVALUATOR_LEVEL;
 use crate::name::BucketName;
 use crate::object::guards::Grantee;
 use crate::rejection::Rejection;
@@ -19,8 +19,8 @@ use crate::row::rules::{BucketRules, EncryptionRule};
 use crate::row::{
     Bucket, BucketExtras, BucketPhase, CopyPolicy, CorsRule, PublicAccessBlock, User, Versioning,
 };
-use crate::site::entry::SubjectKind;
 use crate::site::field;
+use crate::site::subject::SubjectKind;
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};

@@ -1,7 +1,7 @@
 //! Facts and switches of the whole cluster, in the control group.
 
-use crate::command::level::{EVALUATOR_LEVEL, IDENTITY_LEVEL, MIRROR_LEVEL};
 use crate::id::BucketId;
+use crate::level::{EVALUATOR_LEVEL, IDENTITY_LEVEL, MIRROR_LEVEL};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::ClusterStatus;

@@ -7,7 +7,7 @@ use crate::id::{ClusterId, GroupId, VersionId};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::Settings;
-use crate::site::entry::Subject;
+use crate::site::subject::Subject;
 use crate::state::events::Cause;
 use crate::state::generation;
 use crate::tables::Tables;

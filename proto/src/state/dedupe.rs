@@ -7,12 +7,12 @@ use std::ops::Bound;
 use crate::command::profile::RepeatRule;
 use crate::command::retries::RetryScope;
 use crate::command::{Command, Operation};
-use crate::convert::Stored;
 use crate::planted::{self, PlantedFault};
 use crate::rejection::{Rejection, Retry};
 use crate::response::{RememberedAnswer, Response};
 use crate::state::context::{Context, Outcome};
 use crate::state::{blob, key, rows, tombstone};
+use crate::stored::Stored;
 use crate::tables::{Reader, Tables};
 use crate::time::TimeMs;
 

@@ -3,8 +3,8 @@
 
 use std::ops::Bound;
 
-use crate::command::level::MIRROR_LEVEL;
 use crate::id::{BucketId, UserId};
+use crate::level::MIRROR_LEVEL;
 use crate::name::BucketName;
 use crate::rejection::Rejection;
 use crate::response::Response;

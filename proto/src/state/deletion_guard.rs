@@ -7,11 +7,11 @@
 
 use std::ops::Bound;
 
-use crate::command::VersionSelector;
 use crate::id::{BucketId, LinkId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::VersionEntry;
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::ReplicationStatus;
+use crate::object::selector::VersionSelector;
 use crate::row::ShardBucket;
 use crate::row::link::{Contact, Lane, Link, MarkerBrake};
 use crate::row::tombstone::{RETENTION_MS, Removal, Tombstone};

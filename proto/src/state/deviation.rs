@@ -4,7 +4,6 @@
 use std::ops::Bound;
 
 use crate::command::Target;
-use crate::convert::Stored;
 use crate::id::BucketId;
 use crate::name::ObjectKey;
 use crate::object::{Body, Version};
@@ -14,6 +13,7 @@ use crate::row::{ShardBucket, Versioning};
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
 use crate::state::{original, rows, version};
+use crate::stored::Stored;
 use crate::tables::{Reader, prefix_end};
 use crate::time::TimeMs;
 

@@ -3,9 +3,9 @@
 
 use crate::command::{
     DeleteMode, DeleteVersion, Expire, Expiring, Preconditions, RuleCondition, SendToTier, Target,
-    VersionSelector,
 };
 use crate::id::VersionId;
+use crate::object::selector::VersionSelector;
 use crate::object::{Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::state::context::{Context, Outcome};

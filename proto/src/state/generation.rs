@@ -3,8 +3,8 @@
 //! So nothing that they know or still write is taken for something of the new generation: the ids of
 //! each generation come from a range of its own, and their write epochs are closed.
 
-use crate::command::level::DEFAULT_BACKUPS_LEVEL;
 use crate::id::NodeId;
+use crate::level::DEFAULT_BACKUPS_LEVEL;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::ClusterRow;

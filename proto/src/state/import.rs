@@ -2,8 +2,8 @@
 //! a user changes them. Every other setting is imported at most once, and never replaces one that the bucket
 //! has, so a repeated migration does not undo its change or deletion.
 
-use crate::command::level::DEFAULT_BACKUPS_LEVEL;
 use crate::id::BucketId;
+use crate::level::DEFAULT_BACKUPS_LEVEL;
 use crate::rejection::Rejection;
 use crate::row::identity::Entity;
 use crate::row::import::{ImportRecord, ImportedSettings, is_imported_policy};

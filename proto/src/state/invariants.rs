@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::command::VersionSelector;
 use crate::id::{BackendId, BlobKey, BucketId};
 use crate::name::ObjectKey;
+use crate::object::selector::VersionSelector;
 use crate::object::{Blob, Location, Version, VersionEntry};
 use crate::row::custody::{Deviation, OriginTotals};
 use crate::row::link::{LANES, Unsent, UnsentPlace, UnsentPlaces};

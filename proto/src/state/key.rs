@@ -12,7 +12,7 @@ use crate::row::Epoch;
 use crate::row::identity::Entity;
 use crate::row::link::{Lane, UnsentPlace};
 use crate::row::move_source::MoveSource;
-use crate::site::entry::Subject;
+use crate::site::subject::Subject;
 use crate::time::TimeMs;
 
 /// The first byte of every row key. A discriminant is never reused. `0x00` belongs to the tables

@@ -1,9 +1,9 @@
 //! The links of a shard: rules make them, and the sender reports what has become of their rows.
 
-use crate::command::VersionSelector;
 use crate::command::replication::{Delivery, LinkChange, ReplicasSent};
 use crate::id::{BucketId, LinkId};
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::ReplicationStatus;
+use crate::object::selector::VersionSelector;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::link::{

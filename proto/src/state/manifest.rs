@@ -3,8 +3,8 @@
 //! A manifest has small rows and an index, so a read or a move touches only the rows of its parts.
 //! One from before `MANIFEST_INDEX_LEVEL` has no index, and a single row until its first move splits it.
 
-use crate::command::level::MANIFEST_INDEX_LEVEL;
 use crate::id::VersionId;
+use crate::level::MANIFEST_INDEX_LEVEL;
 use crate::object::parts::{ManifestIndex, PartRange, PartSelection};
 use crate::object::{Manifest, PARTS_PER_INDEXED_ROW, PARTS_PER_ROW, Part};
 use crate::state::context::Context;

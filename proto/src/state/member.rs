@@ -3,9 +3,9 @@
 //! one change at a time: a row that is neither `Member` nor `Removed`.
 
 use crate::command::Operation;
-use crate::command::level::EVALUATOR_LEVEL;
 use crate::command::members::MemberChange;
 use crate::id::{NodeId, UserId};
+use crate::level::EVALUATOR_LEVEL;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::audit::Attribution;

@@ -7,21 +7,20 @@
 pub(crate) mod removal;
 pub(crate) mod recovery;
 
+use crate::command::Target;
 use crate::command::replication::{ChangeMirror, MirrorChange};
-use crate::command::{Target, VersionSelector};
 use crate::id::{BucketId, LinkId, VersionId};
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::{MirrorState, ReplicationStatus};
+use crate::object::selector::VersionSelector;
 use crate::object::{DeleteMarker, VersionEntry};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::link::{Lane, Link};
-use crate::row::mirror::MirrorState;
 use crate::row::replication::{ReplicationRule, ShardReplication};
 use crate::row::tombstone::Revival;
 use crate::state::context::{Context, Outcome};
-use crate::state::removal as region_removal;
 use crate::state::unsent::{self, Wanted};
-use crate::state::{key, pass, replica, rows, tombstone, version};
+use crate::state::{key, pass, removal as region_removal, replica, rows, tombstone, version};
 use crate::tables::Reader;
 
 pub(crate) fn is_on(reader: &dyn Reader, bucket: BucketId) -> bool {

@@ -1,12 +1,13 @@
 //! PUT, DELETE and tags of objects.
 
 use crate::command::profile::CommandScope;
-use crate::command::{DeleteMode, DeleteVersion, Operation, PutVersion, Target, VersionSelector};
-use crate::object::replication::{ReplicationState, ReplicationStatus};
+use crate::command::{DeleteMode, DeleteVersion, Operation, PutVersion, Target};
+use crate::object::replication::ReplicationState;
+use crate::object::replication_status::{MirrorState, ReplicationStatus};
+use crate::object::selector::VersionSelector;
 use crate::object::{Body, DeleteMarker, Version, VersionEntry, access};
 use crate::rejection::Rejection;
 use crate::response::{DeleteOutcome, PutOutcome, Response};
-use crate::row::mirror::MirrorState;
 use crate::row::{BlobOwner, ShardBucket, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};

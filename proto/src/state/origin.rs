@@ -3,8 +3,8 @@
 
 use crate::command::NewBucket;
 use crate::command::changes::BucketChange;
-use crate::command::level::FENCED_CUTOVER_LEVEL;
 use crate::id::{BucketId, UserId};
+use crate::level::FENCED_CUTOVER_LEVEL;
 use crate::name::BucketName;
 use crate::rejection::Rejection;
 use crate::response::Response;

@@ -2,14 +2,13 @@
 //! lost some. Tombstones follow the versions. A pass goes in pages, and stays only a little ahead of what is sent.
 
 use crate::catalog::{ListItem, ListVersions, ListedVersion};
-use crate::command::VersionSelector;
 use crate::name::ObjectKey;
 use crate::object::VersionEntry;
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::ReplicationStatus;
+use crate::object::selector::VersionSelector;
 use crate::row::link::{Contact, Lane, Link, Pass};
-use crate::row::replication::ReplicationRule;
+use crate::row::replication::{RULE_PREFIX, ReplicationRule};
 use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone, far_bucket_id};
-use crate::site::membership::RULE_PREFIX;
 use crate::state::context::Context;
 use crate::state::query::merge::Listing;
 use crate::state::unsent::{self, Wanted};

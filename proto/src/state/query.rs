@@ -9,18 +9,18 @@ pub mod uploads;
 pub mod versions;
 
 use crate::catalog::{Answer, ListPage, Query};
-use crate::command::VersionSelector;
 use crate::id::{BucketId, UploadId, UserId};
 use crate::name::{BucketName, ObjectKey};
 use crate::object::VersionEntry;
+use crate::object::selector::VersionSelector;
 use crate::row::{AccessKey, Bucket, Upload, UploadPart, User};
-use crate::state::key::Prefix;
+use crate::state::key::{self, Prefix};
 use crate::state::query::merge::{ListMerge, Listing};
 use crate::state::{
     audit, backend, bucket, cluster_status, copy, damage, deleted_bucket, deviation, events,
-    inventory, key, key_ring, link, member, move_source, named_key, remote, restore, revision,
-    role, rows, share, sso, stored_operation, switchover, tier, tiering, tombstone, underway,
-    unsent, user, user_rules, version,
+    inventory, key_ring, link, member, move_source, named_key, remote, restore, revision, role,
+    rows, share, sso, stored_operation, switchover, tier, tiering, tombstone, underway, unsent,
+    user, user_rules, version,
 };
 use crate::tables::{Reader, scan};
 

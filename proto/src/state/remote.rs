@@ -1,11 +1,10 @@
 //! Other regions in the control group: those that buckets replicate to, and the notes of those that send here.
 
-use crate::command::level::MIRROR_LEVEL;
-use crate::region::USER_PREFIX;
+use crate::level::MIRROR_LEVEL;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::BucketExtras;
-use crate::row::replication::{MarkNote, Receipt, Remote, SILENCE_MIN_MS};
+use crate::row::replication::{MarkNote, Receipt, Remote, SILENCE_MIN_MS, USER_PREFIX};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::{access_key, cluster_status, revision, rows, site, user};

@@ -11,16 +11,16 @@
 
 use std::ops::Bound;
 
+use crate::command::Target;
 use crate::command::replication::RemoveReplica;
-use crate::command::{Target, VersionSelector};
 use crate::id::{BucketId, UserId, VersionId};
 use crate::name::ObjectKey;
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::{MirrorState, ReplicationStatus};
+use crate::object::selector::VersionSelector;
 use crate::object::{DeleteMarker, Version, VersionEntry};
 use crate::response::Response;
 use crate::row::ShardBucket;
 use crate::row::link::{Lane, Link, Unsent, UnsentPlace};
-use crate::row::mirror::MirrorState;
 use crate::row::replication::ReplicationRule;
 use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone};
 use crate::state::context::{Context, Outcome};

@@ -2,9 +2,11 @@
 //! may arrive in any order and any number of times. A version with a tombstone is dropped.
 
 use crate::command::replication::{BeginReplica, PutReplica, ReplicaBytes, upload_of_replica};
-use crate::command::{SendToTier, Target, VersionSelector};
+use crate::command::{SendToTier, Target};
 use crate::id::{BucketId, UploadId, VersionId};
-use crate::object::replication::{LockRule, ReplicationState, ReplicationStatus};
+use crate::object::replication::{LockRule, ReplicationState};
+use crate::object::replication_status::ReplicationStatus;
+use crate::object::selector::VersionSelector;
 use crate::object::{Body, Version, VersionEntry};
 use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;

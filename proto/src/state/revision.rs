@@ -1,7 +1,7 @@
 //! Revisions and tombstones of identities, in the control group. They are kept from the log entry
 //! that records level 22, so replicas of all releases apply the entries before it alike.
 
-use crate::command::level::IDENTITY_LEVEL;
+use crate::level::IDENTITY_LEVEL;
 use crate::row::identity::{ChangeRecord, Entity, bucket_revision};
 use crate::row::role::Role;
 use crate::row::rules::UserGroup;

@@ -5,17 +5,17 @@ use std::ops::Bound;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::command::level::EVALUATOR_LEVEL;
 use crate::id::UserId;
+use crate::level::EVALUATOR_LEVEL;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::identity::{Entity, SsoAccount};
 use crate::row::role::{Role, Session, USER_PREFIX};
 use crate::row::rules::UserRules;
 use crate::row::{AccessKey, User};
-use crate::site::entry::SubjectKind;
 use crate::site::field;
-use crate::site::membership::QUARANTINE_GROUP;
+use crate::site::problem::QUARANTINE_GROUP;
+use crate::site::subject::SubjectKind;
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};

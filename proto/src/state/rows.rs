@@ -5,10 +5,10 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use crate::convert::Stored;
 use crate::id::BackendId;
 use crate::row::ShardBackend;
 use crate::state::key::{self, Prefix};
+use crate::stored::Stored;
 use crate::tables::{Reader, TableRows, Tables, prefix_end, scan};
 
 /// Reads a row; none when it is absent.

@@ -28,9 +28,10 @@ use crate::response::Response;
 use crate::row::identity::{Entity, SsoAccount};
 use crate::row::{Bucket, User, role};
 use crate::site::change::SiteChange;
-use crate::site::entry::{FieldDigest, SiteEntry, Subject, SubjectKind};
+use crate::site::entry::{FieldDigest, SiteEntry};
 use crate::site::field;
 use crate::site::membership::SiteMembership;
+use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::{Context, Outcome};
 use crate::state::{key, revision, rows};
 

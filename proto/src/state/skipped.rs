@@ -3,7 +3,7 @@
 
 use crate::id::BucketId;
 use crate::object::VersionEntry;
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::ReplicationStatus;
 use crate::row::link::Link;
 use crate::row::replication::ReplicationRule;
 use crate::row::tombstone::Removal;

@@ -7,7 +7,7 @@ use std::ops::Bound;
 use crate::id::{BucketId, LinkId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::guards::Encryption;
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::ReplicationStatus;
 use crate::object::{Version, VersionEntry};
 use crate::row::link::{Contact, Lane, Link, Unsent, UnsentPlace, UnsentPlaces};
 use crate::row::replication::{ReplicationRule, ShardReplication};

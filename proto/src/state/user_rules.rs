@@ -9,8 +9,8 @@ use crate::row::identity::Entity;
 use crate::row::role::SESSION_PREFIX;
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::{AccessKey, User};
-use crate::site::entry::{Subject, SubjectKind};
 use crate::site::field;
+use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
@@ -164,7 +164,7 @@ pub(crate) fn put(
 mod tests {
     use super::*;
     use crate::command::Operation;
-    use crate::command::level::COMMAND_LEVEL;
+    use crate::level::COMMAND_LEVEL;
     use crate::state::tests::control::Control;
 
     fn changed(control: &Control) -> u64 {

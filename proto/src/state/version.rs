@@ -4,17 +4,18 @@
 
 use std::borrow::Cow;
 
-use crate::command::{Target, VersionSelector};
+use crate::command::Target;
 use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::parts::{PartRange, PartSelection};
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::ReplicationStatus;
+use crate::object::selector::VersionSelector;
 use crate::object::{Blob, Body, INLINE_PARTS_MAX, Manifest, Part, Version, VersionEntry};
 use crate::row::{ShardBucket, Versioning};
 use crate::state::context::Context;
-use crate::state::key::Prefix;
+use crate::state::key::{self, Prefix};
 use crate::state::{
-    alias, blob, key, manifest, order, original, restore, retention, rows, underway, unsent,
+    alias, blob, manifest, order, original, restore, retention, rows, underway, unsent,
 };
 use crate::tables::{Reader, scan};
 
@@ -337,8 +338,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::convert::{Stored, values};
+    use crate::convert::values;
     use crate::object::DeleteMarker;
+    use crate::stored::Stored;
     use crate::tables::{MemTables, Tables};
 
     proptest! {

@@ -3,7 +3,7 @@
 
 use vaultaire_proto::UserId;
 use vaultaire_proto::policy::actions::{OPERATE, PASS_ROLE};
-use vaultaire_proto::policy::condition::{PASSED_TO_SERVICE, ROLE_SESSION_NAME};
+use vaultaire_proto::policy::condition_keys::{PASSED_TO_SERVICE, ROLE_SESSION_NAME};
 use vaultaire_proto::policy::{Decision, Policy, Request};
 use vaultaire_proto::row::Bucket;
 

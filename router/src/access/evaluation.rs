@@ -5,19 +5,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::FutureExt;
-use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::{Acl, Permission};
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::policy::actions::{OPERATE, SHARE};
-use vaultaire_proto::policy::condition::{FUNCTION, OBJECT_CREATION};
+use vaultaire_proto::policy::condition_keys::{FUNCTION, OBJECT_CREATION};
 use vaultaire_proto::policy::{self, Decision, Facts, Policy, Request};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{ObjectKey, UserId, VersionId};
 
 use super::facts::{self, Asker};
-use super::new_object::{self, KeyFilter};
 use super::rules::{self, SignerPolicies};
-use super::{Existing, Refusal, Wanted, account, links};
+use super::{Existing, Refusal, Wanted, account};
+use crate::access::inherited_keys::{self, KeyFilter};
+use crate::access::link_scope;
 use crate::access_cache::Rules;
 use crate::acl::{self, Needed};
 use crate::call::Context;
@@ -203,7 +204,7 @@ impl<'a> Evaluation<'a> {
 
         let acls_count = acl::counts(ctx, bucket);
         let is_blocked = rules.public_access.block_policies || rules.public_access.restrict_buckets;
-        let needs_share_allow = links::guarded(wanted.identity).is_some_and(|link| {
+        let needs_share_allow = facts::guarded(wanted.identity).is_some_and(|link| {
             (link.needs_allow() || link.is_folder && is_blocked) && link.user != bucket.owner
         }) && !super::allows_on_cluster(ctx, wanted.call, OPERATE).await?;
 
@@ -226,8 +227,9 @@ impl<'a> Evaluation<'a> {
     fn inherit_facts(&mut self) {
         let call = self.wanted.call;
         let is_about_new_object =
-            self.wanted.writes() || self.wanted.actions == new_object::TAGGING;
-        let Some(is_inherited) = new_object::inherited_keys(call).filter(|_| is_about_new_object)
+            self.wanted.writes() || self.wanted.actions == inherited_keys::TAGGING;
+        let Some(is_inherited) =
+            inherited_keys::inherited_keys(call).filter(|_| is_about_new_object)
         else {
             return;
         };
@@ -276,12 +278,15 @@ impl<'a> Evaluation<'a> {
     fn decide(&self, object: Option<&Version>) -> Result<(), Refusal> {
         let identity = self.wanted.identity;
         let resource = self.resource(self.wanted.key.map(ObjectKey::as_str));
-        if identity.link.as_ref().is_some_and(|link| !links::covers(link, self.bucket, self.wanted))
+        if identity
+            .link
+            .as_ref()
+            .is_some_and(|link| !link_scope::covers(link, self.bucket, self.wanted))
         {
             return Err(Refusal::NotAllowed);
         }
         // A link to a prefix must not expose an object below it that may not be shared.
-        if let Some(link) = links::guarded(identity)
+        if let Some(link) = facts::guarded(identity)
             && self.wanted.key.is_some()
         {
             let grants = self.grants(SHARE, &resource)?;

@@ -5,15 +5,15 @@ use std::net::IpAddr;
 use chrono::NaiveDateTime;
 use http::HeaderMap;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::policy::condition::{
-    BUCKET_OWNER_GROUP, EXISTING_TAG, KMS_KEY_ID, OBJECT_CREATION,
-};
+use vaultaire_proto::policy::condition::KMS_KEY_ID;
+use vaultaire_proto::policy::condition_keys::{BUCKET_OWNER_GROUP, EXISTING_TAG, OBJECT_CREATION};
 use vaultaire_proto::policy::resource::is_whole_account;
 use vaultaire_proto::policy::{Facts, Policy, account_text};
+use vaultaire_proto::row::share::{Share, ShareStanding};
 use vaultaire_proto::row::{named_key, role};
 use vaultaire_proto::{Consistency, TimeMs, UserId};
 
-use super::links;
+use crate::auth::Identity;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::operation::Operation;
@@ -296,7 +296,7 @@ fn is_copy(call: &Call) -> bool {
 
 /// The time in a signature of SigV4, where the signature covers it.
 pub(crate) fn signed_at(call: &Call) -> Option<TimeMs> {
-    if let Some(link) = links::guarded(&call.identity) {
+    if let Some(link) = guarded(&call.identity) {
         return Some(link.created);
     }
 
@@ -313,7 +313,7 @@ pub(crate) fn signed_at(call: &Call) -> Option<TimeMs> {
 fn way_of_signing(call: &Call) -> &'static str {
     let is_presigned = call.query.has("X-Amz-Signature")
         || call.query.has("Signature")
-        || links::guarded(&call.identity).is_some();
+        || guarded(&call.identity).is_some();
     match call.operation {
         Operation::PostObject => "POST",
         _ if is_presigned => "REST-QUERY-STRING",
@@ -373,6 +373,11 @@ pub fn client_ip(ctx: &Context, call: &Call) -> Option<IpAddr> {
 /// The same as records have it. Empty: it is not known.
 pub fn client_address(ctx: &Context, call: &Call) -> String {
     client_ip(ctx, call).map(|ip| ip.to_canonical().to_string()).unwrap_or_default()
+}
+
+/// The link of a visitor, unless the bucket's owner has exempted it from the guards.
+pub fn guarded(identity: &Identity) -> Option<&Share> {
+    identity.link.as_deref().filter(|link| link.standing != ShareStanding::Restored)
 }
 
 #[cfg(test)]

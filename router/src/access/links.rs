@@ -64,11 +64,6 @@ impl fmt::Display for LinkRefusal {
     }
 }
 
-/// The link of a visitor, unless the bucket's owner has exempted it from the guards.
-pub(super) fn guarded(identity: &Identity) -> Option<&Share> {
-    identity.link.as_deref().filter(|link| link.standing != ShareStanding::Restored)
-}
-
 /// The link with its current standing: a restoration lapses when the guards change.
 pub(crate) async fn current(ctx: &Context, link: Share) -> Result<Share, Error> {
     if link.standing != ShareStanding::Restored {
@@ -100,13 +95,6 @@ pub(crate) async fn named_addresses(ctx: &Context, link: &Share) -> Result<Vec<I
     let words = policies.iter().flat_map(|policy| policy.split(['"', '/', '\\']));
     let addresses: BTreeSet<IpAddr> = words.filter_map(|word| word.parse().ok()).collect();
     Ok(addresses.into_iter().take(NAMED_ADDRESSES_MAX).collect())
-}
-
-/// Whether a request stays within what a link shares.
-pub(super) fn covers(link: &Share, bucket: &Bucket, wanted: Wanted<'_>) -> bool {
-    let key = wanted.key.map(ObjectKey::as_str);
-    let path = key.or(wanted.prefix).or(wanted.call.query.get("prefix")).unwrap_or_default();
-    link.bucket == bucket.id && (path == link.key || link.is_folder && path.starts_with(&link.key))
 }
 
 /// `visit` has the link's user and the link as its identity. `is_new`: the link is not stored yet.

@@ -9,66 +9,19 @@
 
 use std::sync::Arc;
 
-use vaultaire_proto::command::level::EVALUATOR_LEVEL;
+use vaultaire_proto::level::EVALUATOR_LEVEL;
 use vaultaire_proto::policy::Facts;
 use vaultaire_proto::row::{Bucket, Upload};
 
-use super::facts::{self, Asker, REQUEST_TAG, REQUEST_TAG_KEYS, RETENTION_DAYS};
+use super::facts::{self, Asker, REQUEST_TAG, REQUEST_TAG_KEYS};
 use super::rules::{self, SignerPolicies};
 use super::{Existing, Wanted, actions, evaluation};
+use crate::access::inherited_keys::{KEYS, TAGGING, copies_tags, is_tag_key};
 use crate::call::{Call, Context};
 use crate::copy::SourceName;
 use crate::error::Error;
 use crate::error::map::unexpected;
 use crate::operation::Operation;
-
-/// The keys besides tags that the first request of a write determines.
-const KEYS: [&str; 14] = [
-    "s3:object-lock-legal-hold",
-    "s3:object-lock-mode",
-    RETENTION_DAYS,
-    "s3:x-amz-acl",
-    "s3:x-amz-grant-full-control",
-    "s3:x-amz-grant-read",
-    "s3:x-amz-grant-read-acp",
-    "s3:x-amz-grant-write",
-    "s3:x-amz-grant-write-acp",
-    "s3:x-amz-server-side-encryption",
-    "s3:x-amz-server-side-encryption-aws-kms-key-id",
-    "s3:x-amz-server-side-encryption-customer-algorithm",
-    "s3:x-amz-storage-class",
-    "s3:x-amz-website-redirect-location",
-];
-
-/// The action of a copy that gives its source's tags to the new object.
-pub(super) const TAGGING: &[&str] = &["s3:PutObjectTagging"];
-
-/// Selects condition keys.
-pub type KeyFilter = fn(&str) -> bool;
-
-pub fn is_tag_key(key: &str) -> bool {
-    key == REQUEST_TAG_KEYS || key.starts_with(REQUEST_TAG)
-}
-
-fn is_object_key(key: &str) -> bool {
-    is_tag_key(key) || KEYS.contains(&key)
-}
-
-/// The keys for which the headers of this write do not count.
-pub(super) fn inherited_keys(call: &Call) -> Option<KeyFilter> {
-    match call.operation {
-        Operation::UploadPart | Operation::UploadPartCopy | Operation::CompleteMultipartUpload => {
-            Some(is_object_key)
-        }
-        _ if copies_tags(call) => Some(is_tag_key),
-        _ => None,
-    }
-}
-
-fn copies_tags(call: &Call) -> bool {
-    call.operation == Operation::CopyObject
-        && call.header("x-amz-tagging-directive") != Some("REPLACE")
-}
 
 /// What a new upload records. A policy can change during the upload, so this has every key.
 pub fn record(ctx: &Context, call: &Call, tags: &[(String, String)]) -> Result<String, Error> {

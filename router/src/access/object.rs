@@ -6,7 +6,7 @@ use std::ops::Deref;
 
 use vaultaire_proto::Operation as Command;
 use vaultaire_proto::command::DeleteMode;
-use vaultaire_proto::command::level::IDENTITY_LEVEL;
+use vaultaire_proto::level::IDENTITY_LEVEL;
 use vaultaire_proto::object::{self, Body, Version, VersionEntry};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::state::deviation::deviates;

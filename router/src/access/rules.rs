@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::policy::Policy;
 use vaultaire_proto::row::{Bucket, BucketExtras};

@@ -3,57 +3,20 @@
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
+use http::Response;
 use http::header::{CONTENT_LENGTH, CONTENT_RANGE};
-use http::{HeaderMap, Response, StatusCode};
 use http_body::Frame;
 use http_body_util::StreamBody;
 use quick_xml::escape::escape;
 use s3s::{Body, StdError};
-use vaultaire_storage::origin::refusal::{OriginError, Refusal};
 use vaultaire_storage::origin::{self, AnswerBody};
 
 use super::clients::Origin;
-use super::request;
 use crate::accesses::AccessKind;
-use crate::attributes;
+use crate::adopted::errors::shown;
 use crate::call::Call;
-use crate::error::Error;
-use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::reply::Reply;
-
-const HEADERS: [&str; 7] = [
-    "accept-ranges",
-    "allow",
-    "content-length",
-    "content-range",
-    "etag",
-    "last-modified",
-    "retry-after",
-];
-const OF_STORE: [&str; 4] =
-    ["x-amz-bucket-region", "x-amz-id-2", "x-amz-request-charged", "x-amz-request-id"];
-
-/// The elements of errors that are about the request. Others show how the cluster signs.
-const DETAILS: [&str; 17] = [
-    "AccessTier",
-    "ActualObjectSize",
-    "ArgumentName",
-    "ArgumentValue",
-    "Condition",
-    "ETag",
-    "Key",
-    "MaxSizeAllowed",
-    "Method",
-    "MinSizeAllowed",
-    "PartNumber",
-    "ProposedSize",
-    "RangeRequested",
-    "ResourceType",
-    "StorageClass",
-    "UploadId",
-    "VersionId",
-];
 
 pub fn reply(call: &Call, origin: &Origin, answer: Response<AnswerBody>) -> Reply {
     let (head, mut body) = answer.into_parts();
@@ -67,13 +30,6 @@ pub fn reply(call: &Call, origin: &Origin, answer: Response<AnswerBody>) -> Repl
     let mut reply = Reply::new(Body::http_body_unsync(StreamBody::new(frames)));
     (*reply.status_mut(), *reply.headers_mut()) = (head.status, headers);
     reply
-}
-
-fn shown(headers: &HeaderMap) -> HeaderMap {
-    request::kept(headers, |name| match name.starts_with("x-amz-") {
-        true => !OF_STORE.contains(&name),
-        false => HEADERS.contains(&name) || attributes::CONTENT_HEADERS.contains(&name),
-    })
 }
 
 /// The elements of the answer that name the origin, with their texts here.
@@ -141,60 +97,6 @@ pub fn access<B>(answer: &Response<B>) -> Option<AccessKind> {
     let sent_bytes = text(CONTENT_LENGTH).filter(|_| answer.status().is_success())?.parse().ok()?;
     let whole = text(CONTENT_RANGE).and_then(|range| range.rsplit_once('/')?.1.parse().ok());
     Some(AccessKind::Get { size_bytes: whole.unwrap_or(sent_bytes), sent_bytes })
-}
-
-pub fn error(error: OriginError) -> Error {
-    error_about("", error)
-}
-
-/// A key of the cluster that has expired is never a 403: the client's own rights are fine.
-pub fn error_about(key: &str, error: OriginError) -> Error {
-    match error {
-        OriginError::Refused(refusal) => refused(key, *refusal),
-        OriginError::Unreachable(_) | OriginError::Unfit { .. } | OriginError::Unsupported(_) => {
-            unavailable()
-        }
-        OriginError::Unsendable(_) => Error::with(
-            Code::InvalidArgument,
-            "A header of the request is not UTF-8, or the request is too long.",
-        ),
-    }
-}
-
-pub fn unavailable() -> Error {
-    let message = "The source of this adopted bucket is unavailable; try again. `vaultaire info` \
-        shows an operator why.";
-    Error::with(Code::ServiceUnavailable, message).retry_later()
-}
-
-fn refused(key: &str, Refusal { status, code, message, mut details, headers }: Refusal) -> Error {
-    let code = match status {
-        _ if !code.is_empty() => &code,
-        StatusCode::NOT_FOUND => Code::NoSuchKey.name(),
-        StatusCode::FORBIDDEN => Code::AccessDenied.name(),
-        StatusCode::PRECONDITION_FAILED => Code::PreconditionFailed.name(),
-        StatusCode::RANGE_NOT_SATISFIABLE => Code::InvalidRange.name(),
-        StatusCode::METHOD_NOT_ALLOWED => Code::MethodNotAllowed.name(),
-        _ => Code::BadRequest.name(),
-    };
-    // AWS names the account and the user that it refuses.
-    let message = match message.contains("arn:") {
-        true => {
-            "The source of this adopted bucket denies this request to the cluster's key.".to_owned()
-        }
-        false => message,
-    };
-    if code == Code::NoSuchKey.name() && !key.is_empty() {
-        details.insert("Key".to_owned(), key.to_owned());
-    }
-    let mut headers = shown(&headers);
-    for name in ["content-length", "content-type", "content-encoding"] {
-        headers.remove(name);
-    }
-    let error = Error::relayed(code, status, message, headers);
-    let error = if status == StatusCode::SERVICE_UNAVAILABLE { error.retry_later() } else { error };
-    let details = DETAILS.into_iter().filter_map(|name| Some((name, details.remove(name)?)));
-    details.fold(error, |error, (name, value)| error.detail(name, value))
 }
 
 #[cfg(test)]

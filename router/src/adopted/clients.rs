@@ -16,8 +16,8 @@ use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::{AnswerBody, OriginClient, OriginRequest};
 use vaultaire_storage::outbound::transport::Transport;
 
-use super::answer;
 use crate::access::rules;
+use crate::adopted::errors;
 use crate::auth::Secret;
 use crate::call::Context;
 use crate::error::Error;
@@ -100,7 +100,7 @@ impl Origin {
         };
         let client = client.map_err(|error| {
             tracing::error!(bucket = %bucket.name, %error, "the source of an adopted bucket cannot be used");
-            answer::unavailable()
+            errors::unavailable()
         })?;
         Ok(Self {
             bucket: bucket.name.clone(),
@@ -133,6 +133,6 @@ impl Origin {
         if let (None, Some(fault)) = (former, fault) {
             tracing::warn!(fault, "the source of an adopted bucket is failing");
         }
-        answer.map_err(|error| answer::error_about(key, error))
+        answer.map_err(|error| errors::error_about(key, error))
     }
 }

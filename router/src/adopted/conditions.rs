@@ -9,8 +9,8 @@ use vaultaire_proto::command::custody::PermitMode;
 use vaultaire_storage::origin::{OriginRequest, Payload, histories, listing};
 use vaultaire_storage::provider::{Provider, Support};
 
-use super::answer;
 use super::clients::Origin;
+use crate::adopted::errors;
 use crate::call::Call;
 use crate::error::Error;
 use crate::error::code::Code;
@@ -178,11 +178,11 @@ async fn head(
 async fn listed(origin: &Origin, key: &str, version: Option<&str>) -> Result<HeaderMap, Error> {
     let found = match version {
         None => {
-            let current = listing::find(&origin.client, key).await.map_err(answer::error)?;
+            let current = listing::find(&origin.client, key).await.map_err(errors::error)?;
             current.map(|object| (object.etag, object.size_bytes, object.modified))
         }
         Some(id) => {
-            let history = histories::of_key(&origin.client, key).await.map_err(answer::error)?;
+            let history = histories::of_key(&origin.client, key).await.map_err(errors::error)?;
             let named = history.into_iter().find(|one| one.id.as_deref().unwrap_or("null") == id);
             named.and_then(|object| Some((object.etag?, object.size_bytes, object.modified)))
         }
@@ -194,7 +194,7 @@ async fn listed(origin: &Origin, key: &str, version: Option<&str>) -> Result<Hea
             "The source bucket does not describe this object, so the condition cannot be checked. Try again, or send the request without the condition.",
         )
     })?;
-    let etag = etag.to_string().try_into().map_err(|_| answer::unavailable())?;
+    let etag = etag.to_string().try_into().map_err(|_| errors::unavailable())?;
     Ok(HeaderMap::from_iter([
         (ETAG, etag),
         (CONTENT_LENGTH, size_bytes.into()),

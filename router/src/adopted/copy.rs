@@ -8,15 +8,15 @@ use std::sync::Arc;
 use http::header::{CONTENT_LENGTH, ETAG, IF_MATCH};
 use http::{HeaderMap, HeaderValue, Method};
 use vaultaire_proto::command::custody::PermitMode;
-use vaultaire_proto::command::level::REPLACE_METADATA_LEVEL;
+use vaultaire_proto::level::REPLACE_METADATA_LEVEL;
 use vaultaire_proto::object::access::source_digest;
 use vaultaire_proto::row::Bucket;
 
 use self::source::{about, read};
 use super::permit::Permit;
-use super::request;
-use super::{answer, conditions, forwarded, keys, rights};
+use super::{answer, conditions, forwarded, keys, request, rights};
 use crate::access::{self, Wanted, actions, new_object, rules};
+use crate::adopted::errors;
 use crate::call::{Call, Context};
 use crate::copy::{self, SOURCE, SourceName};
 use crate::error::Error;
@@ -202,7 +202,7 @@ async fn permitted_etag(
     let response = read(ctx, call, named, SourceChecksum::Omit).await?;
     conditions::Expected::of(call).check(response.headers())?;
 
-    response.headers().get(ETAG).cloned().ok_or_else(answer::unavailable)
+    response.headers().get(ETAG).cloned().ok_or_else(errors::unavailable)
 }
 
 /// Authorizes the tags that an object keeps when the store edits it.
@@ -283,7 +283,7 @@ async fn through_node(
     if source_checksum == SourceChecksum::Keep && !is_part {
         inherit_checksum(&source.headers, &mut headers)?;
     }
-    let size = source.headers.get(CONTENT_LENGTH).ok_or_else(answer::unavailable)?;
+    let size = source.headers.get(CONTENT_LENGTH).ok_or_else(errors::unavailable)?;
     headers.insert(CONTENT_LENGTH, size.clone());
     let operation = if is_part { Operation::UploadPart } else { Operation::PutObject };
     let copy_headers = Some(Box::new(call.headers.clone()));
@@ -307,7 +307,7 @@ fn tagging_header(tags: &[(String, String)]) -> Result<HeaderValue, Error> {
     let encoded = tags.iter().map(|(name, value)| {
         format!("{}={}", attributes::url_encode(name), attributes::url_encode(value))
     });
-    Vec::from_iter(encoded).join("&").try_into().map_err(|_| answer::unavailable())
+    Vec::from_iter(encoded).join("&").try_into().map_err(|_| errors::unavailable())
 }
 
 /// A composite checksum does not describe a single PUT.

@@ -7,14 +7,16 @@ use http::Method;
 use s3s::dto;
 use vaultaire_proto::ObjectKey;
 use vaultaire_proto::row::Bucket;
-use vaultaire_storage::origin::{self, documents::texts};
+use vaultaire_storage::origin;
+use vaultaire_storage::origin::documents::texts;
 
 use super::clients::Origin;
 use super::conditions::{self, Expected};
 use super::permit::Permit;
-use super::{answer, documents, forwarded, owned, rights};
+use super::{documents, forwarded, rights};
 use crate::access::{self, Wanted, actions};
 use crate::accesses::AccessKind;
+use crate::adopted::errors;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::markup::Markup;
@@ -47,7 +49,7 @@ pub async fn handle(
         permitted.iter().any(|(_, object)| has_condition(object)),
     );
     let permit =
-        Permit::acquire(ctx, &call, bucket, &written, mode).await?.ok_or_else(owned::changing)?;
+        Permit::acquire(ctx, &call, bucket, &written, mode).await?.ok_or_else(rights::changing)?;
 
     let mut allowed = Vec::new();
     let mut keys = Vec::new();
@@ -68,9 +70,9 @@ pub async fn handle(
         let answer = permit
             .protect(origin.send(documents::with_document(&call, Method::POST, document.into())))
             .await?;
-        let outcome = origin::whole(answer.into_body()).await.map_err(answer::error)?;
-        xml.verbatim(lines(&String::from_utf8_lossy(&outcome)).ok_or_else(answer::unavailable)?);
-        let failed = texts(&outcome, &["Error", "Key"]).map_err(answer::error)?;
+        let outcome = origin::whole(answer.into_body()).await.map_err(errors::error)?;
+        xml.verbatim(lines(&String::from_utf8_lossy(&outcome)).ok_or_else(errors::unavailable)?);
+        let failed = texts(&outcome, &["Error", "Key"]).map_err(errors::error)?;
         // A request can name several versions of a key, of which only some fail.
         for name in &failed {
             if let Some(place) = keys.iter().position(|key| key.as_str() == name.as_str()) {

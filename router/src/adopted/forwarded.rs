@@ -17,8 +17,9 @@ use vaultaire_proto::{BucketId, ETag, ObjectKey};
 use vaultaire_storage::origin::AnswerBody;
 use vaultaire_storage::origin::documents::texts;
 
+use super::answer;
 use super::permit::Permit;
-use super::{answer, owned};
+use crate::adopted::rights;
 use crate::call::{Call, Context};
 use crate::custody::{self, OwnedBucket};
 use crate::error::Error;
@@ -90,7 +91,7 @@ pub async fn confirm(
         ) => {
             let is_forwarded = custody::bucket(ctx, bucket).await?.rules.is_forwarded();
             permit.release();
-            is_forwarded.then_some(answer).ok_or_else(owned::changing)
+            is_forwarded.then_some(answer).ok_or_else(rights::changing)
         }
         (_, outcome) => {
             permit.release();
@@ -116,7 +117,7 @@ pub async fn note(
     if !row.rules.adoption.is_some_and(AdoptionMode::tracks_origin)
         || planted::is(PlantedFault::ForwardedUnnoted)
     {
-        return row.rules.is_forwarded().then_some(()).ok_or_else(owned::changing);
+        return row.rules.is_forwarded().then_some(()).ok_or_else(rights::changing);
     }
 
     // The write may have begun before the bucket had these rules.
@@ -128,7 +129,7 @@ pub async fn note(
     match counted.inspect_err(|error| tracing::warn!(%error, "a write to a source bucket was not recorded in the metadata"))
     {
         Ok(counted) if !counted.contains(&false) => Ok(()),
-        Ok(_) | Err(_) => Err(owned::changing()),
+        Ok(_) | Err(_) => Err(rights::changing()),
     }
 }
 

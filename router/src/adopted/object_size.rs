@@ -4,8 +4,8 @@ use vaultaire_proto::Rejection;
 use vaultaire_storage::origin::uploads;
 use vaultaire_storage::provider::Provider;
 
-use super::answer;
 use super::clients::Origin;
+use crate::adopted::errors;
 use crate::body::part_list::PartList;
 use crate::body::xml;
 use crate::call::Call;
@@ -22,7 +22,7 @@ pub async fn check(origin: &Origin, call: &Call, document: &[u8]) -> Result<(), 
     let PartList(listed) = xml::parse(checksum::unnamed_in_xml(document).as_bytes())?;
     let id = call.query.get("uploadId").unwrap_or_default();
     let stored = uploads::part_sizes(&origin.client, call.object_key()?.as_str(), id).await;
-    let stored = stored.map_err(answer::error)?;
+    let stored = stored.map_err(errors::error)?;
 
     // The store answers for an unknown part, and for an upload that has ended.
     let total_bytes = listed

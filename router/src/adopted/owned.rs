@@ -12,24 +12,23 @@ use vaultaire_proto::command::custody::Occasion;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::row::{Bucket, Versioning};
-use vaultaire_proto::state::deviation::deviates;
 use vaultaire_proto::{Consistency, ObjectKey};
 use vaultaire_storage::origin::OriginRequest;
 
 use super::table::{self, Way};
 use super::{rights, versions};
 use crate::access::{self, Wanted};
+use crate::adopted::originals::read_original;
+use crate::adopted::rights::changing;
 use crate::call::{Call, Context};
 use crate::custody::evidence::CopyCheck;
 use crate::custody::{self, OwnedBucket};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::operation::Operation;
-use crate::ops::{get_object, get_object_tagging};
+use crate::ops::get_object;
 use crate::reply::Reply;
 use crate::{commit, limits, lookup, s3};
-
-const TAG_COUNT: &str = "x-amz-tagging-count";
 
 /// How long a failed GET spends on confirming the damage and reverting the move.
 const REVERT_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -106,10 +105,6 @@ pub fn check_writable(bucket: &Bucket) -> Result<(), Error> {
         true => Err(changing()),
         false => Ok(()),
     }
-}
-
-pub fn changing() -> Error {
-    Error::slow_down("The bucket's migration is in a cutover; send the request again.")
 }
 
 async fn wait_for_closing(ctx: &Context, bucket: &Bucket) -> Result<Bucket, Error> {
@@ -243,26 +238,6 @@ async fn get_with_fallback(
         Ok(reply) if custody::etag_in(reply.headers()) == Some(head.etag) => Ok(reply),
         Ok(_) | Err(_) => Err(failure),
     }
-}
-
-pub(super) async fn read_original(
-    ctx: &Context,
-    call: &mut Call,
-    original: &Version,
-) -> Result<Reply, Error> {
-    if deviates(original) && call.operation == Operation::GetObjectTagging {
-        let bucket = access::bucket(ctx, call).await?;
-        access::check(ctx, &bucket, Wanted::of(call).on_version(Some(original))).await?;
-        return get_object_tagging::show(&bucket, original);
-    }
-    let mut reply = super::read(ctx, call, Some(original)).await?;
-    if deviates(original) {
-        match original.attributes.tags.len() {
-            0 => reply.headers_mut().remove(TAG_COUNT),
-            count => reply.headers_mut().insert(TAG_COUNT, count.into()),
-        };
-    }
-    Ok(reply)
 }
 
 /// Whether nothing in an answer speaks of another object than that of the row.

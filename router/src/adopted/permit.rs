@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::{PERMIT_MS, PermitChange, PermitMode};
-use vaultaire_proto::command::level::RETRY_SCOPE_LEVEL;
+use vaultaire_proto::level::RETRY_SCOPE_LEVEL;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::origin::AdoptionMode;
@@ -27,12 +27,12 @@ use vaultaire_proto::{
 };
 use vaultaire_storage::backoff::Backoff;
 
-use super::owned;
+use crate::adopted::rights;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::request_id::ScopedRequestId;
-use crate::{commit, custody, limits, request_id};
+use crate::request_id::{self, ScopedRequestId};
+use crate::{commit, custody, limits};
 
 const RENEWED_EVERY: Duration = Duration::from_millis(PERMIT_MS / 4);
 
@@ -163,7 +163,7 @@ impl PermitRecord {
                 _ => return Ok(true),
             }
         }
-        Err(owned::changing())
+        Err(rights::changing())
     }
 
     /// Waits while another permit excludes this one.
@@ -229,7 +229,7 @@ pub async fn wait_for_cutover(ctx: &Context, mut bucket: Bucket) -> Result<Bucke
             break;
         }
         if Instant::now() >= deadline {
-            return Err(owned::changing());
+            return Err(rights::changing());
         }
 
         sleep(limits::BACKOFF_MAX).await;

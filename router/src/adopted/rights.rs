@@ -8,7 +8,6 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_storage::origin::deed;
 
-use super::owned;
 use crate::access::{self, Wanted};
 use crate::call::{Call, Context};
 use crate::encryption::{KMS_KEY, customer};
@@ -95,7 +94,7 @@ fn check_shared(call: &Call, bucket: &Bucket) -> Result<(), Error> {
             ),
         )),
         Some(mode) if goes_on || !mode.is_owned() => Ok(()),
-        Some(_) | None => Err(owned::changing()),
+        Some(_) | None => Err(changing()),
     }
 }
 
@@ -180,6 +179,10 @@ fn without_dots(path: &str) -> Option<String> {
         }
     }
     Some(kept.concat())
+}
+
+pub fn changing() -> Error {
+    Error::slow_down("The bucket's migration is in a cutover; send the request again.")
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 
 use super::clients::Origin;
 use super::permit::Permit;
-use super::{owned, request, rights};
+use super::{request, rights};
 use crate::accesses::AccessKind;
 use crate::body::{store, verify};
 use crate::call::{Call, Context};
@@ -122,7 +122,7 @@ async fn pump(
         let keys = [call.object_key()?.clone()];
         *permit = Permit::acquire(ctx, call, bucket, &keys, PermitMode::Shared)
             .await?
-            .ok_or_else(owned::changing)?;
+            .ok_or_else(rights::changing)?;
     }
 
     let finish = async {

@@ -7,8 +7,8 @@ use http::header::CONTENT_LENGTH;
 use vaultaire_storage::origin::{self, AnswerBody, uploads};
 use vaultaire_storage::provider::Provider;
 
-use super::answer;
 use super::clients::Origin;
+use crate::adopted::errors;
 use crate::call::Call;
 use crate::error::Error;
 use crate::error::code::Code;
@@ -27,8 +27,8 @@ pub async fn confirm(
     }
 
     let (mut head, body) = listing.into_parts();
-    let document = origin::whole(body).await.map_err(answer::error)?;
-    let own = uploads::without_foreign(&origin.client, &document).await.map_err(answer::error)?;
+    let document = origin::whole(body).await.map_err(errors::error)?;
+    let own = uploads::without_foreign(&origin.client, &document).await.map_err(errors::error)?;
     let own = own.ok_or_else(|| {
         let why =
             "The source's server has too many open uploads. Repeat the request with a prefix.";

@@ -9,8 +9,8 @@ use vaultaire_proto::command::custody::Occasion;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::{Bucket, Versioning};
 
-use super::owned;
 use crate::access::{self, Wanted};
+use crate::adopted::originals;
 use crate::call::{Call, Context};
 use crate::custody::{self, OwnedBucket};
 use crate::error::Error;
@@ -55,7 +55,7 @@ pub async fn read(
         return ops::object_lock::show(call, &original.attributes.guards);
     }
 
-    let outcome = owned::read_original(ctx, call, original).await;
+    let outcome = originals::read_original(ctx, call, original).await;
     let is_changed = match &outcome {
         Ok(reply) => custody::etag_in(reply.headers()).is_some_and(|etag| etag != original.etag),
         Err(error) => error.is(Code::NoSuchKey) || error.is(Code::NoSuchVersion),
@@ -78,7 +78,7 @@ pub async fn read_moved(ctx: &Context, call: &mut Call, bucket: &Bucket) -> Opti
     let moved = entry.object().filter(|version| version.id.is_imported())?;
 
     call.row = Some(bucket.clone());
-    let reply = owned::read_original(ctx, call, &moved).await.ok()?;
+    let reply = originals::read_original(ctx, call, &moved).await.ok()?;
     (custody::etag_in(reply.headers()) == Some(moved.etag)).then_some(reply)
 }
 

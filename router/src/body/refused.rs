@@ -4,7 +4,7 @@
 use futures::future;
 use http::StatusCode;
 use tokio::time::timeout;
-use vaultaire_proto::command::level::DEFAULT_BACKUPS_LEVEL;
+use vaultaire_proto::level::DEFAULT_BACKUPS_LEVEL;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::{Operation, Rejection, Response};
 

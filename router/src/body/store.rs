@@ -7,7 +7,7 @@ use std::task::{Context as TaskContext, Poll, ready};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use vaultaire_proto::command::level::ENVELOPE_LEVEL;
+use vaultaire_proto::level::ENVELOPE_LEVEL;
 use vaultaire_proto::object::{
     Blob, Checksum, ChecksumAlgorithm, ChecksumScope, Compression, Location, Sealing,
 };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
-use vaultaire_proto::catalog::local::LocalCatalog;
+use vaultaire_proto::local_catalog::LocalCatalog;
 use vaultaire_proto::row::rules::BucketRules;
 use vaultaire_proto::row::{BucketPhase, ClusterRow, Versioning};
 use vaultaire_proto::time::ManualClock;

@@ -11,7 +11,7 @@ use http::header::{IF_MATCH, RANGE};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::{Occasion, OriginalChange};
-use vaultaire_proto::command::level::MIGRATED_VERSIONS_LEVEL;
+use vaultaire_proto::level::MIGRATED_VERSIONS_LEVEL;
 use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::{Checksum, ChecksumAlgorithm, ChecksumScope, Part, Version};
 use vaultaire_proto::row::origin::AdoptionMode;

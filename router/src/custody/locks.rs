@@ -5,9 +5,9 @@
 //! directly at the origin after that, so the last check of a migration reads them again.
 
 use http::HeaderMap;
-use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::command::custody::{OriginalChange, VersionsChange};
 use vaultaire_proto::object::guards::Retention;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{ObjectKey, Operation, Response};
@@ -15,7 +15,7 @@ use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::tags::Original;
 
 use super::{OwnedBucket, failure};
-use crate::adopted::owned::changing;
+use crate::adopted::rights::changing;
 use crate::call::Context;
 use crate::error::Error;
 use crate::error::code::Code;

@@ -16,7 +16,7 @@ use vaultaire_storage::origin::deed;
 use vaultaire_storage::provider::Support;
 
 use super::{FRESH, OwnedBucket, Sighting, bucket, failure, is_fenced};
-use crate::adopted::owned::changing;
+use crate::adopted::rights::changing;
 use crate::error::Error;
 use crate::{commit, limits, request_id};
 

@@ -16,7 +16,7 @@ use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::{OriginRequest, deed, histories};
 
 use super::{FRESH, OwnedBucket, etag_in, failure};
-use crate::adopted::owned::changing;
+use crate::adopted::rights::changing;
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::{headers, http_date, limits, query};

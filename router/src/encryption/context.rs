@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use vaultaire_proto::command::level::KMS_DETAILS_LEVEL;
+use vaultaire_proto::level::KMS_DETAILS_LEVEL;
 use vaultaire_proto::object::guards::Encryption;
 
 use crate::call::{Call, Context};

@@ -3,7 +3,7 @@
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
-use vaultaire_proto::command::level::KMS_DETAILS_LEVEL;
+use vaultaire_proto::level::KMS_DETAILS_LEVEL;
 use vaultaire_storage::pipeline::seal::MasterKey;
 
 use crate::body::store::UncommittedBlob;

@@ -160,7 +160,7 @@ impl KeyRing {
 #[cfg(test)]
 mod tests {
     use async_trait::async_trait;
-    use vaultaire_proto::catalog::local::LocalCatalog;
+    use vaultaire_proto::local_catalog::LocalCatalog;
     use vaultaire_proto::row::ClusterRow;
     use vaultaire_proto::{
         Answer, CatalogError, Command, GroupId, Operation, Query, Response, TimeMs,

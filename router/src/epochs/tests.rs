@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use tokio::time::Instant;
-use vaultaire_proto::catalog::local::LocalCatalog;
+use vaultaire_proto::local_catalog::LocalCatalog;
 use vaultaire_proto::row::{ClusterRow, Epoch, EpochState};
 use vaultaire_proto::time::ManualClock;
 use vaultaire_proto::{Answer, Consistency, Query};

@@ -1,6 +1,6 @@
 //! What each source inherits, and which defaults fill the gaps.
 
-use vaultaire_proto::command::level::COMMAND_LEVEL;
+use vaultaire_proto::level::COMMAND_LEVEL;
 use vaultaire_proto::object::ChecksumAlgorithm;
 use vaultaire_proto::object::guards::RetentionMode;
 use vaultaire_proto::row::named_key::{NUMBER_MIN, NamedKey};

@@ -3,7 +3,7 @@
 use http::StatusCode;
 use s3s::dto;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::INVENTORY_LEVEL;
+use vaultaire_proto::level::INVENTORY_LEVEL;
 use vaultaire_proto::row::inventory::{Inventory, InventoryDestination, NightlyRun};
 use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::{BucketName, Consistency, ObjectKey, Operation as Command};

@@ -7,7 +7,7 @@ use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use s3s::Body;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::IDENTITY_LEVEL;
+use vaultaire_proto::level::IDENTITY_LEVEL;
 use vaultaire_proto::object::guards::Acl;
 use vaultaire_proto::policy::{POLICY_SYNTAX_LEVEL, Policy, account_text};
 use vaultaire_proto::row::{Bucket, BucketExtras, role};

@@ -13,8 +13,7 @@ use s3s::xml::Serializer;
 use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::row::Versioning;
 use vaultaire_proto::row::lifecycle::LifecycleFilter;
-use vaultaire_proto::row::replication::{Replication, ReplicationRule};
-use vaultaire_proto::site::membership::RULE_PREFIX;
+use vaultaire_proto::row::replication::{RULE_PREFIX, Replication, ReplicationRule};
 use vaultaire_proto::{BucketName, Operation as Command, Rejection};
 
 use crate::access::{self, rules};

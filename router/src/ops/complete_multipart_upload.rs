@@ -2,7 +2,8 @@
 //! repeatable.
 
 use s3s::dto;
-use vaultaire_proto::command::{CompleteUpload, ListedPart, VersionSelector};
+use vaultaire_proto::command::{CompleteUpload, ListedPart};
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Attributes, Checksum, ChecksumAlgorithm, ChecksumScope};
 use vaultaire_proto::response::PutOutcome;
 use vaultaire_proto::row::{Bucket, Upload, UploadPart};
@@ -11,15 +12,15 @@ use vaultaire_proto::{ETag, ObjectKey, Operation, Response};
 use crate::body::part_list::PartList;
 use crate::body::xml;
 use crate::call::{Call, Context};
-use crate::checksum::ChecksumFields;
+use crate::checksum::{self, ChecksumFields};
 use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
-use crate::lookup::Manifest;
+use crate::lookup::{self, Manifest};
 use crate::ops::put_object::describe_version;
 use crate::reply::Reply;
-use crate::{access, checksum, condition, encryption, lifecycle, limits, lookup, lost_parts};
+use crate::{access, condition, encryption, lifecycle, limits, lost_parts};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;

@@ -3,7 +3,8 @@
 
 use http::StatusCode;
 use tokio::time::Instant;
-use vaultaire_proto::command::{DeleteMode, DeleteVersion, Preconditions, VersionSelector};
+use vaultaire_proto::command::{DeleteMode, DeleteVersion, Preconditions};
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::response::DeleteOutcome;
 use vaultaire_proto::{Operation, Response};
 

@@ -5,7 +5,7 @@ use http::StatusCode;
 use s3s::dto;
 use vaultaire_proto::command::changes::{BucketChange, Guard, SetGuard};
 use vaultaire_proto::object::guards::Acl;
-use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{Operation, UserId};
 

@@ -21,11 +21,11 @@ use s3s::Body;
 use sha2::{Digest, Sha256};
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::convert::Stored;
 use vaultaire_proto::region::{
     LENGTH_BYTES, MESSAGE_BYTES_MAX, PARAMETER, RegionAnswer, RegionCall, RegionRequest,
-    USER_PREFIX,
 };
+use vaultaire_proto::row::replication::USER_PREFIX;
+use vaultaire_proto::stored::Stored;
 use vaultaire_storage::backend::ByteStream;
 use vaultaire_storage::error::Error as StorageError;
 

@@ -10,11 +10,11 @@ use std::ops::RangeInclusive;
 
 use async_trait::async_trait;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::{EVALUATOR_LEVEL, IDENTITY_LEVEL};
+use vaultaire_proto::level::{EVALUATOR_LEVEL, IDENTITY_LEVEL};
 use vaultaire_proto::policy::role_resource;
 use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::role::{Role, SESSION_PREFIX, Session, TrustedTokens};
-use vaultaire_proto::site::membership::QUARANTINE_GROUP;
+use vaultaire_proto::site::problem::QUARANTINE_GROUP;
 use vaultaire_proto::{CatalogError, Consistency, Operation as Command, TimeMs, UserId};
 use vaultaire_storage::pipeline::seal;
 

@@ -7,13 +7,14 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::id::form::BlobForm;
-use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_proto::object::replication_status::ReplicationStatus;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Location, Version, VersionEntry};
 use vaultaire_proto::row::{BackendRow, BackendState, BlobOwner, BlobState};
 use vaultaire_proto::{
-    BackendId, BlobKey, Catalog, CatalogError, Consistency, EpochId, GroupId, NodeId, settle,
+    BackendId, BlobKey, Catalog, CatalogError, Consistency, EpochId, GroupId, NodeId,
+    shard_commands,
 };
 use vaultaire_storage::backend::BackendKind;
 use vaultaire_storage::error::Error as StorageError;
@@ -106,7 +107,7 @@ async fn has_shared_copies(ctx: &Context, backend: BackendId) -> Result<bool, Ca
         seq: 0,
         form: BlobForm::Single,
     };
-    for shard in settle::shards(&*ctx.catalog) {
+    for shard in shard_commands::shards(&*ctx.catalog) {
         let known = ctx.lost_copies.0.lock().get(&(backend, shard)).copied();
         let Some(after) = known.unwrap_or(Some(Location { backend, key })) else { continue };
         let after = pass_unshared(&*ctx.catalog, shard, after).await?;

@@ -5,15 +5,15 @@
 //! change of tags or a stronger lock, which may be what protects the replica.
 
 use vaultaire_proto::object::{Version, VersionEntry};
-use vaultaire_proto::policy::condition::EXISTING_TAG;
+use vaultaire_proto::policy::condition_keys::EXISTING_TAG;
 use vaultaire_proto::policy::{Principal, Request, account_text};
 use vaultaire_proto::row::{Bucket, role};
 use vaultaire_proto::{BucketName, ObjectKey, UserId};
 
+use crate::access::Refusal;
 use crate::access::account::{self, AccountAction};
 use crate::access::facts::{self, Asker};
-use crate::access::rules::SignerPolicies;
-use crate::access::{Refusal, rules};
+use crate::access::rules::{self, SignerPolicies};
 use crate::auth::Identity;
 use crate::call::{Call, Context};
 use crate::error::Error;

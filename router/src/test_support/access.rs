@@ -4,7 +4,7 @@ use http::Request;
 use s3s::Body;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::UserRulesChange;
-use vaultaire_proto::command::level::IDENTITY_LEVEL;
+use vaultaire_proto::level::IDENTITY_LEVEL;
 use vaultaire_proto::row::{AccessKey, Bucket};
 use vaultaire_proto::{BucketName, Consistency, Operation, Response};
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use vaultaire_proto::catalog::local::LocalCatalog;
+use vaultaire_proto::local_catalog::LocalCatalog;
 use vaultaire_proto::row::ClusterRow;
 use vaultaire_proto::{Answer, Catalog, CatalogError, Command, Consistency, Query, Response};
 

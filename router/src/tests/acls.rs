@@ -2,7 +2,7 @@
 
 use vaultaire_proto::Operation;
 use vaultaire_proto::command::changes::BucketChange;
-use vaultaire_proto::command::level::EVALUATOR_LEVEL;
+use vaultaire_proto::level::EVALUATOR_LEVEL;
 use vaultaire_proto::settle::settle_bucket;
 
 use crate::test_support::access::statement;

@@ -1,7 +1,7 @@
 //! Creating, finding, refusing and deleting buckets.
 
 use vaultaire_proto::Operation;
-use vaultaire_proto::command::level::ROLES_LEVEL;
+use vaultaire_proto::level::ROLES_LEVEL;
 
 use crate::test_support::world::World;
 

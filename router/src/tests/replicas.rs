@@ -2,9 +2,8 @@
 
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::UserRulesChange;
-use vaultaire_proto::command::level::REGIONS_LEVEL;
-use vaultaire_proto::convert::Stored;
 use vaultaire_proto::id::order::Writer;
+use vaultaire_proto::level::REGIONS_LEVEL;
 use vaultaire_proto::object::lock_history::LockHistory;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::region::{
@@ -13,6 +12,7 @@ use vaultaire_proto::region::{
 use vaultaire_proto::row::link::Taken;
 use vaultaire_proto::row::replication::Receipt;
 use vaultaire_proto::row::tombstone::Revival;
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::{
     BucketName, Clock, ClusterId, Consistency, GroupId, ObjectKey, Operation, Response, TimeMs,
     UserId,

@@ -9,7 +9,7 @@ use http_body_util::StreamBody;
 use s3s::{Body, StdError};
 use vaultaire_proto::command::changes::UserRulesChange;
 use vaultaire_proto::command::identity::IdentityChange;
-use vaultaire_proto::command::level::IDENTITY_LEVEL;
+use vaultaire_proto::level::IDENTITY_LEVEL;
 use vaultaire_proto::row::identity::SsoAccount;
 use vaultaire_proto::{Operation, Response, UserId};
 

@@ -10,12 +10,10 @@ mod azure;
 mod budget;
 mod classify;
 mod client;
-pub(crate) mod credentials;
 pub mod exported;
 mod google;
 mod identity;
 mod late;
-mod observe;
 mod own_rules;
 mod parts;
 pub mod plain;
@@ -25,6 +23,7 @@ mod unfinished;
 mod upload;
 mod versions;
 mod write_check;
+mod connector;
 
 #[cfg(test)]
 mod fake;
@@ -36,6 +35,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
+use budget::Budget;
+use classify::{Effect, RequestSubject};
+use client::{Clients, Http};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use object_store::list::PaginatedListOptions;
@@ -48,17 +50,14 @@ use crate::backend::{
     ByteStream, Capabilities, LIST_PAGE_MAX, ListedBlob, RestoreOrder, RestoreStatus, StoredBlob,
     WriteOnce,
 };
-use crate::backends::identity::{ANY_GENERATION, Claim, ExpectedIdentity, Identity};
 use crate::config::azure::AzureConfig;
 use crate::config::google::GoogleConfig;
 use crate::config::s3::S3Config;
 use crate::config::{BackendConfig, StoreSettings};
 use crate::error::Error;
+use crate::identity::{ANY_GENERATION, Claim, ExpectedIdentity, Identity};
+use crate::outbound::observe::watch;
 use crate::space::Space;
-use budget::Budget;
-use classify::{Effect, RequestSubject};
-use client::{Clients, Http};
-use observe::watch;
 
 /// The most keys that an endpoint returns at once.
 const ENDPOINT_PAGE_MAX: usize = 1000;

@@ -24,6 +24,9 @@ mod root;
 pub mod settings;
 mod upload;
 mod write_probe;
+mod page_cache;
+pub mod open_packs;
+mod pack_queue;
 
 #[cfg(test)]
 mod tests;
@@ -34,6 +37,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use async_trait::async_trait;
+use read::FoundBlob;
+use root::{DiskRoot, IoKind};
+use settings::Settings;
 use vaultaire_proto::{BackendId, BackendKey};
 
 use crate::backend::{
@@ -41,12 +47,9 @@ use crate::backend::{
     ByteStream, Capabilities, LIST_PAGE_MAX, ListedBlob, RestoreOrder, RestoreStatus, StoredBlob,
     WriteOnce,
 };
-use crate::backends::identity::Claim;
 use crate::error::Error;
+use crate::identity::Claim;
 use crate::space::Space;
-use read::FoundBlob;
-use root::{DiskRoot, IoKind};
-use settings::Settings;
 
 /// How many of the runtime's threads for blocking work a disk holds at most, as one that hangs does.
 /// A runtime needs so many for each disk, beyond those for everything else.

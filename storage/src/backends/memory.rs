@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use faults::{Fault, FaultDice, Faults};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use vaultaire_proto::{BackendId, BackendKey, NodeId};
@@ -21,10 +22,9 @@ use crate::backend::{
     ByteStream, Capabilities, ExpectedLength, LIST_PAGE_MAX, ListedBlob, RestoreOrder,
     RestoreStatus, StoredBlob, WriteOnce, collect, one_chunk_stream, resolve_range,
 };
-use crate::backends::identity::{Identity, IdentityPlace};
 use crate::error::Error;
+use crate::identity::{Identity, IdentityPlace};
 use crate::space::Space;
-use faults::{Fault, FaultDice, Faults};
 
 #[derive(Debug)]
 pub struct Memory {

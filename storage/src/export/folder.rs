@@ -12,8 +12,8 @@ use tempfile::NamedTempFile;
 use tokio::io::AsyncWriteExt;
 use vaultaire_proto::TimeMs;
 
-use super::{ExistingObject, PlainObject};
 use crate::backend::ByteStream;
+use crate::backends::cloud::exported::{ExistingObject, PlainObject};
 use crate::error::Error;
 
 /// The longest name of a file.

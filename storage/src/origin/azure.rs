@@ -23,8 +23,8 @@ use vaultaire_proto::row::origin::OriginBucket;
 use super::refusal::{self, OriginError};
 use super::{AnswerBody, Effort, OriginClient, OriginRequest, documents, whole};
 use crate::error::Source;
-use crate::outbound::client::Body;
-use crate::outbound::signer::query_string;
+use crate::outbound::body::Body;
+use crate::outbound::escaping::query_string;
 
 type Answer = Response<AnswerBody>;
 

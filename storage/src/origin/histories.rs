@@ -6,13 +6,14 @@ use chrono::DateTime;
 use vaultaire_proto::row::history::{HISTORY_VERSIONS_MAX, History, SourceVersion};
 use vaultaire_proto::{ObjectKey, TimeMs};
 
-use super::documents::{children, elements, wrapped};
+use super::documents::wrapped;
 use super::listing::{
     IMPOSSIBLE_KEY, ListedOriginal, Markers, Scope, garbled, key_decoder, next_markers,
 };
 use super::refusal::OriginError;
 use super::tags::Original;
 use super::{OriginClient, deed};
+use crate::origin::xml::{children, elements};
 use crate::provider::Provider;
 
 /// Most keys have few versions, and the rest of a page belongs to longer keys.

@@ -6,9 +6,10 @@ use http::StatusCode;
 use quick_xml::escape::unescape;
 use serde_json::{Map, Value, json};
 
-use super::documents::{children, garbled, wrapped};
+use super::documents::{garbled, wrapped};
 use super::refusal::OriginError;
 use super::{OriginClient, OriginRequest, whole};
+use crate::origin::xml::children;
 
 const STRUCTURES: [&str; 9] = [
     "AbortIncompleteMultipartUpload",

@@ -5,8 +5,9 @@ use std::fmt;
 
 use http::{HeaderMap, Response, StatusCode};
 
-use super::{AnswerBody, documents, whole};
-use crate::outbound::failure::{Failure, describe};
+use super::{AnswerBody, whole};
+use crate::failure::{Failure, describe};
+use crate::origin::xml;
 
 /// The code with which a cluster refuses a request that it has sent itself.
 pub const LOOP: &str = "LoopDetected";
@@ -88,7 +89,7 @@ pub(super) async fn of(answer: Response<AnswerBody>) -> OriginError {
 }
 
 fn classify(status: StatusCode, headers: HeaderMap, document: &[u8]) -> OriginError {
-    let mut details = documents::elements(document);
+    let mut details = xml::elements(document);
     let [code, message] = ["Code", "Message"].map(|name| {
         let text = details.remove(name).unwrap_or_default();
         text.chars()

@@ -8,7 +8,7 @@ use super::deed::Deed;
 use super::documents::texts;
 use super::refusal::OriginError;
 use super::{OriginClient, OriginRequest, lifecycle};
-use crate::backends::identity;
+use crate::identity;
 use crate::provider::{Capabilities, LifecycleDialect};
 
 /// So many folders at the top are searched for a backend.

@@ -13,11 +13,10 @@ use http_body::{Frame, SizeHint};
 use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep};
 
-use super::client::Body;
-use super::failure::Failure;
 use super::traffic::Counters;
 use super::transport::Chunks;
 use crate::error::Source;
+use crate::failure::Failure;
 
 /// A body is handed on in pieces of this size. The connection takes the next piece when it has room
 /// again, which shows that a slow upload is progressing.
@@ -41,7 +40,7 @@ pub struct Incoming {
 }
 
 impl Outgoing {
-    pub fn new(body: Body, progress: Arc<Mutex<Instant>>, counters: Arc<Counters>) -> Self {
+    pub(super) fn new(body: Body, progress: Arc<Mutex<Instant>>, counters: Arc<Counters>) -> Self {
         match body {
             Body::Bytes(buffered) => Self { buffered, stream: None, progress, counters },
             Body::Stream(stream) => {
@@ -86,7 +85,7 @@ impl http_body::Body for Outgoing {
 }
 
 impl Incoming {
-    pub fn new(chunks: Chunks, idle_max: Duration, counters: Arc<Counters>) -> Self {
+    pub(super) fn new(chunks: Chunks, idle_max: Duration, counters: Arc<Counters>) -> Self {
         Self { chunks, idle_max, timer: None, counters }
     }
 }
@@ -108,4 +107,11 @@ impl Stream for Incoming {
         ready!(timer.as_mut().poll(context));
         Poll::Ready(Some(Err(Failure::TimedOut(idle_max))))
     }
+}
+
+pub enum Body {
+    Bytes(Bytes),
+    /// Needs a `Content-Length` header, and is never retried. A stream that fails or ends early aborts
+    /// the request.
+    Stream(BoxStream<'static, Result<Bytes, Source>>),
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use futures::stream::{self, BoxStream};
+use futures::stream;
 use futures::{StreamExt, TryStreamExt};
 use http::header::USER_AGENT;
 use http::request::Parts;
@@ -14,11 +14,11 @@ use tokio::time::{Instant, timeout_at};
 
 use super::body::{Incoming, Outgoing};
 use super::endpoint::{Endpoint, EndpointError};
-use super::failure::{Failure, Verdict, element};
 use super::retry::{Idempotency, RetryPolicy};
 use super::traffic::{self, Attempt, Outcome, Role, StoreCounters};
 use super::transport::{Chunks, Network, RequestBody, Transport};
-use crate::error::Source;
+use crate::failure::{Failure, Verdict, element};
+use crate::outbound::body::Body;
 
 const AGENT: &str = concat!("vaultaire/", env!("CARGO_PKG_VERSION"));
 
@@ -33,13 +33,6 @@ const ERROR_BYTES_MAX: usize = 1024 * 1024;
 pub struct HttpClient {
     transport: Arc<dyn Transport>,
     counters: Arc<StoreCounters>,
-}
-
-pub enum Body {
-    Bytes(Bytes),
-    /// Needs a `Content-Length` header, and is never retried. A stream that fails or ends early aborts
-    /// the request.
-    Stream(BoxStream<'static, Result<Bytes, Source>>),
 }
 
 /// How one request is sent.

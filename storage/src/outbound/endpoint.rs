@@ -6,9 +6,6 @@ use std::net::IpAddr;
 use http::Uri;
 use vaultaire_proto::row::endpoint::EndpointOptions;
 
-use super::proxy::Proxies;
-use super::tls;
-
 /// The largest PEM file that the cluster stores. Amazon RDS's global bundle fits.
 pub const CERTIFICATES_BYTES_MAX: usize = 256 * 1024;
 
@@ -43,19 +40,6 @@ impl Endpoint {
         let options = EndpointOptions { allow_http: true, ..EndpointOptions::default() };
         Self { options, ..Self::default() }
     }
-
-    /// Validates the settings without contacting the service.
-    pub fn check(&self) -> Result<(), EndpointError> {
-        tls::client_config(self, tls::NameCheck::Required)?;
-        Proxies::of(&self.options.proxy).map(drop)
-    }
-
-    /// Also applies the size limit of settings that are replicated to every node.
-    pub fn check_for_storing(&self) -> Result<(), EndpointError> {
-        check_size(&self.ca_certificates).map_err(EndpointError::CaFile)?;
-        check_size(&self.options.pinned_certificates).map_err(EndpointError::PinnedCertificate)?;
-        self.check()
-    }
 }
 
 /// Refuses plain HTTP that would leave the machine, unless the operator has allowed it.
@@ -75,15 +59,4 @@ pub fn check_scheme(uri: &Uri, allow_http: bool) -> Result<(), String> {
 pub fn is_loopback(host: &str) -> bool {
     let host = host.trim_matches(['[', ']']);
     host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
-}
-
-fn check_size(pem: &str) -> Result<(), String> {
-    if pem.len() <= CERTIFICATES_BYTES_MAX {
-        return Ok(());
-    }
-    Err(format!(
-        "has {} KiB, and the limit is {} KiB; keep only the certificates that this service needs",
-        pem.len().div_ceil(1024),
-        CERTIFICATES_BYTES_MAX / 1024
-    ))
 }

@@ -8,10 +8,11 @@ use bytes::Bytes;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
-use super::client::{Body, HttpClient, SendOptions, collect};
+use super::client::{HttpClient, SendOptions, collect};
 use super::endpoint::Endpoint;
-use super::failure::{Failure, Verdict};
 use super::traffic::Role;
+use crate::failure::{Failure, Verdict};
+use crate::outbound::body::Body;
 
 const IDLE: Duration = Duration::from_millis(800);
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use tokio::time::{Instant, sleep};
 
-use super::failure::Verdict;
+use crate::failure::Verdict;
 
 /// No retry of a request that is not idempotent starts later than this. Its caller has just checked
 /// that the write is still wanted, and that check ages.

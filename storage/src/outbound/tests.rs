@@ -17,14 +17,15 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy_bidirec
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::client::{Body, HttpClient, SendOptions, collect};
+use super::client::{HttpClient, SendOptions, collect};
 use super::endpoint::{CERTIFICATES_BYTES_MAX, Endpoint};
-use super::failure::{Failure, Verdict};
 use super::proxy::Proxies;
 use super::retry::{Idempotency, RetryPolicy};
 use super::tls::{self, NameCheck};
 use super::traffic::{self, Role};
 use super::transport::Network;
+use crate::failure::{Failure, Verdict};
+use crate::outbound::body::Body;
 
 const OK: &str = "200 OK\r\ncontent-length: 2\r\n\r\nok";
 const CUT: &str = "200 OK\r\ncontent-length: 9\r\n\r\nok";

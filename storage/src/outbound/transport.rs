@@ -31,11 +31,11 @@ use tokio::time::timeout;
 use tower::Service;
 
 use super::endpoint::{Endpoint, EndpointError, PIN_NEEDS_TLS, check_scheme};
-use super::failure::{Failure, describe};
 use super::proxy::{self, Proxies};
 use super::tls::{self, NameCheck};
 use super::traffic::Role;
 use crate::error::Source;
+use crate::failure::{Failure, describe};
 
 /// For the TCP connection, the tunnel and the TLS handshake together.
 const CONNECT_MAX: Duration = Duration::from_secs(10);

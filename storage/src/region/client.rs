@@ -6,11 +6,11 @@ use futures::TryStreamExt;
 use http::{HeaderMap, Method, StatusCode};
 use sha2::{Digest, Sha256};
 use vaultaire_proto::ClusterId;
-use vaultaire_proto::convert::Stored;
 use vaultaire_proto::region::{
     MESSAGE_BYTES_MAX, PARAMETER, RegionAnswer, RegionCall, RegionRequest,
 };
 use vaultaire_proto::row::replication::Remote;
+use vaultaire_proto::stored::Stored;
 
 use super::connection::{Connection, Response, Unsigned, refusal, whole};
 use super::{Payload, Region, RegionError};

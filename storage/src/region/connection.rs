@@ -15,14 +15,15 @@ use vaultaire_proto::row::replication::Remote;
 use super::{Payload, RegionError};
 use crate::backend::ByteStream;
 use crate::error::{Error, Source};
-use crate::outbound::client::{Body, HttpClient, SendOptions, collect};
+use crate::failure::{Failure, describe};
+use crate::outbound::body::Body;
+use crate::outbound::client::{HttpClient, SendOptions, collect};
 use crate::outbound::endpoint::Endpoint;
-use crate::outbound::failure::{Failure, describe};
 use crate::outbound::operation;
 use crate::outbound::retry::{Idempotency, RetryPolicy};
-use crate::outbound::signer::{Signer, SigningError};
 use crate::outbound::traffic::Role;
 use crate::outbound::transport::Chunks;
+use crate::signer::{Signer, SigningError};
 
 /// The most characters of a refusal that are repeated.
 const REFUSAL_CHARS_MAX: usize = 300;

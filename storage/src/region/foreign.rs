@@ -28,7 +28,7 @@ use super::connection::{Connection, Response, Unsigned, refusal, whole};
 use super::{Payload, Region, RegionError};
 use crate::backend::ByteStream;
 use crate::error::Source;
-use crate::outbound::signer::{ESCAPED, query_string};
+use crate::outbound::escaping::{ESCAPED, query_string};
 use crate::provider::{Profile, Provider};
 
 /// The code of a refusal that keeps all versions out of a bucket, as between regions.

@@ -13,11 +13,11 @@ use vaultaire_cluster::raft::forward::LeaderClient;
 use vaultaire_cluster::tables::Store as Tables;
 use vaultaire_cluster::tables::meta::Meta;
 use vaultaire_proto::command::{PutVersion, Target, shard_of};
-use vaultaire_proto::convert::Stored;
 use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::{Attributes, Blob, Location};
 use vaultaire_proto::row::{NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::state::key;
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::{
     BackendId, BlobKey, BucketId, ClusterId, Command, ETag, Entry, EpochId, GroupId, NodeId,
     ObjectKey, Operation, Preconditions, Rejection, RequestId, Response, TimeMs, UserId,

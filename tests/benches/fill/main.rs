@@ -18,7 +18,7 @@ use vaultaire_cluster::tables::Store;
 use vaultaire_proto::{BucketName, GroupId, state};
 use vaultaire_storage::backends::disk::Disk;
 use vaultaire_storage::backends::disk::settings::Settings;
-use vaultaire_storage::backends::identity::ExpectedIdentity;
+use vaultaire_storage::identity::ExpectedIdentity;
 
 use crate::shard::Job;
 

@@ -15,11 +15,10 @@ use vaultaire_proto::command::replication::{
 };
 use vaultaire_proto::command::{
     ConfigureBucket, DeleteMode, DeleteVersion, Expire, Expiring, InitCluster, PutVersion, Target,
-    VersionSelector,
 };
-use vaultaire_proto::convert::Stored;
 use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::guards::{Retention, RetentionMode};
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Attributes, Blob, Location, VersionEntry};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::region::portable;
@@ -30,6 +29,7 @@ use vaultaire_proto::row::tombstone::far_bucket_id;
 use vaultaire_proto::row::{BackendState, BucketPhase, ShardBucket, Versioning};
 use vaultaire_proto::state::query::merge::Listing;
 use vaultaire_proto::state::{apply_entry, invariants, key, link, rows, snapshot, unsent, version};
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::tables::{MemTables, Reader};
 use vaultaire_proto::{
     BlobKey, BucketId, BucketName, ClusterId, Command, ETag, Entry, EpochId, NodeId, ObjectKey,

@@ -12,7 +12,7 @@ use http_body_util::BodyExt;
 use hyper::header::{CONTENT_LENGTH, HeaderValue};
 use hyper::{Method, Request, Response};
 use tokio::time::sleep;
-use vaultaire_storage::outbound::failure::Failure;
+use vaultaire_storage::failure::Failure;
 use vaultaire_storage::outbound::transport::{Chunks, RequestBody, Transport};
 
 use super::{World, clients};

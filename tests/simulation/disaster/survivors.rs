@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use vaultaire_cluster::peer::exclusion::SUPERSEDED;
+use vaultaire_cluster::exclusion::SUPERSEDED;
 use vaultaire_proto::NodeId;
 
 use super::Site;

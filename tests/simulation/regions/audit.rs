@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use vaultaire_proto::catalog::{ListItem, ListVersions, ListedVersion, queries};
 use vaultaire_proto::object::VersionEntry;
-use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_proto::row::link::{LANES, Link, Links};
 use vaultaire_proto::row::replication;
 use vaultaire_proto::{Consistency, GroupId, TimeMs};

@@ -16,11 +16,10 @@ use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_data::data::DataContext;
 use vaultaire_data::region_clients::RegionClients;
-use vaultaire_proto::catalog::local::LocalCatalog;
 use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::command::changes::{BucketChange, UserRulesChange};
-use vaultaire_proto::region::USER_PREFIX;
-use vaultaire_proto::row::replication::{Remote, Replication, ReplicationRule};
+use vaultaire_proto::local_catalog::LocalCatalog;
+use vaultaire_proto::row::replication::{Remote, Replication, ReplicationRule, USER_PREFIX};
 use vaultaire_proto::row::{ClusterRow, Versioning};
 use vaultaire_proto::{
     Answer, BucketId, BucketName, Catalog, CatalogError, Clock, ClusterId, Command, Consistency,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
-use vaultaire_proto::catalog::local::LocalCatalog;
-use vaultaire_proto::command::level::COMMAND_LEVEL;
+use vaultaire_proto::level::COMMAND_LEVEL;
+use vaultaire_proto::local_catalog::LocalCatalog;
 use vaultaire_proto::{Catalog, ClusterId, GroupId, NodeId, Operation, Response};
 use vaultaire_runtime::settle;
 use vaultaire_storage::registry::Registry;

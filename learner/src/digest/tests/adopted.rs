@@ -5,7 +5,7 @@ use super::*;
 use crate::digest::adopted::AdoptedObjects;
 use crate::digest::events::Tagging;
 use crate::lifecycle::tags::StoreRules;
-use crate::live::in_place::WayUp;
+use crate::live::day::WayUp;
 
 const GIGABYTE: u64 = 1 << 30;
 const LONG_AGO_S: u64 = START_S - 400 * DAY_S;

@@ -7,8 +7,8 @@ use crate::hosting::option::CloudClass;
 use crate::hosting::setup::Setup;
 use crate::hosting::setup::config::{self, HOT};
 use crate::lifecycle::commands::quoted;
-use crate::lifecycle::provider::Provider;
-use crate::page::text::size;
+use crate::provider::Provider;
+use crate::text::size;
 
 const CONFIG_FILE: &str = "vaultaire.toml";
 const LIFECYCLE_FILE: &str = "lifecycle.json";

@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::hosting::assumptions::Assumptions;
 use crate::hosting::cache::EXPIRY_DAYS;
 use crate::hosting::option::CloudClass;
-use crate::lifecycle::provider::Provider;
+use crate::provider::Provider;
 
 /// The tier for new objects.
 pub const HOT: &str = "hot";

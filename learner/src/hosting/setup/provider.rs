@@ -8,7 +8,7 @@ use crate::lifecycle::change::{Change, NamedTransition, NewRule};
 use crate::lifecycle::commands::quoted;
 use crate::lifecycle::file::FileRule;
 use crate::lifecycle::json;
-use crate::lifecycle::provider::Provider;
+use crate::provider::Provider;
 
 impl Setup<'_> {
     pub(super) fn enable_feature(&mut self, feature: Feature) {

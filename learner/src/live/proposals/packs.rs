@@ -17,13 +17,13 @@ use vaultaire_proto::{GroupId, ObjectKey};
 use super::{IN_MEMORY_MAX, Proposal};
 use crate::error::Error;
 use crate::live::day::{BucketRules, Sharding};
-use crate::live::savings::rounded;
 use crate::live::terms::Terms;
 use crate::spill::Record;
 use crate::spill::fields::{read_number, write_number};
 use crate::spill::file::Writer;
 use crate::spill::sorter::Sorter;
 use crate::spill::spool::{Lookahead, Spool};
+use crate::stake::rounded;
 
 /// The savings of a proposal are those of this many months.
 const PLAN_MONTHS: i64 = 12;

@@ -3,13 +3,14 @@
 use std::cmp::Ordering;
 use std::io::{self, Read};
 
-use super::{Proposal, Stake};
+use super::Proposal;
 use crate::objects::hazards::{Forecast, Hazards};
 use crate::planner::Seat;
 use crate::spill;
 use crate::spill::fields::{
     read_number, read_signed, read_text, write_bytes, write_number, write_signed,
 };
+use crate::stake::Stake;
 
 /// The place of a proposal among the others.
 #[derive(Debug)]

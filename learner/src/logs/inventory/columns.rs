@@ -7,13 +7,13 @@ use std::borrow::Cow;
 use csv::StringRecord;
 
 use crate::error::Error;
-use crate::lifecycle::provider::Provider;
 use crate::logs::keys::{self, Plus};
 use crate::logs::listings::{Listing, Listings};
 use crate::logs::numbers::NumberFormat;
 use crate::logs::tables::{self, Header};
 use crate::logs::times::TimeColumn;
 use crate::logs::{SIZE_MAX, TIME_MAX_S};
+use crate::provider::Provider;
 
 /// With `Name`, any of these makes a table one of Azure.
 const AZURE_MARKS: [&str; 4] = ["content-length", "blobtype", "accesstier", "creation-time"];

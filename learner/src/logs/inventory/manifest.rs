@@ -8,11 +8,11 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use crate::error::Error;
-use crate::lifecycle::provider::Provider;
 use crate::logs::input::{FileOpener, Input};
 use crate::logs::inventory::columns::{Columns, Keys};
 use crate::logs::inventory::table::Context;
 use crate::logs::tables::Header;
+use crate::provider::Provider;
 
 /// Amazon's whole name. Azure puts the rule and `-` before it, Google the report and `_`.
 const NAME: &str = "manifest.json";

@@ -8,11 +8,11 @@ use vaultaire_proto::money::NanoUsd;
 
 use super::*;
 use crate::bill::decisions::Decision;
-use crate::bill::simulate::Options;
 use crate::guard;
 use crate::logs::accesses::IN_MEMORY_MAX;
 use crate::logs::read_options::ReadLimits;
 use crate::logs::times::of_iso_8601;
+use crate::options::Options;
 use crate::tests::{decisions, run};
 
 /// Day, second of the day, object, operation, size, and the thousandths of it that are sent.

@@ -7,9 +7,9 @@ use vaultaire_proto::prices::exact::ExactAmount;
 
 use super::*;
 use crate::bill::ledger::Ledger;
-use crate::bill::pricing::{Prices, TierStep, charge};
-use crate::bill::report::Bill;
-use crate::objects::history::{self, Window};
+use crate::objects::history::{self, TierStep, Window};
+use crate::pricing::{Prices, charge};
+use crate::report::Bill;
 
 const SIZE: u64 = 1_000;
 

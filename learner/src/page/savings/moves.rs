@@ -5,7 +5,7 @@ use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
 use crate::live::savings::{Move, Savings};
 use crate::page::savings::{SavingsPage, number_of, omitted};
-use crate::page::text::{money, size};
+use crate::text::{money, size};
 
 /// The most moves to show.
 const MOVES_MAX: usize = 10;

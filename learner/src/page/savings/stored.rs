@@ -9,7 +9,7 @@ use crate::live::savings::OfTier;
 use crate::page::BUCKETS_MAX;
 use crate::page::bars::{self, Row, Unit};
 use crate::page::savings::omitted;
-use crate::page::text::{money, share, size};
+use crate::text::{money, share, size};
 
 /// A size and its price per month.
 #[derive(Clone, Copy, Default)]

@@ -1,7 +1,7 @@
 //! Chooses the owner of a new bucket when a command has no `--owner`.
 
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::region;
+use vaultaire_proto::row::replication;
 use vaultaire_runtime::admin;
 
 use crate::client::Client;
@@ -28,7 +28,7 @@ pub async fn default(client: &Client) -> Result<String, Error> {
 }
 
 fn choose(names: &[String]) -> Result<&str, Error> {
-    let is_local = |name: &&str| !name.starts_with(region::USER_PREFIX);
+    let is_local = |name: &&str| !name.starts_with(replication::USER_PREFIX);
     let users: Vec<&str> = names.iter().map(String::as_str).filter(is_local).collect();
     if let Some(preferred) = PREFERRED.into_iter().find(|name| users.contains(name)) {
         return Ok(preferred);

@@ -21,12 +21,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::advice::Advice;
-use vaultaire_learner::advice::actions::Invocation;
 use vaultaire_learner::advice::census::Census;
 use vaultaire_learner::bill::decisions::RecordingOptions;
-use vaultaire_learner::bill::pricing::Mover;
-use vaultaire_learner::bill::report::{Findings, Report};
-use vaultaire_learner::bill::simulate::{self, Options, Outcome};
 use vaultaire_learner::error::Error as LearnerError;
 use vaultaire_learner::guard;
 use vaultaire_learner::hosting::option::TIERING;
@@ -37,7 +33,12 @@ use vaultaire_learner::logs::read_options::ReadLimits;
 use vaultaire_learner::logs::{Log, inventory};
 use vaultaire_learner::model::network::Ensemble;
 use vaultaire_learner::model::weights;
+use vaultaire_learner::options::{Invocation, Options};
+use vaultaire_learner::pricing::Mover;
 use vaultaire_learner::progress::Progress;
+use vaultaire_learner::report::Report;
+use vaultaire_learner::simulator::findings::Findings;
+use vaultaire_learner::simulator::simulate::{self, Outcome};
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
 

@@ -26,9 +26,9 @@ use vaultaire_storage::error::Error;
 use vaultaire_storage::space::Space;
 
 use super::attributes::{attributes_from_wire, attributes_to_wire};
-use super::faults::{BlobCall, Effect};
 use super::is_small;
 use super::upload::{Gathered, UploadProgress, body_to_parts, gather};
+use crate::blob_errors::{BlobCall, Effect};
 use crate::peer::MESSAGE_BYTES_MAX;
 use crate::peer::exchange::{Exchange, Unanswered};
 use crate::peer::pool::{ConnectionPurpose, PeerPool};

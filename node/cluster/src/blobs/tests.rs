@@ -23,11 +23,11 @@ use vaultaire_proto::{BackendId, BackendKey, ClusterId, GroupId, NodeId};
 use vaultaire_storage::backend::{Backend, BackendKind, BlobAttributes, one_chunk_stream};
 use vaultaire_storage::backends::disk::Disk;
 use vaultaire_storage::backends::disk::settings::Settings;
-use vaultaire_storage::backends::identity::ExpectedIdentity;
 use vaultaire_storage::backends::memory::Memory;
 use vaultaire_storage::backends::memory::faults::Faults;
 use vaultaire_storage::conformance;
 use vaultaire_storage::error::{Class, Error};
+use vaultaire_storage::identity::ExpectedIdentity;
 use vaultaire_storage::registry::Registry;
 
 use super::client::{PeerBackend, name_with_node};
@@ -35,12 +35,12 @@ use super::server::OwnBackends;
 use crate::data_dir::secrets::Secret;
 use crate::machine::ThisMachine;
 use crate::peer;
-use crate::peer::about::NodeReporter;
 use crate::peer::authority::{Authority, Credentials};
 use crate::peer::guard::Guard;
-use crate::peer::join::JoinHandler;
 use crate::peer::pool::PeerPool;
-use crate::peer::port::{self, PeerHandler};
+use crate::peer_services::about::NodeReporter;
+use crate::peer_services::join::JoinHandler;
+use crate::peer_services::port::{self, PeerHandler};
 use crate::raft::snapshot_inbox::SnapshotInbox;
 use crate::tables::Store;
 use crate::tables::meta::Meta;
@@ -133,11 +133,7 @@ impl World {
         world
     }
 
-    async fn row<T: vaultaire_proto::convert::Stored + Send + 'static>(
-        &self,
-        key: Vec<u8>,
-        row: T,
-    ) {
+    async fn row<T: vaultaire_proto::stored::Stored + Send + 'static>(&self, key: Vec<u8>, row: T) {
         let work = Box::new(move |tables: &mut Overlay<'_>| {
             rows::put(tables, key, &row);
             WorkResult { meta: Meta::default(), then: Box::new(|| ()) }

@@ -3,8 +3,8 @@
 
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_proto::catalog::{ScanPosition, queries};
-use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::id::form::BlobForm;
+use vaultaire_proto::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::object::{Blob, Body, Location, VersionEntry};
 use vaultaire_proto::row::BlobRow;
 use vaultaire_proto::row::move_source::MoveSource;

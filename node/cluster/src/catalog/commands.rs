@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rand::RngExt;
-use vaultaire_proto::command::level::RETRY_SCOPE_LEVEL;
 use vaultaire_proto::command::profile::RepeatRule;
 use vaultaire_proto::command::retries::RetryScope;
+use vaultaire_proto::level::RETRY_SCOPE_LEVEL;
 use vaultaire_proto::{
     Catalog, CatalogError, Clock, Command, GroupId, Operation, Rejection, RequestId, Response,
 };

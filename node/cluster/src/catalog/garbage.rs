@@ -138,9 +138,9 @@ fn last_time(reader: &dyn Reader, backend: BackendId) -> Option<TimeMs> {
 
 #[cfg(test)]
 mod tests {
-    use vaultaire_proto::convert::Stored;
     use vaultaire_proto::id::form::BlobForm;
     use vaultaire_proto::object::Location;
+    use vaultaire_proto::stored::Stored;
     use vaultaire_proto::tables::{MemTables, Tables};
     use vaultaire_proto::{BlobKey, EpochId, GroupId, NodeId};
 

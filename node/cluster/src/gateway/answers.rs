@@ -2,15 +2,14 @@
 //! requests made here. Reads stay linearizable, since their barrier begins after the gateway has
 //! asked.
 
-use vaultaire_proto::convert::Stored;
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::wire::v1::query_response::Outcome;
 use vaultaire_proto::{CatalogError, Command, Consistency, GroupId, Query};
 
 use crate::catalog::commands::Proposer;
 use crate::raft::forward::{fault, outcome_of};
-use crate::raft::refusal::Refusal;
-use crate::raft::wire::InvalidMessage;
+use crate::refusal::{InvalidMessage, Refusal};
 
 /// The answer of a node that is starting, and of a gateway.
 const CLOSED: CatalogError = CatalogError::NoLeader { group: GroupId::CONTROL };

@@ -9,8 +9,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::try_join_all;
 use vaultaire_proto::catalog::{QueryScope, WAIT_MAX};
-use vaultaire_proto::convert::Stored;
 use vaultaire_proto::row::ClusterRow;
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::wire::v1::query_response::Outcome;
 use vaultaire_proto::{

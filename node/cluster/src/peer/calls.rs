@@ -20,9 +20,9 @@ use vaultaire_proto::wire::v1::peer_client::PeerClient;
 use vaultaire_proto::{GroupId, NodeId};
 
 use super::exchange::Unanswered;
-use super::exclusion::{Exclusion, Reason};
 use super::pool::{ConnectionPurpose, PeerPool};
 use super::{APPLIED, GROUP, LOG_END, MESSAGE_BYTES_MAX};
+use crate::exclusion::{Exclusion, Reason};
 use crate::tables::meta::Applied;
 use crate::tables::table::Table;
 

@@ -10,9 +10,9 @@ use tonic::{Request, Status};
 use vaultaire_proto::NodeId;
 use vaultaire_proto::row::NodePhase;
 
-use super::exclusion::Exclusion;
 use super::pool::PeerPool;
 use super::{CLUSTER, FROM, GENERATION, TO, server_name};
+use crate::exclusion::Exclusion;
 use crate::status;
 
 #[derive(Clone, Debug)]

@@ -21,8 +21,8 @@ use vaultaire_proto::{BackendId, ClusterId, NodeId};
 
 use super::authority::Credentials;
 use super::exchange::Exchange;
-use super::exclusion::Reason;
 use super::{CLUSTER, FROM, GENERATION, TO, server_name};
+use crate::exclusion::Reason;
 use crate::tables::table::Table;
 
 /// A peer that takes longer to accept a connection is tried again later.

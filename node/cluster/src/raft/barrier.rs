@@ -30,7 +30,8 @@ use vaultaire_proto::{CatalogError, GroupId, NodeId};
 use super::forward::{LeaderClient, ReadPoint};
 use super::positions::{Confirmation, OwnPosition, PositionClient, Verdict, is_majority};
 use super::proposer::not_queued;
-use super::types::{Raft, StoredMembership, TypeConfig};
+use super::types::{StoredMembership, TypeConfig};
+use crate::raft::state_machine::Raft;
 use crate::tables::table::Table;
 
 /// Reads that may wait for one confirmation.

@@ -9,7 +9,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio_util::sync::CancellationToken;
 use vaultaire_proto::{GroupId, NodeId};
 
-use super::types::Raft;
+use crate::raft::state_machine::Raft;
 use crate::runtime::clock::NodeClock;
 
 /// How often clocks are compared. Only two differences in a row count: a message may be late.

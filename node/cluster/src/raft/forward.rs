@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use vaultaire_proto::convert::Stored;
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::wire::v1::propose_response::{Outcome, outcome};
 use vaultaire_proto::{CatalogError, Command, Entry, GroupId, NodeId, Response, TimeMs};

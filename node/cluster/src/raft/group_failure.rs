@@ -10,8 +10,9 @@ use openraft::type_config::alias::WatchReceiverOf;
 use tokio_util::sync::CancellationToken;
 use vaultaire_proto::GroupId;
 
-use super::types::{Raft, TypeConfig};
+use super::types::TypeConfig;
 use crate::machine::Machine;
+use crate::raft::state_machine::Raft;
 use crate::runtime::moments;
 
 /// The metrics change with every heartbeat, and a failure may wait this long.

@@ -4,8 +4,8 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use vaultaire_proto::command::level::COMMAND_LEVEL_MIN;
 use vaultaire_proto::command::{DeleteMode, NewBucket};
+use vaultaire_proto::level::COMMAND_LEVEL_MIN;
 use vaultaire_proto::{CatalogError, Command, Operation};
 
 /// The newest kind that this node knows to be allowed; at first, what every release can apply.

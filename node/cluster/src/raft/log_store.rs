@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::{Stream, stream};
+use openraft::OptionalSend;
+use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
-use openraft::{OptionalSend, entry::RaftEntry};
 use tokio::sync::oneshot;
 use vaultaire_proto::GroupId;
 use vaultaire_proto::planted::{self, PlantedFault};
@@ -19,9 +20,9 @@ use super::codec;
 use super::positions::OwnPosition;
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use crate::data_dir::recovery_hints;
+use crate::exclusion::AHEAD;
 use crate::journal::handle::Journal;
 use crate::journal::{Completion, Entry as Record};
-use crate::peer::exclusion::AHEAD;
 
 /// Payload bytes in one page of entries.
 const PAGE_BYTES_MAX: u64 = 4 << 20;

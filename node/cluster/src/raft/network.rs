@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::channel::mpsc;
-use futures::stream::BoxStream;
-use futures::{FutureExt, Stream, StreamExt, TryStreamExt, stream};
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use openraft::base::BoxFuture;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
@@ -26,9 +26,12 @@ use vaultaire_proto::{GroupId, NodeId, TimeMs};
 
 use super::positions::OwnPosition;
 use super::snapshot::SnapshotData;
-use super::types::{Snapshot, TypeConfig, Vote};
-use super::wire::{self as messages, Ballot, InvalidMessage};
+use super::types::{TypeConfig, Vote};
+use super::wire as messages;
+use super::wire::Ballot;
 use crate::peer::calls::{AppendResponses, CallError, Peers};
+use crate::raft::snapshot::Snapshot;
+use crate::refusal::InvalidMessage;
 use crate::runtime::clock::NodeClock;
 use crate::runtime::executor::Executor;
 use crate::runtime::throttle::Throttle;

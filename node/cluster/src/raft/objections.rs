@@ -14,10 +14,9 @@ use vaultaire_proto::state::member;
 
 use crate::data_dir::recovery_hints;
 use crate::error::Error;
+use crate::exclusion::{Exclusion, Reason};
 use crate::journal::handle::Journal;
 use crate::peer::calls::{HeldLog, Peers};
-use crate::peer::exclusion::{Exclusion, Reason};
-use crate::raft::startup::superseded;
 use crate::tables::table::Table;
 
 /// Nodes that do not answer by then are not waited for: they may be started later. The answer
@@ -71,4 +70,9 @@ fn to_error(Exclusion { reason, message }: Exclusion) -> Option<Error> {
     };
 
     Some(Error::Engine { what, why: format!("{message}; {advice}") })
+}
+
+/// The error of a node that must end, because the cluster has gone on without it.
+pub fn superseded(why: String) -> Error {
+    Error::Engine { what: "this node is stopping", why }
 }

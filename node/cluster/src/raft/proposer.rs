@@ -16,14 +16,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use vaultaire_proto::command::COMMANDS_PER_ENTRY_MAX;
-use vaultaire_proto::convert::Stored;
 use vaultaire_proto::steps::{self, CrashPoint};
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::{CatalogError, Clock, Command, Entry, GroupId, NodeId, Rejection, Response};
 
 use super::codec;
 use super::forward::LeaderClient;
 use super::sync_batcher::SyncBatcher;
-use super::types::{Callback, Raft, TypeConfig};
+use super::types::{Callback, TypeConfig};
+use crate::raft::state_machine::Raft;
 
 /// Commands that may wait for an entry. Beyond that, clients are told to slow down.
 const QUEUE_MAX: usize = 4096;

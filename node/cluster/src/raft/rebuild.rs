@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use openraft::EntryPayload;
 use openraft::storage::RaftLogStorage;
-use vaultaire_proto::convert::Stored;
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::{Entry, NodeId, TimeMs};
 
 use super::codec;

@@ -5,19 +5,20 @@ use std::sync::Arc;
 use futures::future::join_all;
 use futures::{Stream, StreamExt};
 use tokio::time::timeout;
-use vaultaire_proto::convert::Stored;
 use vaultaire_proto::steps::{self, CrashPoint};
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::{CatalogError, Entry, NodeId, TimeMs};
 
 use super::forward::{OUTCOME_WAIT, ReadPoint, fault, outcome_of};
 use super::leader_history::LeaderHistory;
-use super::refusal::{Refusal, stopped};
 use super::replica::Replica;
 use super::snapshot::SnapshotData;
 use super::snapshot_inbox::SnapshotInbox;
-use super::types::Snapshot;
-use super::wire::{self as messages, Ballot, InvalidMessage};
+use super::wire as messages;
+use super::wire::Ballot;
+use crate::raft::snapshot::Snapshot;
+use crate::refusal::{InvalidMessage, Refusal, stopped};
 
 impl Replica {
     /// Receives entries and heartbeats. Answers come in order. The stream ends with the first

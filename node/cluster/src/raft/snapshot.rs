@@ -9,9 +9,10 @@ use bytes::{Bytes, BytesMut};
 use openraft::RaftSnapshotBuilder;
 
 use super::codec;
-use super::types::{Snapshot, SnapshotMeta, TypeConfig};
+use super::types::{SnapshotMeta, TypeConfig};
 use crate::error::Error;
 use crate::journal::disk::{Disk, File};
+use crate::raft::types::{CommittedLeaderId, Membership};
 use crate::runtime::idle::UseGuard;
 use crate::tables::meta::Meta;
 use crate::tables::pinned::Pins;
@@ -217,3 +218,6 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         of_view(&self.table, self.view.clone(), meta)
     }
 }
+
+pub type Snapshot =
+    openraft::Snapshot<CommittedLeaderId, Membership, super::snapshot::SnapshotData>;

@@ -9,12 +9,12 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use vaultaire_proto::GroupId;
 
-use super::refusal::{Refusal, stopped};
 use super::snapshot::{ReceivedSnapshot, SnapshotReceiver};
 use super::types::SnapshotMeta;
 use crate::error::Error;
 use crate::journal::disk::Disk;
 use crate::machine::Machine;
+use crate::refusal::{Refusal, stopped};
 use crate::runtime::executor::Executor;
 use crate::runtime::idle::{IdleTimer, UseGuard};
 use crate::tables::stream::ReceivedProgress;

@@ -28,6 +28,7 @@ use crate::journal::handle::Journal;
 use crate::journal::{Identity, Report};
 use crate::machine::Machine;
 use crate::peer::calls::Peers;
+use crate::raft::objections::superseded;
 use crate::runtime::clock::NodeClock;
 use crate::runtime::executor::blocking;
 use crate::runtime::random::NodeRng;
@@ -323,11 +324,6 @@ impl Startup {
             _ => Ok(()),
         }
     }
-}
-
-/// The error of a node that must end, because the cluster has gone on without it.
-pub fn superseded(why: String) -> Error {
-    Error::Engine { what: "this node is stopping", why }
 }
 
 fn open(

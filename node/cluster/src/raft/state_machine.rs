@@ -7,16 +7,17 @@ use std::sync::Arc;
 use futures::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
-use vaultaire_proto::command::level::{COMMAND_LEVEL_MIN, supported_command_level};
-use vaultaire_proto::convert::Stored;
+use vaultaire_proto::level::{COMMAND_LEVEL_MIN, supported_command_level};
 use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::{Clock as _, Command, Operation, RequestId, TimeMs, state};
 
 use super::codec;
 use super::log_store::LogStore;
 use super::snapshot::{self, SnapshotBuilder, SnapshotData};
-use super::types::{Entry, LogId, Replies, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
+use super::types::{Entry, LogId, Replies, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::data_dir::recovery_hints;
+use crate::raft::snapshot::Snapshot;
 use crate::runtime::clock::NodeClock;
 use crate::tables::meta::Meta;
 use crate::tables::stream::Rows;
@@ -246,3 +247,5 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         snapshot::of_view(&self.table, view, meta).map(Some)
     }
 }
+
+pub type Raft = openraft::Raft<TypeConfig, StateMachine>;

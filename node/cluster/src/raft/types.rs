@@ -9,7 +9,6 @@ use openraft::{EmptyNode, EntryPayload, OptionalSend, RaftTypeConfig};
 use vaultaire_proto::Response;
 
 use super::runtime::Runtime;
-use super::state_machine::StateMachine;
 
 /// One log entry as the leader encoded it. Log and network pass the bytes on; `apply` decodes them.
 #[derive(Clone, PartialEq, Eq)]
@@ -84,6 +83,3 @@ pub type Vote = openraft::impls::Vote<LeaderId>;
 pub type Membership = openraft::Membership<u64, EmptyNode>;
 pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, Membership>;
 pub type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, Membership>;
-pub type Snapshot =
-    openraft::Snapshot<CommittedLeaderId, Membership, super::snapshot::SnapshotData>;
-pub type Raft = openraft::Raft<TypeConfig, StateMachine>;

@@ -12,18 +12,8 @@ use vaultaire_proto::{GroupId, TimeMs};
 use super::codec;
 use super::types::{Entry, LeaderId, LogId, SnapshotMeta, TypeConfig, Vote};
 use crate::journal::Position;
+use crate::refusal::InvalidMessage;
 use crate::tables::stream::ResumePoint;
-
-/// A message that no node of this release sends.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a peer sent an invalid message: {0}")]
-pub struct InvalidMessage(pub String);
-
-impl InvalidMessage {
-    fn missing(what: &str) -> Self {
-        Self(format!("{what} is missing"))
-    }
-}
 
 pub fn vote(vote: &Vote) -> wire::Vote {
     wire::Vote {

@@ -5,11 +5,10 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use bytes::Buf;
 use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions};
-use parking_lot::Mutex;
 use vaultaire_proto::row::ClusterRow;
 use vaultaire_proto::state::{self, dedupe, key};
 use vaultaire_proto::tables::{MemTables, Tables};
@@ -22,15 +21,11 @@ use super::on_disk;
 use super::tail::{self, BadTail};
 use crate::data_dir::files;
 use crate::error::Error;
+use crate::tables::failure_marker::FAILURE_MARKER;
 
 /// A larger group is read whole only after a failure. Its blocks have checksums, so a read that meets
 /// corruption stops the process.
 const ALWAYS_VERIFIED_BYTES_MAX: u64 = 64 << 20;
-
-/// Exists from a failure of the tables until all their files have been verified.
-const FAILURE_MARKER: &str = "failed";
-
-static OPEN_TABLES: Mutex<Option<PathBuf>> = Mutex::new(None);
 
 /// What the tables have of one group.
 #[derive(Clone, Debug, Default)]
@@ -38,17 +33,6 @@ pub struct GroupState {
     pub meta: Meta,
     pub clock: TimeMs,
     pub cluster: Option<ClusterRow>,
-}
-
-pub(super) fn report_failures_to(directory: &Path) {
-    *OPEN_TABLES.lock() = Some(directory.to_owned());
-}
-
-/// The process is about to abort, so an error cannot be handled.
-pub(super) fn report_failure() {
-    if let Some(directory) = &*OPEN_TABLES.lock() {
-        _ = File::create(directory.join(FAILURE_MARKER));
-    }
 }
 
 /// Returns the state of each group, the control group first, or a description of the corruption. The
@@ -136,7 +120,7 @@ fn read_groups(directory: &Path) -> Result<Vec<GroupState>, Error> {
 
     // Without worker threads, fjall neither flushes nor compacts.
     let builder = Database::builder(&rows).worker_threads_unchecked(0);
-    let files_max = super::files_max(crate::machine::open_files_max());
+    let files_max = super::files_max(crate::tables::limits::open_files_max());
     let database = builder.max_cached_files(Some(files_max)).open();
     let database = database.map_err(|error| of_fjall(&rows, error))?;
 

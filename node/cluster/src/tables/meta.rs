@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use vaultaire_proto::command::level::supported_command_level;
+use vaultaire_proto::level::supported_command_level;
 
 use crate::data_dir::recovery_hints;
 use crate::error::Error;
@@ -123,7 +123,7 @@ mod tests {
     #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
     use proptest::prelude::*;
-    use vaultaire_proto::command::level::COMMAND_LEVEL;
+    use vaultaire_proto::level::COMMAND_LEVEL;
 
     use super::*;
 

@@ -22,10 +22,10 @@ use super::gaps::{GappedRows, SLOW_STEP};
 use super::meta::{META_KEY, Meta};
 use super::tail::BadTail;
 use super::view::{Snapshot, SnapshotRows, View};
-use super::{continuity, inspection, pointer, stop_process};
+use super::{continuity, pointer, stop_process};
 use crate::data_dir::recovery_hints;
 use crate::error::Error;
-use crate::machine;
+use crate::tables::{failure_marker, limits};
 
 /// Rows kept in memory before a flush, per group. `JOURNALS_BYTES_MAX` limits those of all groups.
 const MEMTABLE_BYTES: u64 = 16 << 20;
@@ -65,7 +65,7 @@ impl OnDisk {
             );
         }
 
-        inspection::report_failures_to(directory);
+        failure_marker::report_failures_to(directory);
         let opened = open(&rows, cache_bytes);
         let database = opened.map_err(|error| engine("opening the tables", &error))?;
         let links = create(&database, continuity::KEYSPACE)?;
@@ -220,7 +220,7 @@ fn open(path: &Path, cache_bytes: u64) -> Result<Database, fjall::Error> {
         let opened = Database::builder(path)
             .cache_size(cache_bytes)
             .max_journaling_size(JOURNALS_BYTES_MAX)
-            .max_cached_files(Some(super::files_max(machine::open_files_max())))
+            .max_cached_files(Some(super::files_max(limits::open_files_max())))
             .worker_threads(WORKER_THREADS)
             .open();
         match opened {

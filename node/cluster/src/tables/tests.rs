@@ -17,7 +17,7 @@ use super::table::{Table, Work, WorkResult};
 use super::view::View;
 use super::*;
 use crate::data_dir::recovery_hints;
-use crate::machine::METADATA_CACHE_BYTES_MIN;
+use crate::tables::limits::METADATA_CACHE_BYTES_MIN;
 
 const GROUP: GroupId = GroupId(2);
 

@@ -6,8 +6,7 @@ use vaultaire_proto::row::audit::Attribution;
 use vaultaire_runtime::outside;
 
 use crate::problem::{Outcome, Problem};
-use crate::request::PageRequest;
-use crate::session;
+use crate::request::{self, PageRequest};
 
 const RECORDS_PER_HOUR_MAX: u32 = 30;
 const HOUR_MS: u64 = 60 * 60 * 1000;
@@ -52,7 +51,7 @@ async fn record(request: &PageRequest, account: Option<&str>, problem: &Problem)
     let is_audited = budget.lock().take(request.now_ms());
     let account = outside::one_line(account.unwrap_or("unknown account"));
     let reason = outside::one_line(&problem.message);
-    let caller = session::caller(request);
+    let caller = request::caller(request);
     tracing::warn!(address = caller.address, account, reason, is_audited, "an SSO sign-in failed");
 
     if is_audited {

@@ -10,8 +10,7 @@ use vaultaire_runtime::grpc::names::USERS;
 use crate::graphql::buckets::BucketNode;
 use crate::graphql::context::{QueryContext, Resolved, length, plain, text, time};
 use crate::html::words::{bare, variant};
-use crate::pages::storage;
-use crate::visit::ClusterRight;
+use crate::person::ClusterRight;
 
 pub struct Root<'a>(pub &'a QueryContext<'a>);
 
@@ -36,7 +35,12 @@ impl ObjectValue for Root<'_> {
             "nodes" => {
                 ctx.wait(visit.ask(admin::GetInfoRequest {}))?.nodes.iter().map(node).collect()
             }
-            "backends" => ctx.wait(storage::backends(visit))?.iter().map(backend).collect(),
+            "backends" => ctx
+                .wait(visit.ask(admin::GetStatusRequest {}))?
+                .backends
+                .iter()
+                .map(backend)
+                .collect(),
             "tiers" => {
                 ctx.wait(visit.ask(admin::ListTiersRequest {}))?.tiers.iter().map(tier).collect()
             }

@@ -6,7 +6,7 @@ use apollo_compiler::ExecutableDocument;
 use apollo_compiler::executable::{Field, Operation, Selection, SelectionSet};
 use apollo_compiler::parser::Parser;
 
-use crate::pages::ask::Question;
+use crate::query_types::Question;
 
 pub const TIME_MAX: Duration = Duration::from_secs(5);
 /// A search ends sooner, which leaves time for the fields of what it has found.

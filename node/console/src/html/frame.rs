@@ -3,19 +3,18 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use axum::http::{Method, StatusCode, Uri};
+use axum::http::StatusCode;
 use maud::{DOCTYPE, Markup, html};
 use ring::digest;
 use vaultaire_learner::page::STYLE;
-use vaultaire_router::reply;
-use vaultaire_router::reply::{Reply, set_header};
+use vaultaire_router::reply::{self, Reply, set_header};
 
 use crate::html::demo;
 use crate::html::parts::{button, prose};
 use crate::html::words::bare;
+use crate::person::{ClusterRight, Person};
 use crate::problem::Problem;
 use crate::request::PageRequest;
-use crate::visit::{ClusterRight, Person};
 
 const OWN_STYLE: &str = include_str!("../../assets/style.css");
 const SCRIPT: &str = include_str!("../../assets/console.js");
@@ -135,9 +134,7 @@ pub fn refusal(request: &PageRequest, person: Option<&Person>, problem: &Problem
 
 /// A link to the page that the request came from.
 pub fn way_back(request: &PageRequest, label: &str) -> Markup {
-    let from = request.header("referer").parse::<Uri>().ok();
-    let from = from.filter(|from| crate::routes::find(&Method::GET, from.path()).is_some());
-    let to = from.as_ref().and_then(Uri::path_and_query).map_or("/", |target| target.as_str());
+    let to = request.referring_page.as_deref().unwrap_or("/");
     html! { a href=(to) { (label) } }
 }
 

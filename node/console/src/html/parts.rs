@@ -1,24 +1,14 @@
 //! Links, forms and tables, which look and work alike on all pages.
 
 use maud::{Markup, html};
-use vaultaire_router::attributes::url_encode;
 
+use crate::address::link;
 use crate::html::words::folder_of;
 use crate::problem::Outcome;
 use crate::request::PageRequest;
 
 pub const REVISION: &str = "seen";
 pub const REQUEST_ID: &str = "request_id";
-
-/// An address with those fields that are not empty.
-pub fn link(path: &str, fields: &[(&str, &str)]) -> String {
-    let mut link = path.to_owned();
-    for (name, value) in fields.iter().filter(|(_, value)| !value.is_empty()) {
-        link.push(if link.contains('?') { '&' } else { '?' });
-        link.extend([url_encode(name), "=".to_owned(), url_encode(value)]);
-    }
-    link
-}
 
 pub fn folder_link(bucket: &str, prefix: &str) -> String {
     link("/folder", &[("bucket", bucket), ("prefix", prefix)])

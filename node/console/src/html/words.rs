@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use chrono::{DateTime, NaiveDateTime};
-use vaultaire_learner::page::text;
+use vaultaire_learner::text;
 
 pub const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 

@@ -5,14 +5,16 @@ use vaultaire_proto::policy::actions::MANAGE_OWN_KEYS;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::KEYS;
 
+use crate::address::link;
 use crate::html::parts::{
-    button, button_at, copyable, editor, form, input, link, named_link, next_page, table,
+    button, button_at, copyable, editor, form, input, named_link, next_page, table,
 };
 use crate::html::words::{DAY_MS, bare, last_use, quoted, time};
-use crate::pages::{account, user};
+use crate::pages::{links, share};
+use crate::person::ClusterRight;
 use crate::problem::{Outcome, Problem, optional};
 use crate::s3::lists::SHOWN_MAX;
-use crate::visit::{ClusterRight, Visit};
+use crate::visit::Visit;
 
 /// The server starts a lifetime slightly later than the console computes it.
 const EXPIRY_MARGIN_MS: u64 = 5000;
@@ -36,7 +38,7 @@ impl KeyOwner {
             })?;
 
             // Creating a key would otherwise recreate a user who was deleted meanwhile.
-            let user = user::resource(visit);
+            let user = links::resource(visit);
             visit.ask(admin::GetUserRequest { user: user.clone() }).await?;
             return Ok(Self {
                 page: named_link("/people/user", bare(&user)),
@@ -150,7 +152,7 @@ pub async fn create(visit: &Visit<'_>) -> Outcome {
     visit.page("New access key", &format!("vaultaire access-key create --name {}", quoted(name)), html! {
         h1 { "New access key for " a href=(owner.page) { (name) } }
         p { "Copy the secret key now: it is not shown again. The key also signs in to this console." }
-        (copyable(&account::exports(visit, &created.key.unwrap_or_default().access_key, &created.secret_key)))
+        (copyable(&exports(visit, &created.key.unwrap_or_default().access_key, &created.secret_key)))
         @if let Some(old) = &old {
             @if cap_ms.is_some() {
                 p { "The new key has the policy of the old key, but expires no later than the key that you signed in with. For a longer lifetime, ask an operator." }
@@ -242,4 +244,17 @@ fn confirm(visit: &Visit<'_>, verb: &str, key: &admin::Key) -> Outcome {
         p { "Its requests, presigned URLs and sessions are refused immediately. The user's share links keep working." }
         @if session.is_some_and(|session| session.issuer == key.access_key) { p.problem { "You signed in with this key, so you will be signed out." } }
     })
+}
+
+/// What makes S3 clients in a shell use a key.
+pub fn exports(visit: &Visit<'_>, access_key: &str, secret: &str) -> String {
+    let (url, region) =
+        (share::s3_origin(visit), &visit.console.admin.proposer.catalog().cluster().region);
+    let variables = [
+        ("ENDPOINT_URL_S3", url.as_str()),
+        ("REGION", region),
+        ("ACCESS_KEY_ID", access_key),
+        ("SECRET_ACCESS_KEY", secret),
+    ];
+    variables.map(|(name, value)| format!("export AWS_{name}={}", quoted(value))).join("\n")
 }

@@ -5,10 +5,11 @@ use vaultaire_identity::sign_in;
 use vaultaire_runtime::admin;
 
 use crate::html::parts::{button, copyable, facts, or_why_not};
-use crate::html::words::{bare, quoted, time};
-use crate::pages::{access_keys, share};
+use crate::html::words::{bare, time};
+use crate::pages::access_keys::{self, exports};
+use crate::person::ClusterRight;
 use crate::problem::{Outcome, Problem};
-use crate::visit::{ClusterRight, Visit};
+use crate::visit::Visit;
 
 pub async fn show(visit: &Visit<'_>) -> Outcome {
     let request = admin::GetUserRequest { user: visit.person.user.clone() };
@@ -52,17 +53,4 @@ pub async fn show_key(visit: &Visit<'_>) -> Outcome {
             (copyable(&lines))
         },
     )
-}
-
-/// What makes S3 clients in a shell use a key.
-pub fn exports(visit: &Visit<'_>, access_key: &str, secret: &str) -> String {
-    let (url, region) =
-        (share::s3_origin(visit), &visit.console.admin.proposer.catalog().cluster().region);
-    let variables = [
-        ("ENDPOINT_URL_S3", url.as_str()),
-        ("REGION", region),
-        ("ACCESS_KEY_ID", access_key),
-        ("SECRET_ACCESS_KEY", secret),
-    ];
-    variables.map(|(name, value)| format!("export AWS_{name}={}", quoted(value))).join("\n")
 }

@@ -3,7 +3,8 @@
 use maud::{Markup, html};
 use vaultaire_runtime::admin;
 
-use crate::html::parts::{button, facts, figure, folder_link, link, or_why_not, prose};
+use crate::address::link;
+use crate::html::parts::{button, facts, figure, folder_link, or_why_not, prose};
 use crate::html::words::{bare, money, size, time, variant};
 use crate::pages::{settings, storage};
 use crate::problem::Outcome;

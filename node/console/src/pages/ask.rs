@@ -5,17 +5,17 @@ mod media_type;
 
 use axum::http::StatusCode;
 use maud::{Markup, html};
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
+
+use crate::address::link;
+use crate::html::parts::{editor, form, or_why_not, prose};
+use crate::html::words::quoted;
+use crate::problem::{Outcome, Problem};
+use crate::query_types::{Question, SCHEMA_TEXT};
+use crate::visit::Visit;
 
 #[cfg(feature = "graphql")]
 use crate::graphql::answer;
-use crate::html::parts::{editor, form, link, or_why_not, prose};
-use crate::html::words::quoted;
-use crate::problem::{Outcome, Problem};
-use crate::visit::Visit;
-
-pub const SCHEMA_TEXT: &str = include_str!("../../schema.graphql");
 
 pub const EXAMPLES: [(&str, &str); 3] = [
     ("Cost by bucket", "{\n  buckets { name objectCount size monthUsd }\n}"),
@@ -32,32 +32,6 @@ pub const EXAMPLES: [(&str, &str); 3] = [
 const NOT_BUILT: &str = "This program was built without GraphQL. Install a release package, which includes it, or build with `cargo build --release --features graphql`.";
 
 const QUESTION_BYTES_MAX: usize = 64 * 1024;
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[cfg_attr(not(feature = "graphql"), allow(dead_code, reason = "this build answers none"))]
-pub struct Question {
-    pub query: String,
-    pub variables: Option<Map<String, Value>>,
-    pub operation_name: Option<String>,
-}
-
-pub struct Answer {
-    pub kind: AnswerKind,
-    /// JSON, with its fields in the order of the question.
-    pub body: String,
-}
-
-#[derive(Clone, Copy)]
-#[cfg_attr(not(feature = "graphql"), allow(dead_code, reason = "this build answers none"))]
-pub enum AnswerKind {
-    /// The body has `data`, and errors for the fields that failed.
-    Executed,
-    /// The question was refused before execution, so the body has no `data`.
-    Invalid,
-    /// Refused like an invalid question. Over GET, it has its own status.
-    Mutation,
-}
 
 pub async fn show(visit: &Visit<'_>) -> Outcome {
     let (_, query) = EXAMPLES

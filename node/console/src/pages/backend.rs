@@ -1,16 +1,17 @@
 //! One backend, and the steps of its life: empty it, use it again, give it up, remove it.
 
 use maud::html;
-use vaultaire_runtime::admin;
-use vaultaire_runtime::admin::{BackendChange, BackendState};
+use vaultaire_runtime::admin::{self, BackendChange, BackendState};
 use vaultaire_runtime::grpc::names::BACKENDS;
 
-use crate::html::parts::{button, facts, hidden, input, link, prose, table};
+use crate::address::link;
+use crate::html::parts::{button, facts, hidden, input, prose, table};
 use crate::html::words::{counted, quoted, size, time, variant};
 use crate::pages::storage;
+use crate::person::ClusterRight;
 use crate::problem::{Outcome, Problem};
 use crate::s3::lists::SHOWN_MAX;
-use crate::visit::{ClusterRight, Visit};
+use crate::visit::Visit;
 
 pub async fn show(visit: &Visit<'_>) -> Outcome {
     let (backend, name) = (find(visit).await?, visit.field("name"));

@@ -6,13 +6,12 @@ use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::BUCKETS;
 
 use crate::html::parts::{
-    breadcrumbs, card, checkbox, enabled_if, folder_link, form, hidden, input, link, next_page,
-    or_why_not, question, table, tabs, unit,
+    card, checkbox, enabled_if, folder_link, form, hidden, input, next_page, or_why_not, question,
+    table, unit,
 };
 use crate::html::words::{bare, counted, grouped, size};
 use crate::pages::confirmed::{self, ConfirmedObjects};
 use crate::pages::{batch, settings};
-use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem, optional};
 use crate::s3::lists::{ListScope, PAGE_MAX, SHOWN_MAX};
 use crate::visit::Visit;
@@ -93,32 +92,6 @@ fn versioning_state(bucket: &admin::Bucket) -> &'static str {
         admin::Versioning::Suspended => "Suspended",
         admin::Versioning::Off | admin::Versioning::Unspecified => "Unversioned",
     }
-}
-
-/// The heading of all pages about a bucket, with the tabs that the user can open.
-pub async fn heading(visit: &Visit<'_>) -> Outcome<Markup> {
-    let prefix = visit.field("prefix");
-    let permissions = Permissions::of(visit).await?;
-    let has_versions = permissions.lists_versions(prefix).await?;
-    let has_links = visit.may_view() || !visit.is_narrowed();
-    let has_settings = settings::is_offered(visit, &permissions).await?;
-
-    let fields = [("bucket", visit.bucket()), ("prefix", prefix)];
-    let pages = [
-        ("Objects", link("/folder", &fields), true),
-        ("Versions", link("/folder/past", &fields), has_versions),
-        ("Share links", link("/links", &fields[..1]), has_links),
-        ("Settings", settings::address(visit), has_settings),
-        ("Costs", link("/costs", &fields), visit.may_view()),
-    ];
-    let offered: Vec<_> = pages
-        .iter()
-        .filter(|(_, _, is_offered)| *is_offered)
-        .map(|(name, address, _)| (*name, address.as_str()))
-        .collect();
-
-    let current = if visit.path().starts_with("/settings/") { "/settings" } else { visit.path() };
-    Ok(html! { (breadcrumbs(visit.bucket(), prefix)) (tabs(current, &offered)) })
 }
 
 fn creation_form(visit: &Visit<'_>) -> Markup {

@@ -6,12 +6,14 @@ use vaultaire_learner::page::savings::content;
 use vaultaire_runtime::admin;
 use vaultaire_server::observe::http::savings_page;
 
+use crate::address::link;
 use crate::html::demo;
-use crate::html::parts::{button, link, object_link, table, tabs, unit};
+use crate::html::parts::{button, object_link, table, tabs, unit};
 use crate::html::words::{money, s3_url, size};
-use crate::pages::{buckets, tiers};
+use crate::pages::{bucket_frame, tiers};
+use crate::person::ClusterRight;
 use crate::problem::Outcome;
-use crate::visit::{ClusterRight, Visit};
+use crate::visit::Visit;
 
 const PAGES: [(&str, &str); 2] = [("Storage costs", "/costs"), ("Savings", "/costs/savings")];
 
@@ -34,7 +36,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         (true, key) => object_link(bucket, &key),
     };
     let heading = if is_in_bucket {
-        buckets::heading(visit).await?
+        bucket_frame::heading(visit).await?
     } else {
         html! { h1 { "Costs" } (tabs(visit.path(), &PAGES)) }
     };

@@ -4,9 +4,11 @@ use axum::http::Method;
 use maud::{Markup, html};
 use vaultaire_router::operation::Operation;
 
-use crate::html::parts::{enabled_if, form, link, table};
-use crate::pages::edit::StoredText;
-use crate::pages::{buckets, edit, lifecycle, replication, settings, why};
+use crate::address::link;
+use crate::html::parts::{enabled_if, form, table};
+use crate::pages::bucket_frame::{self, document_address};
+use crate::pages::edit::{self, StoredText};
+use crate::pages::{lifecycle, replication, why};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem, optional};
 use crate::s3::cors;
@@ -91,11 +93,6 @@ const DOCUMENTS: [Document; 11] = [
 /// The settings page has forms for the other documents, and links to their editors where a form has limits.
 const LISTED: [&str; 2] = ["policy", "cors"];
 
-/// The editor of a document of the page's bucket.
-pub fn address(visit: &Visit<'_>, part: &str) -> String {
-    link("/settings/document", &[("bucket", visit.bucket()), ("name", part)])
-}
-
 /// None if the user may read no document.
 pub async fn list(visit: &Visit<'_>) -> Option<Markup> {
     let mut states = Vec::new();
@@ -118,7 +115,7 @@ pub async fn list(visit: &Visit<'_>) -> Option<Markup> {
 
     let rows = html! {
         @for (document, state) in states {
-            tr { th { a href=(address(visit, document.part)) { (document.title) } } td { (state) } }
+            tr { th { a href=(document_address(visit, document.part)) { (document.title) } } td { (state) } }
         }
     };
     Some(table(&["Configuration", "Status"], "", rows))
@@ -126,7 +123,7 @@ pub async fn list(visit: &Visit<'_>) -> Option<Markup> {
 
 pub async fn show(visit: &Visit<'_>) -> Outcome {
     let (document, target) = (named(visit)?, visit.sibling("/settings/document"));
-    let revision = settings::revision(visit).await?;
+    let revision = bucket_frame::revision(visit).await?;
     let stored = stored(visit, document).await?;
     let may_change = Permissions::of(visit).await?.on_bucket(document.put).await?;
     let example = document.examples.iter().find(|(name, _)| *name == visit.field("example"));
@@ -143,7 +140,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         None
     };
 
-    let heading = buckets::heading(visit).await?;
+    let heading = bucket_frame::heading(visit).await?;
     visit.page(document.title, &format!("aws s3api get-{} --bucket {}", document.command, visit.bucket()), html! {
         (heading)
         h2 { (document.title) }
@@ -162,7 +159,7 @@ pub async fn save(visit: &Visit<'_>) -> Outcome {
         Err(problem) => problem,
     };
 
-    let revision = settings::revision(visit).await?;
+    let revision = bucket_frame::revision(visit).await?;
     let text = stored(visit, document).await?;
     edit::again(visit, &StoredText { revision, text }, &problem, html! {})
 }
@@ -181,7 +178,7 @@ async fn replace(visit: &Visit<'_>, document: &Document) -> Outcome {
         (_, text) => request(Method::PUT).body(text.to_owned()),
     };
     request.send_if(visit.revision()?).await?;
-    settings::saved(visit)
+    bucket_frame::saved(visit)
 }
 
 async fn stored(visit: &Visit<'_>, document: &Document) -> Outcome<String> {

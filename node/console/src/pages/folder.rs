@@ -8,7 +8,7 @@ use vaultaire_runtime::admin;
 use crate::html::parts::{button, card, enabled_if, folder_link, form, input, object_link};
 use crate::html::words::{bare, folder_of, s3_url, size, time};
 use crate::pages::sorting::{Column, Order};
-use crate::pages::{buckets, moves, search, share, upload, urls};
+use crate::pages::{bucket_frame, moves, search, share, upload, urls};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
 use crate::s3::lists::Listing;
@@ -18,7 +18,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     let bucket = visit.bucket();
     let prefix = visit.field("prefix");
     let permissions = Permissions::of(visit).await?;
-    let heading = buckets::heading(visit).await?;
+    let heading = bucket_frame::heading(visit).await?;
     let may_upload = visit.has("uploader")
         || permissions.on_any(&["s3:PutObject"], &[folder_of(prefix)]).await?;
 

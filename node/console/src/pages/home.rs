@@ -4,7 +4,7 @@ mod capacity;
 mod savings;
 
 use maud::{Markup, html};
-use vaultaire_learner::page::text::rounded;
+use vaultaire_learner::text::rounded;
 use vaultaire_runtime::admin;
 
 use crate::html::demo;

@@ -8,10 +8,11 @@ use vaultaire_router::operation::Operation;
 use vaultaire_router::ops::bucket_inventory::FIELDS;
 use vaultaire_runtime::admin;
 
-use crate::html::parts::{button, enabled_if, folder_link, form, input, link, prose, table};
+use crate::address::link;
+use crate::html::parts::{button, enabled_if, folder_link, form, input, prose, table};
 use crate::html::words::{bare, counted, grouped, time};
 use crate::pages::pickers::BucketPicker;
-use crate::pages::{activity, settings};
+use crate::pages::{activity, bucket_frame};
 use crate::permissions::Permissions;
 use crate::problem::Outcome;
 use crate::visit::Visit;
@@ -91,7 +92,7 @@ pub async fn add(visit: &Visit<'_>) -> Outcome {
         .body(document.0)
         .send()
         .await?;
-    visit.done(&settings::address(visit), "The first inventory is being written.")
+    visit.done(&bucket_frame::address(visit), "The first inventory is being written.")
 }
 
 pub async fn set_for_cluster(visit: &Visit<'_>) -> Outcome {
@@ -127,7 +128,7 @@ pub async fn end(visit: &Visit<'_>) -> Outcome {
             .query(&[("id", &id)])
             .send()
             .await?;
-        return visit.done(&settings::address(visit), notice);
+        return visit.done(&bucket_frame::address(visit), notice);
     }
     visit.ask(admin::SetClusterInventoryRequest { id, ..Default::default() }).await?;
     visit.done(PATH, notice)

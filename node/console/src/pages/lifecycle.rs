@@ -9,17 +9,19 @@ use maud::{Markup, html};
 use vaultaire_router::operation::Operation;
 use vaultaire_runtime::admin;
 
+use crate::address::link;
 use crate::html::parts::{
-    button, button_at, enabled_if, facts, form, input, link, revision, select, table,
+    button, button_at, enabled_if, facts, form, input, revision, select, table,
 };
 use crate::html::words::{counted, grouped, money, size};
-use crate::pages::{documents, settings};
+use crate::pages::bucket_frame;
 use crate::permissions::Permissions;
+use crate::person::ClusterRight;
 use crate::problem::{Outcome, Problem, optional};
 use crate::request::header;
 use crate::s3::lists::ListScope;
 use crate::s3::xml::Element;
-use crate::visit::{ClusterRight, Visit};
+use crate::visit::Visit;
 
 const PREVIEW_MAX: Duration = Duration::from_secs(15);
 
@@ -34,7 +36,7 @@ const EFFECTS: [(&str, &str); 4] = [
 ];
 
 pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
-    let seen = settings::revision(visit).await?;
+    let seen = bucket_frame::revision(visit).await?;
     let rules = stored(visit).await?;
     let bucket = visit
         .ask_about_own(admin::GetBucketRequest { name: visit.bucket_resource() })
@@ -62,7 +64,7 @@ pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
         }))
         @if may_change {
             (rule_form(visit, Some(seen)))
-            p { "For tag and size filters, " a href=(documents::address(visit, "lifecycle")) { "edit the lifecycle rules as XML" } "." }
+            p { "For tag and size filters, " a href=(bucket_frame::document_address(visit, "lifecycle")) { "edit the lifecycle rules as XML" } "." }
         }
     })
 }
@@ -132,7 +134,7 @@ pub async fn remove(visit: &Visit<'_>) -> Outcome {
         return put(visit, document(&rules, &html! {})).await;
     }
     visit.s3.bucket(Method::DELETE, visit.bucket(), "lifecycle").send_if(visit.revision()?).await?;
-    settings::saved(visit)
+    bucket_frame::saved(visit)
 }
 
 /// Shows what rules would do, and saves them once that is confirmed.
@@ -158,7 +160,7 @@ pub async fn release(visit: &Visit<'_>) -> Outcome {
         );
     }
     visit.ask(admin::ConfirmLifecycleRequest { bucket: visit.bucket_resource() }).await?;
-    settings::saved(visit)
+    bucket_frame::saved(visit)
 }
 
 async fn effects(visit: &Visit<'_>, rules_xml: &str) -> Outcome<Markup> {
@@ -205,7 +207,7 @@ async fn put(visit: &Visit<'_>, rules_xml: String) -> Outcome {
         .body(rules_xml)
         .send_if(visit.revision()?)
         .await?;
-    settings::saved(visit)
+    bucket_frame::saved(visit)
 }
 
 async fn stored(visit: &Visit<'_>) -> Outcome<Vec<Element>> {

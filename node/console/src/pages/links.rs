@@ -3,13 +3,14 @@
 use maud::{Markup, html};
 use vaultaire_router::operation::Operation;
 use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::USERS;
 
+use crate::address::link;
 use crate::html::parts::{
-    button, checkbox, enabled_if, folder_link, form, input, link, object_link, prose, revision,
-    table,
+    button, checkbox, enabled_if, folder_link, form, input, object_link, prose, revision, table,
 };
 use crate::html::words::{bare, lifetime, quoted, rounded_lifetime, time};
-use crate::pages::{buckets, user};
+use crate::pages::bucket_frame;
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
 use crate::s3::lists::SHOWN_MAX;
@@ -85,7 +86,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         String::new()
     };
     let heading = if visit.has("bucket") {
-        buckets::heading(visit).await?
+        bucket_frame::heading(visit).await?
     } else {
         html! { h1 { "Share links" } }
     };
@@ -145,7 +146,7 @@ pub fn revocation(share: &admin::Share, bucket: &str) -> Markup {
 }
 
 pub async fn revoke(visit: &Visit<'_>) -> Outcome {
-    if !is_own(visit, &user::resource(visit)) {
+    if !is_own(visit, &resource(visit)) {
         Authority::of(visit).await?.require(Authority::Revoke)?;
     }
 
@@ -208,7 +209,7 @@ pub async fn configure(visit: &Visit<'_>) -> Outcome {
 
 /// Looks only within the request's scope, so that authority on one bucket reaches no other.
 async fn find(visit: &Visit<'_>) -> Outcome<admin::Share> {
-    let request = admin::ListSharesRequest { user: user::resource(visit), bucket: scope(visit) };
+    let request = admin::ListSharesRequest { user: resource(visit), bucket: scope(visit) };
     let shares = visit.ask_about_own(request).await?.shares;
 
     shares.into_iter().find(|share| share.id == visit.field("id")).ok_or_else(|| {
@@ -231,4 +232,8 @@ fn address(visit: &Visit<'_>) -> String {
 
 fn target(path: &str, share: &admin::Share, bucket: &str) -> String {
     link(path, &[("bucket", bucket), ("name", bare(&share.user)), ("id", &share.id)])
+}
+
+pub fn resource(visit: &Visit<'_>) -> String {
+    format!("{USERS}{}", visit.field("name"))
 }

@@ -7,7 +7,7 @@ use vaultaire_runtime::grpc::names::TIERS;
 
 use crate::html::parts::{form, hidden, select_name};
 use crate::html::words::{bare, counted, money, size};
-use crate::pages::object::on_object;
+use crate::pages::object_request::on_object;
 use crate::problem::Outcome;
 use crate::visit::{Visit, result_of};
 

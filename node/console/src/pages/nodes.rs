@@ -2,10 +2,10 @@
 
 use maud::{Markup, html};
 use vaultaire_data::backends::summary;
-use vaultaire_runtime::admin;
-use vaultaire_runtime::admin::{MemberPhase, MemberRole};
+use vaultaire_runtime::admin::{self, MemberPhase, MemberRole};
 
-use crate::html::parts::{button, checkbox, copyable, link, named_link, prose, table};
+use crate::address::link;
+use crate::html::parts::{button, checkbox, copyable, named_link, prose, table};
 use crate::html::words::{bare, duration, quoted, size, time, variant};
 use crate::problem::Outcome;
 use crate::visit::Visit;

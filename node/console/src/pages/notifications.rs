@@ -6,11 +6,10 @@ use maud::{Markup, html};
 use vaultaire_router::operation::Operation;
 use vaultaire_runtime::admin;
 
-use crate::html::parts::{
-    button_at, checkbox, enabled_if, form, input, link, prose, revision, table,
-};
+use crate::address::link;
+use crate::html::parts::{button_at, checkbox, enabled_if, form, input, prose, revision, table};
 use crate::pages::protection::{put, stored};
-use crate::pages::{buckets, documents, pickers, settings};
+use crate::pages::{bucket_frame, pickers};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
 use crate::s3::xml::Element;
@@ -61,7 +60,7 @@ const EVENT_TYPES: [(&str, &[(&str, &str)]); 4] = [
 ];
 
 pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
-    let seen = settings::revision(visit).await?;
+    let seen = bucket_frame::revision(visit).await?;
     let rules = stored(visit, PART).await?.children;
     let may_change = may_change(visit).await?;
     let remove = visit.sibling("/settings/notifications/remove");
@@ -80,15 +79,15 @@ pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
         @if may_change {
             div.row {
                 a.button href=(visit.sibling(PATH)) { (TITLE) }
-                a href=(documents::address(visit, PART)) { "Edit notifications as XML" }
+                a href=(bucket_frame::document_address(visit, PART)) { "Edit notifications as XML" }
             }
         }
     })
 }
 
 pub async fn show_form(visit: &Visit<'_>) -> Outcome {
-    let seen = settings::revision(visit).await?;
-    let heading = buckets::heading(visit).await?;
+    let seen = bucket_frame::revision(visit).await?;
+    let heading = bucket_frame::heading(visit).await?;
     let form = rule_form(visit, seen).await?;
 
     let command =
@@ -105,7 +104,7 @@ pub async fn add(visit: &Visit<'_>) -> Outcome {
     // A new rule overwrites no other, so the form can be submitted again after a conflict.
     let seen = match visit.revision()? {
         Some(seen) if !problem.is_stale() => seen,
-        _ => settings::revision(visit).await?,
+        _ => bucket_frame::revision(visit).await?,
     };
     visit.retry(TITLE, &problem, rule_form(visit, seen).await?)
 }
@@ -166,7 +165,7 @@ async fn save_new(visit: &Visit<'_>) -> Outcome {
         return Err(Problem::input("Select at least one event type."));
     }
 
-    let id = settings::new_rule_id(visit, rules.iter().map(|rule| rule.text("Id")))?;
+    let id = bucket_frame::new_rule_id(visit, rules.iter().map(|rule| rule.text("Id")))?;
     let filters = [("prefix", visit.field("key_prefix")), ("suffix", visit.field("key_suffix"))];
     let filters: Vec<_> = filters.into_iter().filter(|(_, value)| !value.is_empty()).collect();
     let new = html! {

@@ -10,14 +10,15 @@ use maud::{Markup, html};
 use vaultaire_router::attributes::url_encode;
 use vaultaire_router::http_date;
 
+use crate::address::link;
 use crate::download;
-use crate::html::parts::{breadcrumbs, button, card, enabled_if, facts, link, or_why_not};
+use crate::html::parts::{breadcrumbs, button, card, enabled_if, facts, or_why_not};
 use crate::html::words::{folder_of, s3_url, size, time};
+use crate::pages::object_request::on_object;
 use crate::pages::{moves, share, urls};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, optional};
 use crate::request::header;
-use crate::s3::S3Request;
 use crate::visit::Visit;
 
 pub async fn show(visit: &Visit<'_>) -> Outcome {
@@ -49,14 +50,6 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
 pub async fn bytes(visit: &Visit<'_>) -> Outcome {
     download::object(&visit.s3, visit, (visit.bucket(), visit.field("key"), visit.field("version")))
         .await
-}
-
-/// A request about the version that the page shows.
-pub fn on_object<'a>(visit: &'a Visit<'_>, method: Method, part: &str) -> S3Request<'a> {
-    visit
-        .s3
-        .object(method, visit.bucket(), visit.field("key"), part)
-        .version(visit.field("version"))
 }
 
 async fn about(

@@ -2,13 +2,13 @@
 
 use maud::html;
 
+use crate::address::link;
 use crate::html::parts::{
-    button, checkbox, enabled_if, form, hidden, link, next_page, object_link, question, table,
+    button, checkbox, enabled_if, form, hidden, next_page, object_link, question, table,
 };
 use crate::html::words::{folder_of, parse_time, quoted, size, time};
 use crate::pages::batch::{self, COUNTED_MAX, Work};
-use crate::pages::confirmed;
-use crate::pages::{buckets, settings};
+use crate::pages::{bucket_frame, confirmed};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
 use crate::s3::history::{Fate, KeyHistory};
@@ -30,11 +30,11 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     let folders: Vec<_> =
         listing.folders.iter().map(String::as_str).chain([folder_of(prefix)]).collect();
     let may_restore = Permissions::of(visit).await?.on_any(&["s3:PutObject"], &folders).await?;
-    let heading = buckets::heading(visit).await?;
+    let heading = bucket_frame::heading(visit).await?;
 
     visit.page("Versions", &command, html! {
         (heading)
-        @if is_unversioned { p.problem { "Versioning is not enabled for this bucket. " a href=(settings::address(visit)) { "Enable versioning" } " to make future deletions reversible." } }
+        @if is_unversioned { p.problem { "Versioning is not enabled for this bucket. " a href=(bucket_frame::address(visit)) { "Enable versioning" } " to make future deletions reversible." } }
         div.tools {
             (question("/folder/past", "Show", html! {
                 (hidden("bucket", bucket)) (hidden("prefix", prefix))

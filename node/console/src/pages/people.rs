@@ -8,7 +8,7 @@ use vaultaire_runtime::admin;
 use crate::html::parts::{card, checkbox, form, input, named_link, next_page, select, table, tabs};
 use crate::html::words::{bare, last_use};
 use crate::pages::pickers::BucketPicker;
-use crate::pages::{access_keys, user};
+use crate::pages::{access_keys, links};
 use crate::problem::{Outcome, Problem};
 use crate::s3::lists::SHOWN_MAX;
 use crate::visit::Visit;
@@ -70,7 +70,7 @@ async fn creation_form(visit: &Visit<'_>) -> Markup {
 pub async fn add(visit: &Visit<'_>) -> Outcome {
     let created = async {
         let request = admin::CreateUserRequest {
-            user: user::resource(visit),
+            user: links::resource(visit),
             policy: ready_policy(visit).await?,
             groups: Vec::new(),
             is_unrestricted: visit.field("rights") == "own",

@@ -6,9 +6,9 @@ use maud::{Markup, html};
 use vaultaire_router::operation::Operation;
 
 use crate::html::parts::{enabled_if, form, hidden, input, revision, select, switch};
+use crate::pages::bucket_frame;
 use crate::pages::object::guards::{submitted_tags, tag_fields, tagging_document};
 use crate::pages::protection::{delete, put, stored};
-use crate::pages::{documents, settings};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
 use crate::s3::xml::Element;
@@ -23,7 +23,7 @@ const OWNERSHIPS: [(&str, &str); 3] = [
 const DEFAULT_INDEX: &str = "index.html";
 
 pub async fn ownership(visit: &Visit<'_>) -> Outcome<Markup> {
-    let seen = settings::revision(visit).await?;
+    let seen = bucket_frame::revision(visit).await?;
     let stored = stored(visit, "ownershipControls").await?;
     let may_change =
         Permissions::of(visit).await?.on_bucket(Operation::PutBucketOwnershipControls).await?;
@@ -54,7 +54,7 @@ pub async fn set_ownership(visit: &Visit<'_>) -> Outcome {
 }
 
 pub async fn tags(visit: &Visit<'_>) -> Outcome<Markup> {
-    let seen = settings::revision(visit).await?;
+    let seen = bucket_frame::revision(visit).await?;
     let stored = stored(visit, "tagging").await?;
     let may_change = Permissions::of(visit).await?.on_bucket(Operation::PutBucketTagging).await?;
 
@@ -71,9 +71,9 @@ pub async fn set_tags(visit: &Visit<'_>) -> Outcome {
 }
 
 pub async fn website(visit: &Visit<'_>) -> Outcome<Markup> {
-    let seen = settings::revision(visit).await?;
+    let seen = bucket_frame::revision(visit).await?;
     let stored = stored(visit, "website").await?;
-    let editor = documents::address(visit, "website");
+    let editor = bucket_frame::document_address(visit, "website");
     if has_redirects(&stored) {
         return Ok(html! {
             p { "Enabled, with redirect rules. " a href=(editor) { "Open the XML editor" } " to view or change the configuration." }

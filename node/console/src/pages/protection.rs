@@ -8,8 +8,8 @@ use vaultaire_runtime::admin;
 
 use crate::html::parts::{enabled_if, form, hidden, input, prose, revision, select, switch};
 use crate::html::words::counted;
+use crate::pages::bucket_frame;
 use crate::pages::object::guards::{MODES, MODES_EXPLAINED, mode_name};
-use crate::pages::settings;
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem, optional};
 use crate::s3::xml::Element;
@@ -30,7 +30,7 @@ const PUBLIC_ACCESS: [(&str, &str); 4] = [
 const UNITS: [(&str, &str); 2] = [("days", "Days"), ("years", "Years")];
 
 pub async fn encryption(visit: &Visit<'_>) -> Outcome<Markup> {
-    let seen = settings::revision(visit).await?;
+    let seen = bucket_frame::revision(visit).await?;
     let stored = stored(visit, "encryption").await?;
     let permissions = Permissions::of(visit).await?;
     let may_change = permissions.on_bucket(Operation::PutBucketEncryption).await?;
@@ -110,7 +110,7 @@ pub async fn set_encryption(visit: &Visit<'_>) -> Outcome {
 }
 
 pub async fn public_access(visit: &Visit<'_>) -> Outcome<Markup> {
-    let seen = settings::revision(visit).await?;
+    let seen = bucket_frame::revision(visit).await?;
     let stored = stored(visit, "publicAccessBlock").await?;
     let may_change =
         Permissions::of(visit).await?.on_bucket(Operation::PutPublicAccessBlock).await?;
@@ -133,7 +133,7 @@ pub async fn set_public_access(visit: &Visit<'_>) -> Outcome {
 }
 
 pub async fn object_lock(visit: &Visit<'_>) -> Outcome<Markup> {
-    let seen = settings::revision(visit).await?;
+    let seen = bucket_frame::revision(visit).await?;
     let stored = stored(visit, "object-lock").await?;
     let permissions = Permissions::of(visit).await?;
     let may_change = permissions.on_bucket(Operation::PutObjectLockConfiguration).await?;
@@ -209,13 +209,13 @@ pub async fn stored(visit: &Visit<'_>, part: &str) -> Outcome<Element> {
 pub async fn put(visit: &Visit<'_>, part: &str, document: Markup) -> Outcome {
     let request = visit.s3.bucket(Method::PUT, visit.bucket(), part).body(document.into_string());
     request.send_if(Some(required_revision(visit)?)).await?;
-    settings::saved(visit)
+    bucket_frame::saved(visit)
 }
 
 pub async fn delete(visit: &Visit<'_>, part: &str) -> Outcome {
     let request = visit.s3.bucket(Method::DELETE, visit.bucket(), part);
     request.send_if(Some(required_revision(visit)?)).await?;
-    settings::saved(visit)
+    bucket_frame::saved(visit)
 }
 
 /// An absent switch means "off", so a request without its form must change nothing.

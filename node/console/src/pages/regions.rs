@@ -3,7 +3,8 @@
 use maud::{Markup, html};
 use vaultaire_runtime::admin;
 
-use crate::html::parts::{button, link, prose, table};
+use crate::address::link;
+use crate::html::parts::{button, prose, table};
 use crate::html::words::{bare, counted, duration, size, time};
 use crate::pages::{sites, storage, switchovers};
 use crate::problem::Outcome;

@@ -11,11 +11,10 @@ use vaultaire_router::operation::Operation;
 use vaultaire_router::ops::bucket_replication::{role_name, role_of};
 use vaultaire_runtime::admin;
 
-use crate::html::parts::{
-    button_at, enabled_if, form, input, link, prose, revision, switch, table,
-};
+use crate::address::link;
+use crate::html::parts::{button_at, enabled_if, form, input, prose, revision, switch, table};
 use crate::pages::protection::{self, delete, put};
-use crate::pages::{buckets, documents, lifecycle, pickers, settings};
+use crate::pages::{bucket_frame, lifecycle, pickers};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
 use crate::s3::xml::Element;
@@ -54,7 +53,7 @@ impl Configuration {
 }
 
 pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
-    let seen = settings::revision(visit).await?;
+    let seen = bucket_frame::revision(visit).await?;
     let configuration = Configuration::load(visit).await?;
     let permissions = Permissions::of(visit).await?;
     let may_change = permissions.on_bucket(Operation::PutBucketReplication).await?;
@@ -81,15 +80,15 @@ pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
         } @else if may_change {
             div.row {
                 a.button href=(visit.sibling(PATH)) { (TITLE) }
-                a href=(documents::address(visit, PART)) { "Edit replication as XML" }
+                a href=(bucket_frame::document_address(visit, PART)) { "Edit replication as XML" }
             }
         }
     })
 }
 
 pub async fn show_form(visit: &Visit<'_>) -> Outcome {
-    let seen = settings::revision(visit).await?;
-    let heading = buckets::heading(visit).await?;
+    let seen = bucket_frame::revision(visit).await?;
+    let heading = bucket_frame::heading(visit).await?;
     let form = rule_form(visit, seen).await?;
 
     let command = format!("vaultaire bucket replicate {} --to REMOTE", visit.bucket());
@@ -105,7 +104,7 @@ pub async fn add(visit: &Visit<'_>) -> Outcome {
     // A new rule overwrites no other, so the form can be submitted again after a conflict.
     let seen = match visit.revision()? {
         Some(seen) if !problem.is_stale() => seen,
-        _ => settings::revision(visit).await?,
+        _ => bucket_frame::revision(visit).await?,
     };
     visit.retry(TITLE, &problem, rule_form(visit, seen).await?)
 }
@@ -192,7 +191,7 @@ async fn save_new(visit: &Visit<'_>) -> Outcome {
 }
 
 fn new_rule(visit: &Visit<'_>, others: &[ReplicationRule], role: &str) -> Outcome<Markup> {
-    let id = settings::new_rule_id(visit, others.iter().map(|rule| rule.id.as_str()))?;
+    let id = bucket_frame::new_rule_id(visit, others.iter().map(|rule| rule.id.as_str()))?;
     let priority = others.iter().map(|rule| rule.priority).max().unwrap_or(0).saturating_add(1);
     let class = visit.text("class");
     let status =

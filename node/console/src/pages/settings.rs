@@ -3,71 +3,24 @@
 use axum::http::Method;
 use bytesize::ByteSize;
 use maud::{Markup, html};
-use vaultaire_proto::Consistency;
-use vaultaire_proto::catalog::queries;
 use vaultaire_proto::money::NanoUsd;
-use vaultaire_proto::row::identity::bucket_revision;
 use vaultaire_router::operation::Operation;
 use vaultaire_runtime::admin;
-use vaultaire_runtime::grpc::names::{self, BUCKETS, TIERS, USERS};
+use vaultaire_runtime::grpc::names::{BUCKETS, TIERS, USERS};
 
+use crate::address::link;
 use crate::html::parts::{
-    self, button, card, checkbox, enabled_if, form, hidden, input, link, or_why_not, select,
-    select_name, switch,
+    self, button, card, checkbox, enabled_if, form, hidden, input, or_why_not, select, select_name,
+    switch,
 };
 use crate::html::words::{bare, counted, money, quoted, size};
+use crate::pages::bucket_frame::{self, address, is_offered, revision, saved};
 use crate::pages::{
-    buckets, documents, inventories, lifecycle, notifications, properties, protection, replication,
+    documents, inventories, lifecycle, notifications, properties, protection, replication,
 };
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
 use crate::visit::Visit;
-
-/// Each of these operations makes a part of the page useful.
-const OPERATIONS: [Operation; 14] = [
-    Operation::GetBucketVersioning,
-    Operation::GetBucketEncryption,
-    Operation::GetPublicAccessBlock,
-    Operation::GetBucketOwnershipControls,
-    Operation::GetObjectLockConfiguration,
-    Operation::GetBucketLifecycleConfiguration,
-    Operation::GetBucketTagging,
-    Operation::GetBucketWebsite,
-    Operation::GetBucketPolicy,
-    Operation::GetBucketCors,
-    Operation::GetBucketNotificationConfiguration,
-    Operation::GetBucketReplication,
-    Operation::ListBucketInventoryConfigurations,
-    Operation::DeleteBucket,
-];
-
-/// Whether the page has anything for this user.
-pub async fn is_offered(visit: &Visit<'_>, permissions: &Permissions<'_>) -> Outcome<bool> {
-    if visit.may_view() {
-        return Ok(true);
-    }
-
-    for operation in OPERATIONS {
-        if permissions.on_bucket(operation).await? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
-pub fn address(visit: &Visit<'_>) -> String {
-    link("/settings", &[("bucket", visit.bucket())])
-}
-
-/// The revision of all S3 settings of the page's bucket.
-pub async fn revision(visit: &Visit<'_>) -> Outcome<u64> {
-    let ctx = &visit.console.admin;
-    let bucket = names::find_any_bucket(&ctx.proposer, &visit.bucket_resource()).await?;
-    let extras =
-        queries::bucket_extras(ctx.proposer.catalog(), Consistency::Linearizable, bucket.id)
-            .await?;
-    Ok(bucket_revision(&bucket, &extras))
-}
 
 pub async fn show(visit: &Visit<'_>) -> Outcome {
     let permissions = Permissions::of(visit).await?;
@@ -77,7 +30,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         ));
     }
 
-    let heading = buckets::heading(visit).await?;
+    let heading = bucket_frame::heading(visit).await?;
     let may_delete = permissions.on_bucket(Operation::DeleteBucket).await?;
     let public = visit
         .s3
@@ -353,23 +306,4 @@ fn quota_holder(visit: &Visit<'_>) -> String {
     } else {
         format!("{USERS}{}", visit.field("name"))
     }
-}
-
-/// The name that the form gives to a new rule, or else the first free one of `rule-1`, `rule-2` and so on.
-pub fn new_rule_id<'a>(visit: &Visit<'_>, taken: impl Iterator<Item = &'a str>) -> Outcome<String> {
-    let taken: Vec<_> = taken.collect();
-    let id = visit.text("id");
-    if taken.contains(&id.as_str()) {
-        return Err(Problem::input("A rule with this name already exists. Choose another name."));
-    }
-    if !id.is_empty() {
-        return Ok(id);
-    }
-
-    let mut names = (1..=taken.len() + 1).map(|number| format!("rule-{number}"));
-    Ok(names.find(|name| !taken.contains(&name.as_str())).unwrap_or_default())
-}
-
-pub fn saved(visit: &Visit<'_>) -> Outcome {
-    visit.done(&address(visit), "Saved.")
 }

@@ -6,7 +6,8 @@ use maud::{Markup, html};
 use vaultaire_runtime::admin::{self, Switchover, SwitchoverPhase};
 use vaultaire_runtime::grpc::names::BUCKETS;
 
-use crate::html::parts::{button, form, input, link, prose, select, select_name, table};
+use crate::address::link;
+use crate::html::parts::{button, form, input, prose, select, select_name, table};
 use crate::html::words::{bare, counted, time};
 use crate::problem::Outcome;
 use crate::visit::Visit;

@@ -6,14 +6,17 @@ use maud::{Markup, html};
 use percent_encoding::percent_decode_str;
 use vaultaire_data::buckets::owner;
 use vaultaire_proto::TimeMs;
+use vaultaire_router::operation::Operation;
 
+use crate::address::link;
 use crate::html::frame;
-use crate::html::parts::{input, link, question, table};
+use crate::html::parts::{input, question, table};
 use crate::html::words::{bare, grouped, size, time};
 use crate::minutes::{self, Counts};
-use crate::pages::{activity, why};
+use crate::pages::activity;
+use crate::person::ClusterRight;
 use crate::problem::Outcome;
-use crate::visit::{ClusterRight, Visit};
+use crate::visit::Visit;
 
 /// Positions in `Counts`.
 pub const REQUESTS: usize = 0;
@@ -98,7 +101,7 @@ pub async fn requests(visit: &Visit<'_>, filter: &str) -> Outcome<Markup> {
             continue;
         }
         let can_tell = request.error == "AccessDenied"
-            && why::OPERATIONS.iter().any(|(operation, _)| operation.name() == request.operation);
+            && OPERATIONS.iter().any(|(operation, _)| operation.name() == request.operation);
         let (bucket, key) = path
             .trim_start_matches('/')
             .split_once('/')
@@ -123,3 +126,10 @@ pub async fn requests(visit: &Visit<'_>, filter: &str) -> Outcome<Markup> {
         html! { @for row in rows { (row) } },
     ))
 }
+
+pub const OPERATIONS: [(Operation, &str); 4] = [
+    (Operation::GetObject, "read"),
+    (Operation::PutObject, "write"),
+    (Operation::DeleteObject, "delete"),
+    (Operation::ListObjectsV2, "list"),
+];

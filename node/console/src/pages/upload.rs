@@ -4,8 +4,9 @@ use axum::http::{Method, StatusCode};
 use maud::{Markup, html};
 use vaultaire_router::attributes::url_encode;
 
+use crate::address::link;
 use crate::html::frame;
-use crate::html::parts::{button, enabled_if, folder_link, hidden, link, table};
+use crate::html::parts::{button, enabled_if, folder_link, hidden, table};
 use crate::html::words::{folder_of, time};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};

@@ -2,24 +2,20 @@
 
 use maud::{Markup, html};
 use vaultaire_runtime::admin;
-use vaultaire_runtime::grpc::names::USERS;
 
 use crate::html::parts::{
     button, button_at, checkbox, enabled_if, facts, form, named_link, or_why_not, prose, revision,
     table,
 };
 use crate::html::words::{last_use, quoted, time};
-use crate::pages::edit::StoredText;
-use crate::pages::{access_keys, edit, links, people, settings};
+use crate::pages::edit::{self, StoredText};
+use crate::pages::links::{self, resource};
+use crate::pages::{access_keys, people, settings};
 use crate::problem::Outcome;
 use crate::s3::lists::SHOWN_MAX;
 use crate::visit::Visit;
 
 const HERE: &str = "/people/user";
-
-pub fn resource(visit: &Visit<'_>) -> String {
-    format!("{USERS}{}", visit.field("name"))
-}
 
 pub async fn show(visit: &Visit<'_>) -> Outcome {
     let name = visit.field("name");

@@ -9,22 +9,17 @@ use vaultaire_router::host::ClientConnection;
 use vaultaire_router::local::LocalClient;
 use vaultaire_router::operation::Operation;
 use vaultaire_runtime::admin;
-use vaultaire_runtime::grpc::names;
-use vaultaire_runtime::grpc::names::USERS;
+use vaultaire_runtime::grpc::names::{self, USERS};
 
-use crate::html::parts::{checkbox, input, link, named_link, or_why_not, question, select};
+use crate::address::link;
+use crate::html::parts::{checkbox, input, named_link, or_why_not, question, select};
 use crate::html::words::bare;
+use crate::pages::people;
 use crate::pages::pickers::{self, BucketPicker};
-use crate::pages::{people, traffic};
+use crate::pages::traffic::{self, OPERATIONS};
+use crate::person::ClusterRight;
 use crate::problem::{Outcome, Problem};
-use crate::visit::{ClusterRight, Visit};
-
-pub const OPERATIONS: [(Operation, &str); 4] = [
-    (Operation::GetObject, "read"),
-    (Operation::PutObject, "write"),
-    (Operation::DeleteObject, "delete"),
-    (Operation::ListObjectsV2, "list"),
-];
+use crate::visit::Visit;
 
 pub async fn field(visit: &Visit<'_>) -> Markup {
     let buckets = BucketPicker::load(visit).await;

@@ -9,7 +9,7 @@ use vaultaire_router::http_date;
 use vaultaire_router::local::SOURCE_ETAG;
 use vaultaire_router::object_lock::{HOLD, LocksHidden, LocksUnconfirmed, MODE, UNTIL};
 
-use crate::html::parts::link;
+use crate::address::link;
 use crate::problem::{Outcome, Problem};
 use crate::s3::{S3, S3Request};
 

@@ -3,7 +3,7 @@
 use axum::http::Method;
 use vaultaire_router::attributes::url_encode;
 
-use crate::html::parts::link;
+use crate::address::link;
 use crate::problem::Outcome;
 use crate::s3::S3;
 use crate::s3::xml::Element;

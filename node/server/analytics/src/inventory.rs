@@ -23,15 +23,15 @@ use std::sync::Arc;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::buckets;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::INVENTORY_LEVEL;
+use vaultaire_proto::level::INVENTORY_LEVEL;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::inventory::{Inventory, InventoryDestination, NightlyRun};
 use vaultaire_proto::{BucketId, Consistency, Operation};
 use vaultaire_router::ops::bucket_inventory::{FIELDS, PREFIX_BYTES_MAX, folder};
-use vaultaire_runtime::grpc::handler::Effect;
+use vaultaire_runtime::grpc::handler::{self, Effect};
 use vaultaire_runtime::grpc::method::Answers;
 use vaultaire_runtime::grpc::names::{self, BUCKETS};
-use vaultaire_runtime::grpc::{handler, streams};
+use vaultaire_runtime::grpc::streams;
 use vaultaire_runtime::{admin, handlers};
 
 use crate::inventory::context::AnalyticsContext;

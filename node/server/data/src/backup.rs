@@ -24,15 +24,15 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::DEFAULT_BACKUPS_LEVEL;
+use vaultaire_proto::level::DEFAULT_BACKUPS_LEVEL;
 use vaultaire_proto::{Consistency, Operation, TimeMs};
-use vaultaire_runtime::admin::{CreateBackupRequest, CreateBackupResponse};
+use vaultaire_runtime::admin::{self, CreateBackupRequest, CreateBackupResponse};
 use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_runtime::grpc::handler::{Effect, reads};
 use vaultaire_runtime::grpc::method::Answers;
 use vaultaire_runtime::grpc::streams;
+use vaultaire_runtime::handlers;
 use vaultaire_runtime::passphrase::check_for_backup;
-use vaultaire_runtime::{admin, handlers};
 use vaultaire_storage::registry::Registry;
 
 use crate::backup::create::{BackupOptions, BackupSource};

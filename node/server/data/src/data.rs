@@ -13,7 +13,7 @@ use std::sync::Arc;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::PLACEMENT_LEVEL;
+use vaultaire_proto::level::PLACEMENT_LEVEL;
 use vaultaire_proto::{BackendId, Consistency, TimeMs};
 use vaultaire_router::epochs::Epochs;
 use vaultaire_router::targets::BackendSelector;

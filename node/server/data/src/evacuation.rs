@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::Location;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::{BackendId, BucketId, ObjectKey, VersionId};
 use vaultaire_runtime::admin::{
     self, FinishEvacuationRequest, GetEvacuationRequest, KeepBytesRequest, KeepBytesResponse,
@@ -25,13 +25,12 @@ use vaultaire_runtime::grpc::handler::{Effect, reads};
 use vaultaire_runtime::grpc::{names, pages};
 use vaultaire_runtime::handlers;
 
-use crate::archives;
-use crate::backup;
 use crate::evacuation::evacuees::{
     Cursor, Evacuation, Evacuee, MoveResult, NamedVersion, TierBackends, backend_names,
 };
 use crate::tiers::mover::version_move::blobs_of;
 use crate::tiers::{TiersContext, transfer};
+use crate::{archives, backup};
 
 /// The most versions that one call moves.
 const VERSIONS_MAX: usize = 2000;

@@ -7,6 +7,7 @@ pub mod gathering;
 pub mod compaction;
 mod damaged;
 mod spill;
+pub mod member;
 
 #[cfg(test)]
 mod tests;

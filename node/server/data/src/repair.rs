@@ -29,6 +29,9 @@ pub mod retained;
 pub mod scrub;
 pub mod suspects;
 mod tier_notes;
+pub mod copy_checks;
+pub mod fetcher;
+pub mod retries;
 
 #[cfg(test)]
 mod tests;
@@ -60,7 +63,7 @@ use crate::repair::checkpoints::CheckpointFile;
 use crate::repair::copy_policies::CopyPolicies;
 use crate::repair::damage_records::DamageReview;
 use crate::repair::damaged::DamagedCopyQueue;
-use crate::repair::fetch::Fetcher;
+use crate::repair::fetcher::Fetcher;
 use crate::repair::lost_garbage::LostGarbage;
 use crate::repair::scan::Scan;
 
@@ -119,7 +122,7 @@ impl Repairer {
             shards: BTreeMap::new(),
             damaged: DamagedCopyQueue::default(),
             lost_garbage: LostGarbage::default(),
-            paid_removals: Rests::new(damaged::PAID_RETRY_AFTER_MAX),
+            paid_removals: Rests::new(retries::PAID_RETRY_AFTER_MAX),
             policies: CopyPolicies::default(),
             checkpoints: CheckpointFile::default(),
         }
@@ -191,7 +194,9 @@ impl Repairer {
             }
         }
 
-        self.checkpoints.save_if_due(self.shards.iter().map(|(id, shard)| (*id, &shard.scan)));
+        let checkpoints =
+            self.shards.iter().filter_map(|(id, shard)| Some((*id, shard.scan.checkpoint()?)));
+        self.checkpoints.save_if_due(checkpoints);
 
         context.metrics.repair_counted(self.problems_without(None));
         self.publish_counts(context);

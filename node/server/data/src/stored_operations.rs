@@ -3,7 +3,7 @@
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::STORED_OPERATION_LEVEL;
+use vaultaire_proto::level::STORED_OPERATION_LEVEL;
 use vaultaire_proto::row::stored_operation::{
     StoredOperation, StoredOperationChange, StoredOperationKind,
 };

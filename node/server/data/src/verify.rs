@@ -24,6 +24,7 @@ mod run;
 pub mod running;
 pub mod stored;
 pub mod relink;
+mod unknown_blob;
 
 #[cfg(test)]
 mod tests;
@@ -36,7 +37,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BackendRow, BlobOwner};

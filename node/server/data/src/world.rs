@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_proto::catalog::local::LocalCatalog;
 use vaultaire_proto::command::{
     DeleteMode, DeleteVersion, NewBucket, Preconditions, PutVersion, Target, shard_of,
 };
 use vaultaire_proto::id::form::BlobForm;
+use vaultaire_proto::local_catalog::LocalCatalog;
 use vaultaire_proto::object::{Attributes, Blob, Location};
 use vaultaire_proto::row::{BackendState, Bucket, Settings as Shared};
 use vaultaire_proto::settle::{settle_backend, settle_bucket};

@@ -6,15 +6,14 @@ use futures::future::try_join_all;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::buckets;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::AUDIT_LEVEL;
+use vaultaire_proto::level::AUDIT_LEVEL;
 use vaultaire_proto::row::audit::{Attribution, AuditRecord};
 use vaultaire_proto::{CatalogError, Consistency, GroupId};
 use vaultaire_runtime::grpc::handler::reads;
 use vaultaire_runtime::grpc::pages::{bad_token, page_size};
 use vaultaire_runtime::{admin, handlers};
 
-use crate::users;
-use crate::users::IdentityContext;
+use crate::users::{self, IdentityContext};
 
 const PAGE_MAX: usize = 1000;
 

@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::{buckets, region_clients};
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::{EVALUATOR_LEVEL, IDENTITY_LEVEL};
+use vaultaire_proto::level::{EVALUATOR_LEVEL, IDENTITY_LEVEL};
 use vaultaire_proto::policy::Policy;
 use vaultaire_proto::policy::actions::{OPERATE, PASS_ROLE, VIEW};
 use vaultaire_proto::policy::condition::KMS_KEY_ID;
 use vaultaire_proto::row::identity::Entity;
 use vaultaire_proto::row::{Bucket, ClusterStatus, PublicAccessBlock, role};
-use vaultaire_proto::site::membership::QUARANTINE_GROUP;
+use vaultaire_proto::site::problem::QUARANTINE_GROUP;
 use vaultaire_proto::{Catalog, Consistency, UserId};
-use vaultaire_router::access::new_object::is_tag_key;
+use vaultaire_router::access::inherited_keys::is_tag_key;
 
 use crate::users::{IdentityContext, directory};
 
@@ -220,9 +220,9 @@ mod tests {
     use std::sync::Arc;
 
     use serde_json::json;
-    use vaultaire_proto::catalog::local::LocalCatalog;
     use vaultaire_proto::command::NewBucket;
     use vaultaire_proto::command::changes::UserRulesChange;
+    use vaultaire_proto::local_catalog::LocalCatalog;
     use vaultaire_proto::settle::settle_bucket;
     use vaultaire_proto::{BucketName, Clock, Command, GroupId, Operation, Response, TimeMs};
     use vaultaire_router::request_id;

@@ -98,7 +98,7 @@ impl Usage {
 /// What all shards together have of a bucket.
 pub async fn usage(catalog: &dyn Catalog, bucket: &Bucket) -> Result<Usage, Error> {
     let mut sum = Usage::default();
-    for shard in vaultaire_proto::settle::shards(catalog) {
+    for shard in vaultaire_proto::shard_commands::shards(catalog) {
         if let Some(row) = queries::shard_bucket(catalog, FRESH, shard, bucket.id).await? {
             sum = sum.plus(Usage { size_bytes: row.size_bytes, objects: row.objects });
         }

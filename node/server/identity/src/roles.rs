@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use vaultaire_cluster::catalog::commands::rejected;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::EVALUATOR_LEVEL;
+use vaultaire_proto::level::EVALUATOR_LEVEL;
 use vaultaire_proto::policy::{Policy, account_text};
 use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::identity::Entity;

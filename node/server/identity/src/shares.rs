@@ -16,7 +16,7 @@ use vaultaire_data::buckets;
 use vaultaire_data::pricing::gather;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::identity::IdentityChange;
-use vaultaire_proto::command::level::AUDIT_LEVEL;
+use vaultaire_proto::level::AUDIT_LEVEL;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::share::{ADMIN_EXEMPTION, LIFETIME_MAX_MS, Share, ShareStanding};
 use vaultaire_proto::{

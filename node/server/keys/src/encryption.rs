@@ -14,7 +14,7 @@ use std::time::Duration;
 use vaultaire_cluster::catalog::commands::{Proposer, accepted};
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::RingKey;
 use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, Response};

@@ -19,6 +19,8 @@ mod remains;
 mod homeward;
 mod versions;
 mod rollback;
+mod progress;
+mod audit_steps;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

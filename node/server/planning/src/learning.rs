@@ -27,6 +27,7 @@ pub mod renewals;
 pub mod schedule;
 pub mod log_files;
 pub mod adopted;
+mod plans;
 
 use std::sync::Arc;
 
@@ -38,11 +39,10 @@ use vaultaire_data::backends::sync::BackendSync;
 use vaultaire_data::pricing::{gather, month_nano_usd};
 use vaultaire_data::tiers::transfer;
 use vaultaire_data::{functions, packs};
-use vaultaire_learner::bill::pricing::TierStep;
 use vaultaire_learner::live::quote::{Quote, quotes};
+use vaultaire_learner::objects::history::TierStep;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::SetTiering;
-use vaultaire_proto::command::shard_of;
+use vaultaire_proto::command::{SetTiering, shard_of};
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::{Bucket, Tiering};

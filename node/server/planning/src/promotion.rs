@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use quick_cache::sync::Cache;
-use vaultaire_learner::bill::pricing::TierStep;
+use vaultaire_learner::objects::history::TierStep;
 use vaultaire_proto::object::{Blob, Body, Version};
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::row::Bucket;

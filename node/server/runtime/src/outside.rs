@@ -11,9 +11,10 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::timeout;
 use vaultaire_cluster::error::Error;
+use vaultaire_storage::failure;
 use vaultaire_storage::outbound::client::collect;
+use vaultaire_storage::outbound::endpoint;
 use vaultaire_storage::outbound::redaction::redact_url;
-use vaultaire_storage::outbound::{endpoint, failure};
 
 use self::request::Request;
 

@@ -8,7 +8,7 @@ use chrono::{DateTime, NaiveDate};
 use tokio::time::{Instant, sleep};
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_cluster::runtime::clock::{HeldTime, NodeClock, kernel};
 use vaultaire_proto::{GroupId, Operation};
 

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use futures::future::{join, join_all, join4};
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::peer::command_level;
+use vaultaire_cluster::peer_services::command_level;
 use vaultaire_data::backends::{health as backend_health, redundancy};
 use vaultaire_data::members::node_reports::{NodeReply, ask_one, entries_behind, furthest};
 use vaultaire_data::{buckets, functions, members, region_clients};
 use vaultaire_identity::{corrections, shares, users};
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::PLACEMENT_LEVEL;
+use vaultaire_proto::level::PLACEMENT_LEVEL;
 use vaultaire_proto::row::{BackendRow, NodePhase, NodeRow};
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::{Consistency, NodeId};

@@ -12,7 +12,7 @@ use parking_lot::RwLock;
 use rustix::fs::statvfs;
 use tokio::time::timeout;
 use vaultaire_cluster::blobs::reserve;
-use vaultaire_cluster::peer::about::SelfDiagnosis;
+use vaultaire_cluster::peer_services::about::SelfDiagnosis;
 use vaultaire_cluster::raft::directory::Directory;
 use vaultaire_cluster::raft::disk_watchdog::DiskStall;
 use vaultaire_cluster::raft::replica::{GroupMetrics, Role};

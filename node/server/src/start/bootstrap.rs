@@ -7,7 +7,7 @@ use std::sync::Arc;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_data::backends::disk_list::{self, ResolvedBackend};
 use vaultaire_data::backends::existing;
 use vaultaire_data::backends::missing::{self, MissingBackends};
@@ -27,9 +27,9 @@ use vaultaire_proto::{
 };
 use vaultaire_runtime::accounts::{create_key, ensure_user};
 use vaultaire_runtime::config::settings::{GcSettings, Settings, Takes};
-use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity};
 use vaultaire_storage::config::{BackendConfig, DiskConfig};
 use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::identity::{Claim, ExpectedIdentity};
 use vaultaire_storage::registry::Registry;
 
 use crate::start::environment;

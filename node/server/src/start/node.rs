@@ -12,10 +12,10 @@ use tokio_util::task::TaskTracker;
 use vaultaire_cluster::data_dir::discovery::{Announcement, StartingNode};
 use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::peer::command_level::CommandLevelCheck;
 use vaultaire_cluster::peer::pool::PeerPool;
+use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_cluster::raft::group::Groups;
-use vaultaire_cluster::raft::startup;
+use vaultaire_cluster::raft::objections;
 use vaultaire_data::accesses::digests::Digests;
 use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_data::accesses::writer::{self, AccessLogWriter, NodeRun};
@@ -239,7 +239,7 @@ impl Node {
     /// Returns the error with which this node must end at once, if the cluster has gone on without it:
     /// what it would still answer may be wrong.
     pub async fn superseded(&self) -> Error {
-        startup::superseded(self.pool.superseded().await)
+        objections::superseded(self.pool.superseded().await)
     }
 
     pub fn timings(&self) -> &[Timing] {

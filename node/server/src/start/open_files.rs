@@ -4,7 +4,7 @@
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::{machine, tables};
+use vaultaire_cluster::tables::{self, limits};
 use vaultaire_router::limits::CONNECTIONS_MAX;
 use vaultaire_runtime::config::settings::Settings;
 use vaultaire_storage::backends::disk::directories;
@@ -50,7 +50,7 @@ fn raise_limit() -> usize {
     {
         tracing::warn!(%error, "the limit of open files could not be raised to the hard limit");
     }
-    machine::open_files_max()
+    limits::open_files_max()
 }
 
 fn connections_max(files: usize, disks: usize) -> Result<usize, Error> {

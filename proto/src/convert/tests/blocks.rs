@@ -3,7 +3,7 @@
 use super::golden::Golden;
 use super::samples::{entry, location, put_version};
 use crate::command::Operation;
-use crate::command::level::ENVELOPE_LEVEL;
+use crate::level::ENVELOPE_LEVEL;
 
 /// Envelopes are written from then on, so no older release may start on these rows.
 #[test]

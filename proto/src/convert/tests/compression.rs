@@ -3,8 +3,8 @@
 use super::golden::Golden;
 use super::samples::{BUCKET, entry, put_version, sealed_blob, version};
 use crate::command::changes::BucketChange;
-use crate::command::level::PACKS_LEVEL;
 use crate::command::{Operation, PutVersion};
+use crate::level::PACKS_LEVEL;
 use crate::object::{Blob, Body, Compression, Version};
 
 pub fn check(golden: &mut Golden) {

@@ -11,7 +11,6 @@ use super::samples::{
     settings, shard_events, tier, tiering_rule, upload_id, version, version_id, webhook,
 };
 use crate::convert::shape::Field;
-use crate::convert::{DecodeError, Stored};
 use crate::id::ClusterId;
 use crate::object::access::source_digest;
 use crate::object::archived::{Archived, Restore, RestoreSpeed};
@@ -33,6 +32,7 @@ use crate::row::{
     NodePhase, NodeRole, NodeRow, RestoreRow, RingKey, ShardBackend, ShardBucket, ShardTiering,
     Spread, Sweep, Tiering, Transition, TransitionTotals, Upload, UploadPart, User, Versioning,
 };
+use crate::stored::{DecodeError, Stored};
 use crate::time::TimeMs;
 
 /// Lines of the form `name hex`.

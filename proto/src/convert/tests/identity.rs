@@ -5,7 +5,7 @@ use super::samples::{BACKEND, BUCKET, NODE, NOW, USER, entry, put_version};
 use crate::command::Operation;
 use crate::command::changes::BucketChange;
 use crate::command::identity::{ChangeIdentity, IdentityChange};
-use crate::command::level::IDENTITY_LEVEL;
+use crate::level::IDENTITY_LEVEL;
 use crate::row::audit::Attribution;
 use crate::row::function::FunctionInput;
 use crate::row::identity::{ChangeRecord, Entity, KeyLimits, SsoAccount};

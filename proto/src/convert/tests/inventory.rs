@@ -4,7 +4,7 @@ use super::golden::Golden;
 use super::samples::{BUCKET, NOW, USER, entry};
 use crate::command::Operation;
 use crate::command::changes::BucketChange;
-use crate::command::level::INVENTORY_LEVEL;
+use crate::level::INVENTORY_LEVEL;
 use crate::name::BucketName;
 use crate::row::events::{EventRule, Webhook};
 use crate::row::inventory::{Database, Inventory, InventoryDestination, NightlyRun};

@@ -2,14 +2,15 @@
 
 use super::golden::Golden;
 use super::samples::{BUCKET, NOW, USER, bucket_rules, delete_marker, entry, version, version_id};
-use crate::command::level::MIRROR_LEVEL;
 use crate::command::replication::{ChangeMirror, MirrorChange, RemoveReplica};
 use crate::command::{Operation, Target};
 use crate::id::{GroupId, LinkId, UploadId};
+use crate::level::MIRROR_LEVEL;
 use crate::name::{BucketName, ObjectKey};
 use crate::object::VersionEntry;
 use crate::object::lock_changes::LockChange;
-use crate::row::mirror::{MirrorState, MirroredRemoval};
+use crate::object::replication_status::MirrorState;
+use crate::row::mirror::MirroredRemoval;
 use crate::row::replication::ShardReplication;
 use crate::row::rules::BucketRules;
 use crate::row::tombstone::Removal;

@@ -2,9 +2,9 @@
 
 use super::golden::Golden;
 use super::samples::{BUCKET, NOW, entry, location, version};
-use crate::command::level::MOVE_SOURCES_LEVEL;
 use crate::command::placement::{NewCopies, PlacementChange, SetPlacement, TierMove};
 use crate::command::{MovedBlob, Operation};
+use crate::level::MOVE_SOURCES_LEVEL;
 use crate::name::ObjectKey;
 use crate::object::Blob;
 use crate::row::move_source::MoveSource;

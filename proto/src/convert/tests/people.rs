@@ -3,7 +3,7 @@
 use super::golden::Golden;
 use super::samples::{BUCKET, NOW, USER, entry};
 use crate::command::Operation;
-use crate::command::level::AUDIT_LEVEL;
+use crate::level::AUDIT_LEVEL;
 use crate::row::audit::{Attribution, AuditRecord};
 use crate::row::share::{Share, ShareStanding};
 

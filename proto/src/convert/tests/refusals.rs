@@ -6,11 +6,12 @@ use prost::Message;
 
 use super::samples;
 use crate::command::Operation;
-use crate::command::level::COMMAND_LEVEL;
-use crate::convert::{DecodeError, FORMAT, Stored};
+use crate::convert::FORMAT;
+use crate::level::COMMAND_LEVEL;
 use crate::object::Version;
 use crate::response::Response;
 use crate::row::{Bucket, ClusterRow, Epoch, Upload};
+use crate::stored::{DecodeError, Stored};
 use crate::wire::v1 as wire;
 
 /// The bytes of a sample of `T`, as the message `M` that a test then spoils.

@@ -14,7 +14,8 @@ use crate::command::replication::{
 };
 use crate::command::{CreateUpload, Operation, Target};
 use crate::id::{BucketId, ClusterId, GroupId, LinkId};
-use crate::object::replication::{ReplicationState, ReplicationStatus};
+use crate::object::replication::ReplicationState;
+use crate::object::replication_status::ReplicationStatus;
 use crate::object::{Version, VersionEntry};
 use crate::region::{
     self, FarBucket, FarMark, FarNote, RegionAnswer, RegionCall, RegionRequest, Replica, Verdict,

@@ -4,7 +4,7 @@ use super::golden::Golden;
 use super::samples::{BUCKET, NOW, USER, attributes, entry, lifecycle_rule, version};
 use crate::command::Operation;
 use crate::command::changes::BucketChange;
-use crate::command::level::ROLES_LEVEL;
+use crate::level::ROLES_LEVEL;
 use crate::object::guards::Encryption;
 use crate::object::{Version, VersionEntry};
 use crate::row::lifecycle::LifecycleRule;

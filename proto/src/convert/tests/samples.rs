@@ -8,7 +8,7 @@ use crate::command::{
     BucketShare, Command, CompleteUpload, ConfigureBucket, ConfigureTiering, CreateUpload,
     DeleteMode, DeleteVersion, ETagCondition, Entry, Expire, Expiring, InitCluster, ListedPart,
     MoveBlobs, MovedBlob, NewBucket, Operation, Preconditions, PutCopy, PutPart, PutVersion,
-    Reported, RuleCondition, SendToTier, SetTiering, ShareQuota, Target, VersionSelector,
+    Reported, RuleCondition, SendToTier, SetTiering, ShareQuota, Target,
 };
 use crate::etag::ETag;
 use crate::id::form::BlobForm;
@@ -21,6 +21,7 @@ use crate::object::archived::RestoreSpeed;
 use crate::object::guards::{
     Acl, Encryption, Grant, Grantee, Guards, KeyProof, Permission, Retention, RetentionMode,
 };
+use crate::object::selector::VersionSelector;
 use crate::object::{
     Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, ContentHeaders,
     DeleteMarker, Location, Part, Sealing, Version,

@@ -3,14 +3,16 @@
 use super::golden::Golden;
 use super::samples::{NOW, entry};
 use crate::command::Operation;
-use crate::command::level::SITES_LEVEL;
 use crate::id::ClusterId;
+use crate::level::SITES_LEVEL;
 use crate::site::call::{SiteAnswer, SiteCall, SiteRequest};
 use crate::site::change::SiteChange;
-use crate::site::entry::{FieldDigest, LocalState, SiteEntry, Stamp, SubjectKind};
+use crate::site::entry::{FieldDigest, LocalState, SiteEntry};
 use crate::site::field;
 use crate::site::membership::{JoinPhase, PeerProgress, SiteMember, SiteMembership};
 use crate::site::problem::Problem;
+use crate::site::register::Stamp;
+use crate::site::subject::SubjectKind;
 
 pub fn check(golden: &mut Golden) {
     let mut shared = SiteEntry::new(SubjectKind::User.named("ann"));

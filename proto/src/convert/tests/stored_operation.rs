@@ -3,8 +3,8 @@
 use super::golden::Golden;
 use super::samples::{NOW, entry};
 use crate::command::Operation;
-use crate::command::level::STORED_OPERATION_LEVEL;
 use crate::id::NodeId;
+use crate::level::STORED_OPERATION_LEVEL;
 use crate::row::stored_operation::{
     StoredOperation, StoredOperationChange, StoredOperationKind, StoredOperationPhase,
 };

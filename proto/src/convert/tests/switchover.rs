@@ -3,7 +3,7 @@
 use super::golden::Golden;
 use super::samples::{BUCKET, NOW, entry};
 use crate::command::Operation;
-use crate::command::level::SWITCHOVER_LEVEL;
+use crate::level::SWITCHOVER_LEVEL;
 use crate::row::switchover::{
     Switchover, SwitchoverChange, SwitchoverPhase, SwitchoverPlan, SwitchoverProgress,
 };

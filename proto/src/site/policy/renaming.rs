@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{VERSION, elements, is_deny, statements};
 use crate::policy::resource::{self, S3};
-use crate::region::USER_PREFIX;
+use crate::row::replication::USER_PREFIX;
 
 /// The `Sid` of the statement that denies everyone else until the owner has reviewed the bucket.
 pub const REVIEW_SID: &str = "RecoveredBucket";

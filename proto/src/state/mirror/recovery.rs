@@ -3,12 +3,14 @@
 //! It keeps delete markers too, so that a recovery does not reveal the objects that they have hidden.
 
 use super::{as_queued, find, queue_for_sites};
-use crate::command::{Target, VersionSelector};
+use crate::command::Target;
 use crate::id::{BucketId, UploadId, VersionId};
 use crate::name::ObjectKey;
+use crate::object::replication_status::MirrorState;
+use crate::object::selector::VersionSelector;
 use crate::object::{Location, Version, VersionEntry};
 use crate::rejection::Rejection;
-use crate::row::mirror::{MirrorState, RECOVERY_GENERATION, RECOVERY_MS};
+use crate::row::mirror::{RECOVERY_GENERATION, RECOVERY_MS};
 use crate::row::{BlobOwner, BucketPhase, ShardBucket, Versioning};
 use crate::state::context::Context;
 use crate::state::events::{self, Happening};

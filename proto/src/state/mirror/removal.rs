@@ -6,15 +6,15 @@ use crate::command::replication::RemoveReplica;
 use crate::object::guards::RetentionMode;
 use crate::object::lock_changes::{LockChange, has_unknown};
 use crate::object::lock_history::LockHistory;
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::ReplicationStatus;
 use crate::object::{Version, VersionEntry};
 use crate::row::link::Lane;
 use crate::row::mirror::MirroredRemoval;
 use crate::row::tombstone::{Removal, Tombstone};
 use crate::state::context::Context;
 use crate::state::events::Cause;
-use crate::state::removal::{self as region_removal, new_tombstone};
-use crate::state::{deletion_guard, lock, tombstone, unsent, version};
+use crate::state::removal::new_tombstone;
+use crate::state::{deletion_guard, lock, removal as region_removal, tombstone, unsent, version};
 use crate::time::TimeMs;
 
 /// Queues the deletion of an entry that a client or a lifecycle rule has just removed here.

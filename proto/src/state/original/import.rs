@@ -13,12 +13,11 @@ use super::{PURGED_ROWS_MAX, check_shard, count_new, forget, row_of, shard_bucke
 use crate::id::order::CLOCK_MAX;
 use crate::id::{BucketId, UserId, VersionId};
 use crate::name::ObjectKey;
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::{MirrorState, ReplicationStatus};
 use crate::object::{Body, DeleteMarker, Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::history::{HISTORY_VERSIONS_MAX, History, SourceVersion};
-use crate::row::mirror::MirrorState;
 use crate::row::origin::AdoptionMode;
 use crate::row::{ShardBucket, Versioning};
 use crate::state::context::{Context, Outcome};

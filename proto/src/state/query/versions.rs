@@ -4,16 +4,16 @@
 use std::ops::Bound;
 
 use crate::catalog::{ListItem, ListPage, ListVersions, ListedVersion};
-use crate::command::VersionSelector;
 use crate::id::VersionId;
 use crate::name::ObjectKey;
+use crate::object::selector::VersionSelector;
 use crate::object::{Version, VersionEntry};
-use crate::state::key::Prefix;
+use crate::state::key::{self, Prefix};
 use crate::state::query::cursor::{self, Cursor};
 use crate::state::query::list::first_head;
 use crate::state::query::merge::Listing;
 use crate::state::query::{PageStart, page_start, rolled_up};
-use crate::state::{alias, key, rows, version};
+use crate::state::{alias, rows, version};
 use crate::tables::Reader;
 
 /// How many rows of versions the search among the heads may be ahead.
@@ -235,9 +235,9 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::convert::Stored;
     use crate::id::{BucketId, UserId};
     use crate::object::DeleteMarker;
+    use crate::stored::Stored;
     use crate::tables::{TableRows, is_empty_range};
     use crate::time::TimeMs;
 

@@ -2,8 +2,9 @@
 //! passes to the next user of that name.
 
 use crate::row::identity::SsoAccount;
-use crate::site::entry::{SiteEntry, Subject, SubjectKind};
+use crate::site::entry::SiteEntry;
 use crate::site::problem::Problem;
+use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
 use crate::state::site::merge::Effect;
 use crate::state::site::store;

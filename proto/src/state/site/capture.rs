@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
 use crate::row::identity::Entity;
-use crate::site::entry::{FieldDigest, SiteEntry, Stamp, Subject, SubjectKind};
+use crate::site::entry::{FieldDigest, SiteEntry};
 use crate::site::field::{self, Fields};
 use crate::site::membership::{KEY_PREFIX, is_local_user};
+use crate::site::register::Stamp;
+use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
 use crate::state::revision;
 use crate::state::site::{

@@ -2,11 +2,12 @@
 //! The entry therefore keeps the last state of that epoch, so that a revocation which preceded the
 //! exclusion or deletion, or was concurrent with it, still takes effect.
 
-use crate::convert::Stored;
-use crate::site::entry::{LocalState, SiteEntry, Stamp};
+use crate::site::entry::{LocalState, SiteEntry};
 use crate::site::field;
+use crate::site::register::Stamp;
 use crate::state::context::Context;
 use crate::state::site::{buckets, export, merge, store};
+use crate::stored::Stored;
 use crate::tables::Reader;
 
 /// Begins the next epoch in which the bucket does not exist.

@@ -1,6 +1,5 @@
 //! Reads a local user, key, group, role or bucket as the fields that mean the same at every site.
 
-use crate::convert::Stored;
 use crate::id::UserId;
 use crate::name::BucketName;
 use crate::object::guards::{Grantee, Permission};
@@ -10,13 +9,16 @@ use crate::row::lifecycle::LifecycleRule;
 use crate::row::role::{Role, TrustedTokens};
 use crate::row::rules::{BucketRules, UserGroup};
 use crate::row::{AccessKey, Bucket, BucketExtras, User};
-use crate::site::entry::{SiteEntry, Subject, SubjectKind};
+use crate::site::entry::SiteEntry;
 use crate::site::field::{self, Fields, SiteReference, SiteSecret};
-use crate::site::membership::{QUARANTINE_GROUP, is_local_user};
+use crate::site::membership::is_local_user;
 use crate::site::policy;
+use crate::site::problem::QUARANTINE_GROUP;
+use crate::site::subject::{Subject, SubjectKind};
 use crate::state::key::{self, Prefix};
 use crate::state::site::{roles, store};
 use crate::state::{bucket, revision, rows, user, user_rules};
+use crate::stored::Stored;
 use crate::tables::Reader;
 
 /// The field of a grant is named `grant/PERMISSION/GRANTEE`.

@@ -1,22 +1,21 @@
 //! Sites join and leave. Every other site has a user `remote@NAME` with the site's key, and a remote.
 
-use crate::convert::Stored;
-use crate::region::{REMOTE_POLICY, USER_PREFIX};
+use crate::region::REMOTE_POLICY;
 use crate::rejection::Rejection;
 use crate::row::AccessKey;
 use crate::row::identity::Entity;
-use crate::row::replication::{MarkNote, Remote};
+use crate::row::replication::{MarkNote, Remote, USER_PREFIX};
 use crate::row::rules::UserRules;
 use crate::site::digest::Agreement;
-use crate::site::entry::{LocalState, SiteEntry, SubjectKind};
+use crate::site::entry::{INVITATION_USER, LocalState, SiteEntry};
 use crate::site::field;
-use crate::site::membership::{
-    INVITATION_USER, JoinPhase, KEY_PREFIX, PeerProgress, SiteMember, SiteMembership,
-};
+use crate::site::membership::{JoinPhase, KEY_PREFIX, PeerProgress, SiteMember, SiteMembership};
 use crate::site::problem::Problem;
+use crate::site::subject::SubjectKind;
 use crate::state::context::Context;
 use crate::state::site::{mirroring, rules, store};
 use crate::state::{access_key, key, remote, rows, switchover, user, user_rules};
+use crate::stored::Stored;
 use crate::time::TimeMs;
 
 /// The expiry of a key whose token was revoked.

@@ -1,9 +1,10 @@
 //! Merges the entry of another site, and puts the result into effect.
 
 use crate::row::identity::Entity;
-use crate::site::entry::{SiteEntry, Subject, SubjectKind};
+use crate::site::entry::SiteEntry;
 use crate::site::field;
 use crate::site::problem::Problem;
+use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
 use crate::state::revision;
 use crate::state::site::{accounts, buckets, capture, endings, export, identities, members, store};

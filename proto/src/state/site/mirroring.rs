@@ -1,11 +1,11 @@
 //! Whether sites mirror their buckets. Each site's entry has a flag, and all must have it. So an upgrade
 //! changes nothing by itself, and neither does a site that an earlier release has joined.
 
-use crate::command::level::MIRROR_LEVEL;
+use crate::level::MIRROR_LEVEL;
 use crate::row::rules::BucketRules;
-use crate::site::entry::{SiteEntry, SubjectKind};
-use crate::site::field;
-use crate::site::membership;
+use crate::site::entry::SiteEntry;
+use crate::site::subject::SubjectKind;
+use crate::site::{field, membership};
 use crate::state::cluster_status;
 use crate::state::context::Context;
 use crate::state::site::{rules, store};

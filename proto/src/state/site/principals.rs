@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::row::Bucket;
 use crate::row::role::USER_PREFIX;
-use crate::site::entry::{SiteEntry, SubjectKind};
+use crate::site::entry::SiteEntry;
 use crate::site::field;
 use crate::site::membership::is_local_user;
 use crate::site::policy::{mentions_user, users};
 use crate::site::problem::Problem;
+use crate::site::subject::SubjectKind;
 use crate::state::key::{self, Prefix};
 use crate::state::site::merge::Effect;
 use crate::state::site::store::{self, Referent};

@@ -4,10 +4,12 @@
 
 use crate::command::changes::UserRulesChange;
 use crate::row::rules::UserGroup;
-use crate::site::entry::{Register, SiteEntry, SubjectKind};
+use crate::site::entry::SiteEntry;
 use crate::site::field;
-use crate::site::membership::QUARANTINE_GROUP;
 use crate::site::policy::has_deny;
+use crate::site::problem::QUARANTINE_GROUP;
+use crate::site::register::{self, Register};
+use crate::site::subject::SubjectKind;
 use crate::state::context::Context;
 use crate::state::site::merge::Effect;
 use crate::state::site::store::{self, Referent};
@@ -23,7 +25,7 @@ pub(super) fn lost_groups(reader: &dyn Reader, user: &SiteEntry) -> Vec<String> 
         let group = SubjectKind::Group.named(name);
         let is_harmless =
             |entry: SiteEntry| entry.exists() && !has_deny(&entry.value(field::POLICY));
-        let is_lost = match field::to_number(&field::resolve(register)) {
+        let is_lost = match field::to_number(&register::resolve(register)) {
             Some(epoch) => store::referent(reader, &group, epoch) == Referent::Deleted,
             None => register.has_conflict() && !store::get(reader, &group).is_some_and(is_harmless),
         };

@@ -1,9 +1,11 @@
 //! Answers the queries about sites.
 
 use crate::site::change::{SiteQuery, value_bytes};
-use crate::site::entry::{SiteEntry, Stamp, Subject, SubjectKind};
+use crate::site::entry::SiteEntry;
 use crate::site::field;
 use crate::site::membership::SiteView;
+use crate::site::register::Stamp;
+use crate::site::subject::{Subject, SubjectKind};
 use crate::state::key::{self, Prefix};
 use crate::state::rows;
 use crate::state::site::{export, store};

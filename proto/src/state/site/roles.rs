@@ -3,10 +3,11 @@
 //! A role that is created from level 23 on is *distinct*: references to it carry its epoch, and no earlier
 //! reference means it. Any other role has kept the grants of its predecessors, as it did at its own site.
 
-use crate::command::level::EVALUATOR_LEVEL;
+use crate::level::EVALUATOR_LEVEL;
 use crate::row::role;
-use crate::site::entry::{SiteEntry, Subject, SubjectKind};
+use crate::site::entry::SiteEntry;
 use crate::site::field;
+use crate::site::subject::{Subject, SubjectKind};
 use crate::state::cluster_status;
 use crate::state::site::store::{self, Referent};
 use crate::tables::Reader;

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use crate::rejection::Rejection;
 use crate::row::lifecycle::LifecycleFilter;
-use crate::row::replication::{LINKS_MAX, Replication, ReplicationRule};
+use crate::row::replication::{LINKS_MAX, RULE_PREFIX, Replication, ReplicationRule};
 use crate::row::{Bucket, BucketExtras, BucketPhase, Versioning};
-use crate::site::entry::{SiteEntry, SubjectKind};
-use crate::site::membership::RULE_PREFIX;
+use crate::site::entry::SiteEntry;
+use crate::site::subject::SubjectKind;
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
 use crate::state::site::{export, mirroring, store};

@@ -2,8 +2,10 @@
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::site::entry::{SEQUENCES_PER_MS, SiteEntry, Stamp, Subject, SubjectKind};
+use crate::site::entry::{SEQUENCES_PER_MS, SiteEntry};
 use crate::site::membership::{JoinPhase, SiteMember, SiteMembership};
+use crate::site::register::Stamp;
+use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
 use crate::state::rows;

@@ -4,10 +4,11 @@
 
 use crate::command::Operation;
 use crate::command::identity::IdentityChange;
-use crate::command::level::EVALUATOR_LEVEL;
+use crate::level::EVALUATOR_LEVEL;
 use crate::row::AccessKey;
 use crate::row::audit::Attribution;
-use crate::site::membership::{INVITATION_USER, TOKEN_OF_UNKNOWN_CREATOR};
+use crate::site::entry::INVITATION_USER;
+use crate::site::membership::TOKEN_OF_UNKNOWN_CREATOR;
 use crate::state::context::Context;
 use crate::state::{access_key, cluster_status, key, rows, user, user_rules};
 

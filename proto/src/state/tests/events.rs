@@ -1,7 +1,8 @@
 //! Reports of changes wait until they were sent, in the order of the changes.
 
-use crate::command::{Expire, Expiring, Operation, Reported, VersionSelector};
+use crate::command::{Expire, Expiring, Operation, Reported};
 use crate::name::BucketName;
+use crate::object::selector::VersionSelector;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::Versioning;

@@ -1,7 +1,8 @@
 //! What lifecycle rules let go, if nothing has changed since.
 
-use crate::command::{Expire, Expiring, Operation, VersionSelector};
+use crate::command::{Expire, Expiring, Operation};
 use crate::id::VersionId;
+use crate::object::selector::VersionSelector;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::Versioning;

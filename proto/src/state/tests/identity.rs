@@ -2,9 +2,9 @@
 
 use crate::command::changes::{BucketChange, UserRulesChange};
 use crate::command::identity::{ChangeIdentity, IdentityChange};
-use crate::command::level::IDENTITY_LEVEL;
 use crate::command::{NewBucket, Operation};
 use crate::id::{BucketId, UserId};
+use crate::level::IDENTITY_LEVEL;
 use crate::name::BucketName;
 use crate::rejection::Rejection;
 use crate::response::Response;

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use crate::catalog::{ListItem, ListObjects, ListPage, ListVersions, ListedObject};
-use crate::command::VersionSelector;
 use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
+use crate::object::selector::VersionSelector;
 use crate::object::{Version, VersionEntry};
-use crate::state::key::Prefix;
+use crate::state::key::{self, Prefix};
 use crate::state::query::merge::{ListMerge, Listing, in_turn};
+use crate::state::rows;
 use crate::state::tests::model::Model;
-use crate::state::{key, rows};
 use crate::tables::{Reader, scan};
 
 /// Compares all versions and heads of all buckets with the model.

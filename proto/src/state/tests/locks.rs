@@ -1,9 +1,10 @@
 //! Retention and legal holds.
 
 use crate::command::changes::{Guard, SetGuard};
-use crate::command::{DeleteMode, DeleteVersion, Operation, Preconditions, VersionSelector};
+use crate::command::{DeleteMode, DeleteVersion, Operation, Preconditions};
 use crate::id::VersionId;
 use crate::object::guards::{Retention, RetentionMode};
+use crate::object::selector::VersionSelector;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::Versioning;

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::command::{
     Command, CompleteUpload, DeleteMode, DeleteVersion, Operation, PutPart, PutVersion, Target,
-    VersionSelector,
 };
 use crate::etag::ETag;
 use crate::id::{
@@ -13,6 +12,7 @@ use crate::id::{
 };
 use crate::name::ObjectKey;
 use crate::object::Blob;
+use crate::object::selector::VersionSelector;
 use crate::rejection::Rejection;
 use crate::response::{DeleteOutcome, PutOutcome, Response};
 use crate::row::{BucketPhase, Versioning};

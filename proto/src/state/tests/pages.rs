@@ -11,17 +11,18 @@ use proptest::prelude::*;
 use crate::catalog::{
     ListItem, ListObjects, ListUploads, ListVersions, ListedUpload, ListedVersion,
 };
-use crate::command::{VersionSelector, shard_of};
-use crate::convert::Stored;
+use crate::command::shard_of;
 use crate::etag::ETag;
 use crate::id::{BucketId, GroupId, UploadId, UserId, VersionId};
 use crate::name::ObjectKey;
+use crate::object::selector::VersionSelector;
 use crate::object::{Attributes, Blob, Body, DeleteMarker, Version, VersionEntry};
 use crate::row::Upload;
 use crate::state::key;
 use crate::state::query::merge::Listing;
 use crate::state::query::rolled_up;
 use crate::state::tests::lists::merged;
+use crate::stored::Stored;
 use crate::tables::{MemTables, Reader, TableRow, TableRows, Tables};
 use crate::time::TimeMs;
 

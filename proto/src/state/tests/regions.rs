@@ -17,7 +17,7 @@ use crate::command::replication::{Delivery, LinkChange};
 use crate::command::{Expiring, Operation};
 use crate::id::VersionId;
 use crate::object::VersionEntry;
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::ReplicationStatus;
 use crate::row::link::Lane;
 use crate::row::{BucketPhase, Versioning};
 use crate::state::dedupe;

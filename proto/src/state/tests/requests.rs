@@ -2,14 +2,14 @@
 
 use crate::command::{
     CompleteUpload, CreateUpload, DeleteMode, DeleteVersion, ETagCondition, ListedPart, Operation,
-    Preconditions, PutPart, PutVersion, Target, VersionSelector,
+    Preconditions, PutPart, PutVersion, Target,
 };
 use crate::etag::ETag;
 use crate::id::form::BlobForm;
 use crate::id::{BlobKey, BucketId, UploadId, VersionId};
 use crate::name::ObjectKey;
-use crate::object::Compression;
-use crate::object::{Attributes, Blob, Location};
+use crate::object::selector::VersionSelector;
+use crate::object::{Attributes, Blob, Compression, Location};
 use crate::response::Response;
 use crate::state::tests::model::OWNER;
 use crate::state::tests::script::{BACKEND, NODE, SHARD, Script};

@@ -2,7 +2,7 @@
 
 use crate::command::{
     Command, ConfigureBucket, DeleteMode, DeleteVersion, Entry, Operation, Preconditions,
-    PutVersion, Target, VersionSelector,
+    PutVersion, Target,
 };
 use crate::etag::ETag;
 use crate::id::form::BlobForm;
@@ -10,6 +10,7 @@ use crate::id::{
     BackendId, BlobKey, BucketId, ClusterId, EpochId, GroupId, NodeId, RequestId, UserId,
 };
 use crate::name::ObjectKey;
+use crate::object::selector::VersionSelector;
 use crate::object::{Attributes, Blob, Location};
 use crate::response::Response;
 use crate::row::{BackendState, BucketPhase, Settings, Versioning};

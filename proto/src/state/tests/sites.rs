@@ -21,9 +21,9 @@ use crate::row::Versioning;
 use crate::row::lifecycle::{LifecycleRule, LifecycleTransition};
 use crate::row::replication::Replication;
 use crate::site::change::SiteChange;
-use crate::site::entry::SubjectKind;
 use crate::site::field;
 use crate::site::problem::Problem;
+use crate::site::subject::SubjectKind;
 use crate::state::{bucket, remote, user_rules};
 
 /// Two sites that share the user `ann` with the key `ANN`, and her bucket `photos`.

@@ -3,10 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::command::{
-    ConfigureTiering, MoveBlobs, MovedBlob, Operation, SendToTier, Target, VersionSelector,
-};
+use crate::command::{ConfigureTiering, MoveBlobs, MovedBlob, Operation, SendToTier, Target};
 use crate::id::{BackendId, BlobKey, VersionId};
+use crate::object::selector::VersionSelector;
 use crate::object::{Blob, Location, PARTS_PER_ROW, TierAssignment};
 use crate::rejection::Rejection;
 use crate::response::Response;

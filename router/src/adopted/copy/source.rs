@@ -12,7 +12,7 @@ use super::SourceChecksum;
 use crate::access::{self, facts, rules};
 use crate::accesses::AccessKind;
 use crate::adopted::pinned::{ObjectStamp, TIMESTAMP_RESOLUTION, version_id};
-use crate::adopted::{answer, request};
+use crate::adopted::{answer, errors, request};
 use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::copy::{self, SourceName};
@@ -143,13 +143,13 @@ pub(super) async fn read(
     };
     // A GET ignores a range that it cannot read, and cuts one that is too long.
     let Some(AccessKind::Get { size_bytes, sent_bytes }) = answer::access(&reply) else {
-        return Err(answer::unavailable());
+        return Err(errors::unavailable());
     };
     let wanted = match call.operation == Operation::UploadPartCopy {
         true => copy::part_range(call, size_bytes)?,
         false => copy::check_size(size_bytes).map(|()| 0..size_bytes)?,
     };
-    if wanted.end - wanted.start == sent_bytes { Ok(reply) } else { Err(answer::unavailable()) }
+    if wanted.end - wanted.start == sent_bytes { Ok(reply) } else { Err(errors::unavailable()) }
 }
 
 /// The tags of the source, and the headers of their response.
@@ -163,7 +163,7 @@ async fn tags(
     let reply = s3::dispatch(ctx, about(call, named, Operation::GetObjectTagging, query)).await?;
     let (response, mut body) = reply.into_parts();
     let document = body.store_all_limited(limits::XML_BODY_BYTES_MAX as usize).await;
-    let tagging: dto::Tagging = xml::parse(&document.map_err(|_| answer::unavailable())?)?;
+    let tagging: dto::Tagging = xml::parse(&document.map_err(|_| errors::unavailable())?)?;
 
     let pair = |tag: dto::Tag| (tag.key.unwrap_or_default(), tag.value.unwrap_or_default());
     Ok((tagging.tag_set.into_iter().map(pair).collect(), response.headers))

@@ -2,8 +2,8 @@
 //! are never delivered in full.
 
 use tokio::time::Instant;
-use vaultaire_proto::catalog::local::LocalCatalog;
 use vaultaire_proto::id::form::BlobForm;
+use vaultaire_proto::local_catalog::LocalCatalog;
 use vaultaire_proto::object::{self, Version};
 use vaultaire_proto::time::ManualClock;
 use vaultaire_proto::{

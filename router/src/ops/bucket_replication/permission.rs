@@ -2,7 +2,7 @@
 //! every permission on both buckets, or be trusted with `iam:PassRole` as at AWS.
 
 use vaultaire_proto::LinkId;
-use vaultaire_proto::command::level::EVALUATOR_LEVEL;
+use vaultaire_proto::level::EVALUATOR_LEVEL;
 use vaultaire_proto::policy::actions::{OPERATE, PASS_ROLE};
 use vaultaire_proto::policy::{Policy, role_resource};
 use vaultaire_proto::row::Bucket;

@@ -1,10 +1,11 @@
 //! A copy of an object onto itself. If only its metadata changes and no second version results, the new
 //! version takes over the stored data, with its ETag, checksum and tier.
 
-use vaultaire_proto::command::level::REPLACE_METADATA_LEVEL;
-use vaultaire_proto::command::{ETagCondition, ReplaceMetadata, VersionSelector};
+use vaultaire_proto::command::{ETagCondition, ReplaceMetadata};
+use vaultaire_proto::level::REPLACE_METADATA_LEVEL;
 use vaultaire_proto::object::access::source_digest;
 use vaultaire_proto::object::guards::Encryption;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Body, ChecksumScope, Version};
 use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::state::guard;

@@ -7,7 +7,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::replication::{self, MarkNote};
 use vaultaire_proto::time::Clock;
-use vaultaire_proto::{BucketId, Catalog, Consistency, TimeMs, settle};
+use vaultaire_proto::{BucketId, Catalog, Consistency, TimeMs, shard_commands};
 
 use crate::error::Error;
 use crate::error::code::Code;
@@ -42,7 +42,7 @@ pub async fn wait_until_complete(
     }
 
     // Versions whose deletion has not left by then stay at the other sites until an operator purges them.
-    for shard in settle::shards(catalog) {
+    for shard in shard_commands::shards(catalog) {
         while Instant::now() < deadline {
             let links = queries::links(catalog, FRESH, shard, Some(bucket.id)).await?.links;
             if links.iter().all(|progress| progress.link.new.count == 0) {

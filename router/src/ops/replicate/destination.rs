@@ -2,22 +2,21 @@
 //! and tier are this cluster's own. What keeps all versions out is `InvalidBucketState`, by which the sender
 //! tells it from the refusal of one.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::{MIRROR_LEVEL, SITES_LEVEL, TOMBSTONES_LEVEL};
+use vaultaire_proto::level::{MIRROR_LEVEL, SITES_LEVEL, TOMBSTONES_LEVEL};
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::lock_changes::SITES_MAX;
-use vaultaire_proto::policy::actions::PASS_ROLE;
-use vaultaire_proto::region::{FarBucket, TierPrice, USER_PREFIX};
+use vaultaire_proto::region::FarBucket;
+use vaultaire_proto::row::replication::USER_PREFIX;
 use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
 use vaultaire_proto::site::change::SiteQuery;
-use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
+use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::site::field;
+use vaultaire_proto::site::subject::SubjectKind;
 use vaultaire_proto::{Consistency, ObjectKey};
 
-use super::tiers;
 use crate::access::{self, Wanted, rules};
 use crate::call::{Call, Context};
 use crate::error::Error;
@@ -119,31 +118,7 @@ impl<'a> Destination<'a> {
         }
     }
 
-    /// Checks what new rules would need, and tells what each of their classes costs.
-    pub async fn inspect(
-        &self,
-        storage_classes: &[String],
-        needs_lock: bool,
-    ) -> Result<Vec<TierPrice>, Error> {
-        if self.acts_as_owner && !Box::pin(owner_rights::may_write(self.ctx, &self.bucket)).await? {
-            let message = format!(
-                "Access Denied: the owner of bucket {} is not allowed to write and delete all its objects in this region. Allow that, or add the rule with {PASS_ROLE} or as an operator.",
-                self.bucket.name
-            );
-            return Err(Error::with(Code::AccessDenied, message));
-        }
-
-        if needs_lock {
-            self.check_locks()?;
-        }
-        let mut prices = BTreeMap::new();
-        for class in storage_classes.iter().collect::<BTreeSet<_>>() {
-            prices.insert(class, tiers::price(self, class).await?);
-        }
-        Ok(storage_classes.iter().filter_map(|class| prices.get(class).cloned()).collect())
-    }
-
-    fn check_locks(&self) -> Result<(), Error> {
+    pub fn check_locks(&self) -> Result<(), Error> {
         let message = "Destination bucket must have Object Lock enabled, since the source has.";
         self.bucket.rules.lock.map(drop).ok_or_else(|| unfit(message))
     }

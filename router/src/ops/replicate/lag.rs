@@ -7,7 +7,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::region::{FarLag, RegionAnswer, ShardReceipt};
 use vaultaire_proto::row::link::{Link, LinkProgress, Links};
 use vaultaire_proto::row::replication::Remote;
-use vaultaire_proto::{Consistency, TimeMs, settle};
+use vaultaire_proto::{Consistency, TimeMs, shard_commands};
 
 use super::notes::Sender;
 use crate::call::Context;
@@ -16,7 +16,7 @@ use crate::sites;
 
 pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, Error> {
     let catalog = &*ctx.catalog;
-    let asked = settle::shards(catalog)
+    let asked = shard_commands::shards(catalog)
         .map(|shard| queries::links(catalog, Consistency::Linearizable, shard, None));
     let of_shards = try_join_all(asked).await?;
     let all_remotes = queries::remotes(catalog, Consistency::Stale).await?;
@@ -26,7 +26,7 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
 
     let mut receipts = Vec::new();
     let mut buckets = BTreeMap::new();
-    for (shard, links) in settle::shards(catalog).zip(&of_shards) {
+    for (shard, links) in shard_commands::shards(catalog).zip(&of_shards) {
         let now = ctx.clock.now().max(links.clock);
         for remote in &remotes {
             let heard = links.heard(&remote.name);

@@ -5,7 +5,7 @@
 use http::HeaderName;
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::TOMBSTONES_LEVEL;
+use vaultaire_proto::level::TOMBSTONES_LEVEL;
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::replication::LockRule;
 use vaultaire_proto::region::Replica;

@@ -10,7 +10,7 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::link::{Link, Links, Taken};
 use vaultaire_proto::row::replication::{Mark, MarkNote};
 use vaultaire_proto::{
-    BucketName, ClusterId, Consistency, GroupId, Operation, Response, TimeMs, settle,
+    BucketName, ClusterId, Consistency, GroupId, Operation, Response, TimeMs, shard_commands,
 };
 
 use crate::call::Context;
@@ -128,8 +128,8 @@ async fn taken(ctx: &Context, sources: BTreeSet<u64>) -> Result<Vec<Taken>, Erro
     if sources.is_empty() {
         return Ok(Vec::new());
     }
-    let asked =
-        settle::shards(&*ctx.catalog).map(|shard| queries::taken(&*ctx.catalog, FRESH, shard));
+    let asked = shard_commands::shards(&*ctx.catalog)
+        .map(|shard| queries::taken(&*ctx.catalog, FRESH, shard));
     let all = futures::future::try_join_all(asked).await?.into_iter().flatten();
     Ok(all.filter(|taken| sources.contains(&taken.source)).collect())
 }
@@ -141,7 +141,7 @@ pub async fn catch_up(
     destination: &BucketName,
 ) -> Result<RegionAnswer, Error> {
     let deadline = Instant::now() + CATCH_UP_MAX;
-    let shards = settle::shards(&*ctx.catalog).map(async |shard| {
+    let shards = shard_commands::shards(&*ctx.catalog).map(async |shard| {
         let links = queries::links(&*ctx.catalog, FRESH, shard, None).await?;
         let waited: Vec<&Link> =
             sender.links(&links).filter(|link| link.destination == *destination).collect();

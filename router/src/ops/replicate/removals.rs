@@ -1,9 +1,9 @@
 //! Receives the removals of another region. `proto/src/state/removal.rs` decides their effect.
 
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::VersionSelector;
-use vaultaire_proto::command::level::TOMBSTONES_LEVEL;
 use vaultaire_proto::command::replication::RemoveReplica;
+use vaultaire_proto::level::TOMBSTONES_LEVEL;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::region::{FarRemoval, RegionAnswer};
 use vaultaire_proto::row::tombstone::{Removal, far_bucket_id};
 use vaultaire_proto::{Consistency, Operation};

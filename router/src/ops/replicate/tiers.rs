@@ -1,20 +1,25 @@
 //! The tier that replicas are written to: what it costs, and what an archive needs besides their bytes.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::command::placement::{PlacementChange, SetPlacement, TierMove};
 use vaultaire_proto::command::replication::ReplicaBytes;
 use vaultaire_proto::id::form::MEMBER_BYTES_MAX;
 use vaultaire_proto::money::NanoUsd;
+use vaultaire_proto::object::selector::VersionSelector;
+use vaultaire_proto::policy::actions::PASS_ROLE;
 use vaultaire_proto::prices::{Book, Tier};
 use vaultaire_proto::region::TierPrice;
 use vaultaire_proto::{Consistency, ObjectKey};
 
 use super::destination::{Destination, unfit};
 use crate::error::Error;
+use crate::error::code::Code;
 use crate::lookup::{self, Manifest};
 use crate::pack_tiers::PackTiers;
 use crate::place::tier::TierError;
+use crate::regions::owner_rights;
 use crate::{commit, request_id};
 
 /// What replicas of a class cost here. Fails if its tier cannot keep them as safely as new objects.
@@ -103,6 +108,32 @@ pub async fn note_archive(
         commit::commit(ctx, ctx.shard(&to.bucket, key), request_id::fresh(), operation).await?;
     }
     Ok(())
+}
+
+impl<'a> Destination<'a> {
+    /// Checks what new rules would need, and tells what each of their classes costs.
+    pub async fn inspect(
+        &self,
+        storage_classes: &[String],
+        needs_lock: bool,
+    ) -> Result<Vec<TierPrice>, Error> {
+        if self.acts_as_owner && !Box::pin(owner_rights::may_write(self.ctx, &self.bucket)).await? {
+            let message = format!(
+                "Access Denied: the owner of bucket {} is not allowed to write and delete all its objects in this region. Allow that, or add the rule with {PASS_ROLE} or as an operator.",
+                self.bucket.name
+            );
+            return Err(Error::with(Code::AccessDenied, message));
+        }
+
+        if needs_lock {
+            self.check_locks()?;
+        }
+        let mut prices = BTreeMap::new();
+        for class in storage_classes.iter().collect::<BTreeSet<_>>() {
+            prices.insert(class, price(self, class).await?);
+        }
+        Ok(storage_classes.iter().filter_map(|class| prices.get(class).cloned()).collect())
+    }
 }
 
 #[cfg(test)]

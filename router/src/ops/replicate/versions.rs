@@ -2,20 +2,19 @@
 //! the checksum that was recorded when the client wrote, and commits them under their own ids.
 
 use futures::{StreamExt, TryStreamExt, stream};
-use vaultaire_proto::command::level::TOMBSTONES_LEVEL;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::{
     BeginReplica, PutReplica, ReplicaBytes, upload_of_replica,
 };
 use vaultaire_proto::command::{CreateUpload, PutPart};
-use vaultaire_proto::convert::Stored;
+use vaultaire_proto::level::TOMBSTONES_LEVEL;
 use vaultaire_proto::object::lock_history::LockHistory;
 use vaultaire_proto::object::{Blob, Body, ChecksumAlgorithm, Part, Version, VersionEntry};
 use vaultaire_proto::region::{OFFERED_MAX, RegionAnswer, Replica, Verdict};
 use vaultaire_proto::row::link::Taken;
 use vaultaire_proto::row::tombstone::Revival;
-use vaultaire_proto::{
-    Consistency, ObjectKey, Operation, Response, UploadId, VersionId, catalog::queries,
-};
+use vaultaire_proto::stored::Stored;
+use vaultaire_proto::{Consistency, ObjectKey, Operation, Response, UploadId, VersionId};
 use vaultaire_storage::backend::ByteStream;
 
 use super::destination::Destination;
@@ -24,7 +23,7 @@ use crate::accesses::{AccessKind, Arrival};
 use crate::body::store::{BlobSource, UncommittedBlob};
 use crate::checksum::AnnouncedChecksum;
 use crate::commit::{self, ObjectCommand};
-use crate::encryption::lost_keys;
+use crate::encryption::{self, lost_keys};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::field_hasher::FieldHasher;
@@ -32,7 +31,7 @@ use crate::new_version::{NewVersion, Source};
 use crate::ops::put_object::finish_write;
 use crate::regions::owner_rights::Write;
 use crate::request_id::{self, ScopedRequestId};
-use crate::{access, encryption, limits, lookup, lost_parts};
+use crate::{access, limits, lookup, lost_parts};
 
 pub(super) const OBJECT: &[&str] = &["s3:ReplicateObject"];
 pub(super) const MARKER: &[&str] = &["s3:ReplicateDelete"];

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use vaultaire_proto::command::level::IDENTITY_LEVEL;
+use vaultaire_proto::level::IDENTITY_LEVEL;
 use vaultaire_proto::policy::{POLICY_SYNTAX_LEVEL, Policy};
 
 use crate::body::{verify, xml};

@@ -2,7 +2,7 @@
 //! session has no more permissions than the key that asks for it.
 
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::IDENTITY_LEVEL;
+use vaultaire_proto::level::IDENTITY_LEVEL;
 use vaultaire_proto::row::identity::SsoAccount;
 use vaultaire_proto::{Consistency, UserId};
 

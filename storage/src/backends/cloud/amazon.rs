@@ -6,11 +6,10 @@ use object_store::ClientOptions;
 use object_store::aws::{AmazonS3Builder, S3ConditionalPut};
 
 use super::client::{Clients, Http, RawClient, Signer};
-use super::credentials;
-use super::observe::Connector;
+use crate::backends::cloud::connector::Connector;
 use crate::config::s3::S3Config;
 use crate::error::Error;
-use crate::outbound::signer;
+use crate::{credentials, signer};
 
 pub fn clients(name: &str, config: &S3Config, http: Http) -> Result<Clients, Error> {
     let endpoint = if config.path_style { config.endpoint() } else { virtual_host(config) };

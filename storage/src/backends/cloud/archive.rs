@@ -13,10 +13,10 @@ use vaultaire_proto::{BackendKey, TimeMs};
 use super::Cloud;
 use super::classify::Effect;
 use super::client::RawRequest;
-use super::observe::{Failure, watch};
 use crate::backend::{BackendKind, RestoreOrder, RestoreStatus};
 use crate::error::Error;
 use crate::metering::{self, Event, EventKind};
+use crate::outbound::observe::{Failure, watch};
 
 /// Where blobs of Azure are while they can be read. Leaving it early costs nothing.
 const READABLE: &str = "Hot";

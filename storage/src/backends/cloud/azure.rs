@@ -6,7 +6,7 @@ use object_store::ClientOptions;
 use object_store::azure::{MicrosoftAzureBuilder, split_sas};
 
 use super::client::{Clients, Http, RawClient, Signer};
-use super::observe::Connector;
+use crate::backends::cloud::connector::Connector;
 use crate::config::azure::AzureConfig;
 use crate::config::secret::SecretSource;
 use crate::error::Error;

@@ -4,8 +4,8 @@
 
 use vaultaire_proto::{BackendId, BackendKey};
 
-use super::observe::{Failure, LastError, NoCredentials};
 use crate::error::{Error, Source};
+use crate::outbound::observe::{Failure, LastError, NoCredentials};
 
 /// AWS's code, with status 400, for a body that did not arrive in time.
 pub const BODY_TIMEOUT: &str = "RequestTimeout";

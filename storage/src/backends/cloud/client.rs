@@ -25,12 +25,13 @@ use crate::config::connection::ConnectionKeys;
 use crate::config::google::GoogleConfig;
 use crate::config::s3::S3Config;
 use crate::error::Error;
-use crate::outbound;
+use crate::failure::{Verdict, element};
 use crate::outbound::endpoint::Endpoint;
-use crate::outbound::failure::{Verdict, element};
+use crate::outbound::escaping::{ESCAPED_IN_PATH, query_string};
+use crate::outbound::observe::generic;
 use crate::outbound::retry::{Idempotency, RetryPolicy};
-use crate::outbound::signer::{ESCAPED_IN_PATH, query_string};
 use crate::outbound::traffic::Role;
+use crate::{outbound, signer};
 
 /// A slow line may take minutes for one body.
 pub const UPLOAD_RETRIES: RetryPolicy =
@@ -163,7 +164,7 @@ pub struct RawClient {
 
 /// Signs requests as a provider wants it.
 pub enum Signer {
-    Amazon(outbound::signer::Signer),
+    Amazon(signer::Signer),
     Azure { account: String, credentials: AzureCredentialProvider },
     Google(GcpCredentialProvider),
 }
@@ -267,8 +268,4 @@ pub struct RawRequest<'request> {
     pub query: &'request [(&'request str, &'request str)],
     pub headers: HeaderMap,
     pub body: Bytes,
-}
-
-pub fn generic(error: impl Into<crate::error::Source>) -> object_store::Error {
-    object_store::Error::Generic { store: "the store", source: error.into() }
 }

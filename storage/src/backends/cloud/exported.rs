@@ -11,13 +11,12 @@ use vaultaire_proto::{BackendId, TimeMs};
 
 use super::classify::{Effect, RequestSubject};
 use super::client::{Clients, Http};
-use super::observe::{Failure, watch};
 use super::parts::PartCutter;
 use super::{amazon, attributes, azure, google, upload};
 use crate::backend::{BackendKind, ByteStream};
 use crate::config::BackendConfig;
 use crate::error::Error;
-use crate::export::{ExistingObject, PlainObject};
+use crate::outbound::observe::{Failure, watch};
 
 /// How many parts of one object are sent at once.
 const PARTS_IN_FLIGHT_MAX: usize = 2;
@@ -180,4 +179,30 @@ impl ExportBucket {
 /// Azure has its own word for it.
 fn is_missing_blob(failure: &Failure) -> bool {
     failure.seen.code.as_deref() == Some("BlobNotFound")
+}
+
+/// An object with what its clients are told of it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlainObject {
+    pub key: String,
+    pub size_bytes: u64,
+    pub modified: TimeMs,
+    /// Such as `content-type` and `x-amz-meta-owner`, in lower case.
+    pub headers: Vec<(String, String)>,
+}
+
+/// What the destination has under a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ExistingObject {
+    pub size_bytes: u64,
+    /// When it was written, or, in a folder, when the object itself was.
+    pub modified: TimeMs,
+}
+
+impl ExistingObject {
+    /// Whether it is that object, and not an earlier one of the same key. Buckets tell dates to the
+    /// second only, so an object may seem older than it is, and is then exported once more.
+    pub fn is_current(&self, size_bytes: u64, modified: TimeMs) -> bool {
+        self.size_bytes == size_bytes && self.modified >= modified
+    }
 }

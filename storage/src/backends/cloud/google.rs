@@ -6,7 +6,7 @@ use object_store::ClientOptions;
 use object_store::gcp::GoogleCloudStorageBuilder;
 
 use super::client::{Clients, Http, RawClient, Signer};
-use super::observe::Connector;
+use crate::backends::cloud::connector::Connector;
 use crate::config::google::GoogleConfig;
 use crate::error::Error;
 

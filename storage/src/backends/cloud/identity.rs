@@ -12,11 +12,11 @@ use tracing::{error, warn};
 use vaultaire_proto::BackendKey;
 
 use super::classify::Effect;
-use super::observe::watch;
 use super::{Cloud, own_rules, upload};
 use crate::backend::{BlobAttributes, one_chunk_stream};
-use crate::backends::identity::{ExpectedIdentity, Identity, IdentityPlace, NAME, Standing, parse};
 use crate::error::{Class, Error};
+use crate::identity::{ExpectedIdentity, Identity, IdentityPlace, NAME, Standing, parse};
+use crate::outbound::observe::watch;
 
 const IDENTITY_BYTES_MAX: u64 = 64 * 1024;
 

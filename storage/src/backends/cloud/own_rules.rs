@@ -6,10 +6,10 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::Cloud;
-use super::observe::watch;
 use crate::backend::BackendKind;
 use crate::error::Error;
 use crate::origin::lifecycle;
+use crate::outbound::observe::watch;
 
 /// Classes whose objects cannot be read at once.
 const ARCHIVES: [&str; 2] = ["GLACIER", "DEEP_ARCHIVE"];

@@ -8,10 +8,11 @@ use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::path::Path;
 use object_store::{BackoffConfig, ClientOptions, ObjectStoreExt, RetryConfig};
 
-use super::client::{Http, generic};
-use super::observe::Connector;
+use super::client::Http;
+use crate::backends::cloud::connector::Connector;
 use crate::config::connection::ConnectionKeys;
 use crate::config::secret::Secret;
+use crate::outbound::observe::generic;
 
 /// How long, and how often, a failing request is repeated.
 const RETRIES_FOR_MAX: Duration = Duration::from_secs(20);

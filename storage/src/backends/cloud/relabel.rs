@@ -7,8 +7,9 @@ use object_store::path::Path;
 use object_store::{Attribute, Attributes};
 use percent_encoding::utf8_percent_encode;
 
-use super::client::{RawClient, RawRequest, generic};
-use crate::outbound::signer::ESCAPED_IN_PATH;
+use super::client::{RawClient, RawRequest};
+use crate::outbound::escaping::ESCAPED_IN_PATH;
+use crate::outbound::observe::generic;
 
 /// For S3 and Google. After a failure, the router streams the bytes.
 pub async fn copy(

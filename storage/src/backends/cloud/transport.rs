@@ -18,9 +18,10 @@ use object_store::client::{
 use parking_lot::Mutex;
 
 use crate::error::Source;
+use crate::failure::Failure;
 use crate::metering::Attempt;
-use crate::outbound::client::{Body, HttpClient, SendOptions};
-use crate::outbound::failure::Failure;
+use crate::outbound::body::Body;
+use crate::outbound::client::{HttpClient, SendOptions};
 use crate::outbound::operation;
 use crate::outbound::transport::Chunks;
 

@@ -8,9 +8,9 @@ use serde::Deserialize;
 use tracing::{info, warn};
 
 use super::Cloud;
-use super::client::{Signer, generic};
-use super::observe::watch;
+use super::client::Signer;
 use crate::error::Error;
+use crate::outbound::observe::{generic, watch};
 
 /// Uploads per page, and pages per call. The next sweep finds the rest.
 const PAGE: usize = 1000;

@@ -8,9 +8,8 @@ use vaultaire_proto::BackendKey;
 
 use super::Cloud;
 use super::classify::Effect;
-use super::client::generic;
-use super::observe::watch;
 use crate::error::Error;
+use crate::outbound::observe::{generic, watch};
 
 /// How many versions of one blob are deleted. Keys are written once, so there are several only
 /// after repeated requests.

@@ -7,8 +7,8 @@ use std::path::Path;
 use rustix::fs::{Advice, fadvise};
 
 use crate::backend::BackendKind;
-use crate::backends::identity::{ExpectedIdentity, Identity, IdentityPlace, NAME, Standing, parse};
 use crate::error::Error;
+use crate::identity::{ExpectedIdentity, Identity, IdentityPlace, NAME, Standing, parse};
 
 const FILE_BEING_WRITTEN: &str = "identity.json.new";
 

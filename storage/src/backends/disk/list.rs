@@ -194,7 +194,7 @@ mod tests {
 
     use super::super::settings::Settings;
     use super::*;
-    use crate::backends::identity::ExpectedIdentity;
+    use crate::identity::ExpectedIdentity;
 
     fn disk(path: &Path) -> DiskRoot {
         DiskRoot::open(path, &Settings::of_test(path, ExpectedIdentity::FreshOrOurs).into())

@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::root::DiskRoot;
-use crate::backends::identity::Claim;
 use crate::error::Error;
+use crate::identity::Claim;
 
 /// How long opening may take. A disk that was at rest needs seconds to spin up.
 pub const OPENS_WITHIN: Duration = Duration::from_secs(15);

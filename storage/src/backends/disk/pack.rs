@@ -7,7 +7,6 @@
 
 mod file;
 mod index;
-pub(super) mod open_packs;
 pub(super) mod read;
 pub(super) mod table;
 pub(super) mod writer;

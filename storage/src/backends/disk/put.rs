@@ -216,7 +216,7 @@ mod tests {
 
     use super::super::settings::Settings;
     use super::*;
-    use crate::backends::identity::ExpectedIdentity;
+    use crate::identity::ExpectedIdentity;
 
     /// Its caller has stored the blob elsewhere meanwhile, and nobody would know this one.
     #[tokio::test]

@@ -3,16 +3,16 @@
 //! read chunk by chunk, so a slow reader holds one chunk and no thread.
 
 use std::fs::File;
-use std::io::{self, IoSliceMut};
+use std::io;
 use std::ops::Range;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use rustix::buffer::spare_capacity;
-use rustix::fs::{Advice, Mode, ResolveFlags};
-use rustix::io::{Errno, ReadWriteFlags};
+use rustix::fs::{Advice, Mode};
+use rustix::io::Errno;
 use vaultaire_proto::BackendKey;
 
 use super::layout::BlobLocation;
@@ -20,13 +20,11 @@ use super::pack;
 use super::pack::table::Record;
 use super::root::{DiskRoot, IoKind};
 use crate::backend::{BlobReader, ByteStream, one_chunk_stream, resolve_range};
+use crate::backends::disk::page_cache::{open_cached, read_cached};
 use crate::error::Error;
 
 /// Up to this size, a blob in the page cache is read as one chunk.
 const SINGLE_CHUNK_BYTES: u64 = 64 * 1024;
-
-/// The largest chunk that is copied from the page cache on the caller's thread, in some 20 µs.
-const CACHED_CHUNK_BYTES: u64 = 128 * 1024;
 
 /// The size of the chunks that a blocking thread reads from the disk.
 const DISK_CHUNK_BYTES: u64 = 512 * 1024;
@@ -50,15 +48,6 @@ pub async fn find(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<FoundBlob, E
             member.map(FoundBlob::Member).ok_or(error)
         }
     }
-}
-
-/// Fails with `AGAIN` if it would wait for the disk.
-pub fn open_cached(root: &DiskRoot, path: &str) -> Result<OwnedFd, Errno> {
-    if !root.tries_cache.load(Ordering::Relaxed) {
-        return Err(Errno::AGAIN);
-    }
-    let top = root.directories.top();
-    rustix::fs::openat2(top, path, root.read_flags, Mode::empty(), ResolveFlags::CACHED)
 }
 
 async fn open(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<(File, u64), Error> {
@@ -123,31 +112,6 @@ fn with_size(
         }
         Err(error) => Err(failed(error.into())),
     }
-}
-
-/// Reads at most `length` bytes from the page cache, or none if it does not have them.
-pub fn read_cached(root: &DiskRoot, file: &File, offset: u64, length: u64) -> Bytes {
-    let length = usize::try_from(length.min(CACHED_CHUNK_BYTES)).expect("a chunk fits into memory");
-    let mut buffer = vec![0; length];
-    let mut filled = 0;
-    while let Some(rest) = buffer.get_mut(filled..).filter(|rest| !rest.is_empty()) {
-        let position = offset + filled as u64;
-        let mut slices = [IoSliceMut::new(rest)];
-        match rustix::io::preadv2(file.as_fd(), &mut slices, position, ReadWriteFlags::NOWAIT) {
-            Ok(0) | Err(Errno::AGAIN) => break,
-            Ok(read) => filled += read,
-            Err(Errno::INTR) => {}
-            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => {
-                // This file system cannot tell what is cached.
-                root.tries_cache.store(false, Ordering::Relaxed);
-                break;
-            }
-            // The blocking read that follows meets the same error and reports it.
-            Err(_failure) => break,
-        }
-    }
-    buffer.truncate(filled);
-    Bytes::from(buffer)
 }
 
 struct Reader {

@@ -21,11 +21,11 @@ use vaultaire_proto::{BackendId, BackendKey};
 use super::directories::{Directories, each_entry, open_or_make};
 use super::identity;
 use super::layout::BlobLocation;
-use super::pack::open_packs::OpenPacks;
-use super::pack::writer::PackWriters;
 use super::write_probe::{Failure, Outcome, WriteProbe};
-use crate::backends::identity::{ANY_GENERATION, Claim, Identity, NAME};
+use crate::backends::disk::open_packs::OpenPacks;
+use crate::backends::disk::pack_queue::PackWriters;
 use crate::error::Error;
+use crate::identity::{ANY_GENERATION, Claim, Identity, NAME};
 use crate::space::Space;
 
 /// How many file operations of one disk may hold a blocking thread at once. More wait as tasks,

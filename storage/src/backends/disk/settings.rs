@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use vaultaire_proto::BackendId;
 
-use crate::backends::identity::{Claim, ExpectedIdentity};
+use crate::identity::{Claim, ExpectedIdentity};
 
 /// Where a disk is, and which backend it should be, in a cluster without a survivor.
 #[derive(Clone, Debug)]

@@ -11,8 +11,8 @@ use rustix::fs::{CWD, FileType, Mode};
 
 use super::*;
 use crate::backend::{collect, one_chunk_stream};
-use crate::backends::identity::ExpectedIdentity;
 use crate::conformance;
+use crate::identity::ExpectedIdentity;
 
 async fn open(path: &Path, expect: ExpectedIdentity) -> Result<Disk, Error> {
     Disk::open(Settings::of_test(path, expect)).await

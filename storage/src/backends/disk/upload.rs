@@ -14,10 +14,9 @@ use tracing::warn;
 use vaultaire_proto::BackendKey;
 
 use super::directories::Folder;
-use super::label;
 use super::layout::BlobLocation;
-use super::pack;
 use super::root::DiskRoot;
+use super::{label, pack};
 use crate::backend::StoredBlob;
 use crate::error::Error;
 
@@ -236,7 +235,7 @@ fn rename_to_free_name(
 mod tests {
     use super::super::settings::Settings;
     use super::*;
-    use crate::backends::identity::ExpectedIdentity;
+    use crate::identity::ExpectedIdentity;
 
     fn disk() -> (tempfile::TempDir, Arc<DiskRoot>, BackendKey) {
         let folder = tempfile::tempdir().unwrap();

@@ -16,10 +16,11 @@ use serde::{Deserialize, Serialize};
 
 use super::objects::{class_of, shown_etag};
 use super::{Answer, Container, Read, document, element, error, without_mark};
-use crate::origin::documents::{self, children, garbled, texts, wrapped};
+use crate::origin::documents::{self, garbled, texts, wrapped};
 use crate::origin::refusal::OriginError;
 use crate::origin::whole;
-use crate::outbound::signer::ESCAPED_IN_PATH;
+use crate::origin::xml::children;
+use crate::outbound::escaping::ESCAPED_IN_PATH;
 use crate::provider::{Capabilities, Provider};
 
 pub(super) const PARAMETERS: [&str; 9] = [

@@ -211,7 +211,8 @@ fn time_of(time: DateTime<chrono::FixedOffset>) -> Option<TimeMs> {
 #[cfg(test)]
 mod tests {
     use vaultaire_proto::object::lock_history::LockHistory;
-    use vaultaire_proto::object::replication::{ReplicationState, ReplicationStatus};
+    use vaultaire_proto::object::replication::ReplicationState;
+    use vaultaire_proto::object::replication_status::ReplicationStatus;
     use vaultaire_proto::object::{Blob, Body, DeleteMarker};
     use vaultaire_proto::row::tombstone::Revival;
     use vaultaire_proto::{ObjectKey, UserId};

@@ -1,9 +1,9 @@
 //! The steps of clients. Locks are set by commands, since they need headers that `s3` does not sign.
 
-use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::command::changes::{Guard, SetGuard};
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::guards::{Retention, RetentionMode};
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::{Operation, Rejection, Response, VersionId};
 
 use super::Script;

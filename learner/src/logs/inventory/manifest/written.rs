@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::lifecycle::provider::Provider;
 use crate::logs::inventory::manifest::{Manifest, State};
 use crate::logs::tables::Header;
 use crate::logs::times::TimeColumn;
+use crate::provider::Provider;
 
 /// Amazon S3 User Guide, "Locating your inventory list".
 #[derive(Deserialize)]

@@ -13,9 +13,10 @@ use vaultaire_runtime::admin::{self, ObjectSummary, ReadObjectResponse};
 use vaultaire_runtime::config::file::Config;
 use vaultaire_runtime::grpc::method::Answers;
 use vaultaire_runtime::grpc::names::BUCKETS;
+use vaultaire_storage::backends::cloud::exported::PlainObject;
 use vaultaire_storage::config::{BackendConfig, DiskConfig};
 use vaultaire_storage::error::Error as StorageError;
-use vaultaire_storage::export::{Destination, PlainObject};
+use vaultaire_storage::export::Destination;
 
 use crate::applied;
 use crate::client::{Client, Target, refused};

@@ -4,7 +4,7 @@ use std::fs;
 
 use tempfile::TempDir;
 use vaultaire_cluster::error::Error;
-use vaultaire_learner::lifecycle::provider::Provider;
+use vaultaire_learner::provider::Provider;
 use vaultaire_planning::learning::adopted::files::END;
 use vaultaire_planning::learning::log_files::INVENTORY;
 use vaultaire_runtime::admin;

@@ -2,8 +2,8 @@
 
 use vaultaire_learner::advice::Advice;
 use vaultaire_learner::advice::actions::Action;
-use vaultaire_learner::bill::report::per_month;
-use vaultaire_learner::page::text::{days, grouped};
+use vaultaire_learner::report::per_month;
+use vaultaire_learner::text::{days, grouped};
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
 use crate::commands::simulate::action::action;

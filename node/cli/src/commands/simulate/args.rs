@@ -6,11 +6,11 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use vaultaire_cluster::error::Error;
-use vaultaire_learner::advice::actions::Invocation;
-use vaultaire_learner::bill::simulate;
 use vaultaire_learner::lifecycle::commands::quoted;
 use vaultaire_learner::logs::times::TimeColumn;
+use vaultaire_learner::options::Invocation;
 use vaultaire_learner::policies::{self, learned};
+use vaultaire_learner::simulator::simulate;
 use vaultaire_proto::money::NanoUsd;
 
 use crate::client::Target;

@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::advice::{Advice, table};
-use vaultaire_learner::bill::decision_files;
-use vaultaire_learner::bill::report::Findings;
-use vaultaire_learner::bill::simulate::Outcome;
 use vaultaire_learner::error::Error as LearnerError;
-use vaultaire_learner::lifecycle::provider::Provider;
 use vaultaire_learner::lifecycle::terraform;
 use vaultaire_learner::logs::Log;
 use vaultaire_learner::page;
+use vaultaire_learner::provider::Provider;
+use vaultaire_learner::simulator::decision_files;
+use vaultaire_learner::simulator::findings::Findings;
+use vaultaire_learner::simulator::simulate::Outcome;
 use vaultaire_proto::prices::Book;
 
 use crate::commands::simulate::args::Args;

@@ -2,10 +2,10 @@
 
 use vaultaire_learner::advice::Advice;
 use vaultaire_learner::advice::actions::ActionKind;
-use vaultaire_learner::bill::report::{Bill, Report};
-use vaultaire_learner::bill::simulate;
-use vaultaire_learner::page::text::days;
 use vaultaire_learner::policies;
+use vaultaire_learner::report::{Bill, Report};
+use vaultaire_learner::simulator::simulate;
+use vaultaire_learner::text::days;
 
 use crate::commands::simulate::action;
 use crate::output::table;

@@ -14,9 +14,9 @@ use super::apply::{Fixture, fixture_on};
 use crate::journal::WriterMode;
 use crate::journal::disk::RealDisk;
 use crate::raft::log_store::LogStore;
-use crate::raft::snapshot::{SnapshotBuilder, SnapshotData, SnapshotReceiver};
+use crate::raft::snapshot::{Snapshot, SnapshotBuilder, SnapshotData, SnapshotReceiver};
 use crate::raft::state_machine::StateMachine;
-use crate::raft::types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::raft::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::tables::Store;
 
 struct SuiteBuilder;

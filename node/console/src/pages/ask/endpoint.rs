@@ -11,10 +11,9 @@ use vaultaire_router::reply::set_header;
 
 use crate::html::frame;
 use crate::pages::ask::media_type::MediaType;
-use crate::pages::ask::{
-    Answer, AnswerKind, QUESTION_BYTES_MAX, Question, answer, not_built, too_long,
-};
+use crate::pages::ask::{QUESTION_BYTES_MAX, answer, not_built, too_long};
 use crate::problem::{Outcome, Problem};
+use crate::query_types::{Answer, AnswerKind, Question};
 use crate::request::PageRequest;
 use crate::session;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use vaultaire_learner::page::text::share;
+use vaultaire_learner::text::share;
 use vaultaire_runtime::admin;
 
 use crate::html::words::{bare, size};

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use chrono::NaiveDate;
 use maud::{Markup, PreEscaped, html};
-use vaultaire_learner::bill::series::Series;
 use vaultaire_learner::live::savings::{Day, Savings, UNCONFIRMED};
 use vaultaire_learner::page::plot::{self, Line};
 use vaultaire_learner::page::savings::earlier_net_cost;
-use vaultaire_learner::page::text::rounded;
+use vaultaire_learner::report::series::Series;
+use vaultaire_learner::text::rounded;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 const LINE_COLOUR: usize = 6;

@@ -7,9 +7,10 @@ use vaultaire_proto::TimeMs;
 use vaultaire_router::http_date;
 use vaultaire_router::local::IF_SOURCE;
 
-use crate::html::parts::{button, enabled_if, form, input, link, prose, select};
+use crate::address::link;
+use crate::html::parts::{button, enabled_if, form, input, prose, select};
 use crate::html::words::{DAY_MS, time};
-use crate::pages::object::on_object;
+use crate::pages::object_request::on_object;
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
 use crate::request::header;

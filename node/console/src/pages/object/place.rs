@@ -1,7 +1,7 @@
 //! Where an object lies, why, and what each tier would cost.
 
 use maud::{Markup, html};
-use vaultaire_learner::page::text::likely_spans;
+use vaultaire_learner::objects::hazards::likely_spans;
 use vaultaire_learner::planner::record::Record;
 use vaultaire_runtime::admin;
 

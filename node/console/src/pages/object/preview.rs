@@ -7,9 +7,9 @@ use bytes::Bytes;
 use maud::{Markup, html};
 use vaultaire_learner::logs::input::{Input, Origin};
 
-use crate::html::parts::link;
+use crate::address::link;
 use crate::html::words::size;
-use crate::pages::object::on_object;
+use crate::pages::object_request::on_object;
 use crate::problem::{Outcome, Problem};
 use crate::request::header;
 use crate::visit::Visit;

@@ -4,9 +4,10 @@ use axum::http::Method;
 use maud::{Markup, html};
 use vaultaire_router::http_date;
 
-use crate::html::parts::{button, enabled_if, hidden, link, next_page, object_link, table};
+use crate::address::link;
+use crate::html::parts::{button, enabled_if, hidden, next_page, object_link, table};
 use crate::html::words::{size, time};
-use crate::pages::object::on_object;
+use crate::pages::object_request::on_object;
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
 use crate::request::header;

@@ -6,12 +6,12 @@ use vaultaire_cluster::catalog::views::ShardViews;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::packs;
 use vaultaire_data::pricing::gather;
-use vaultaire_learner::bill::pricing::TierStep;
 use vaultaire_learner::live::quote::{Quote, quotes};
+use vaultaire_learner::objects::history::TierStep;
 use vaultaire_proto::catalog::{
     ListItem, ListObjects, ListVersions, ListedObject, ListedVersion, queries,
 };
-use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::inventory::Inventory;

@@ -14,8 +14,8 @@ use tokio_util::task::AbortOnDropHandle;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::events::Webhook;
 use vaultaire_runtime::outside;
+use vaultaire_storage::failure::tls_advice;
 use vaultaire_storage::outbound::endpoint::{Endpoint, is_loopback};
-use vaultaire_storage::outbound::failure::tls_advice;
 use vaultaire_storage::outbound::tls::{self, NameCheck};
 
 use crate::inventory::context::AnalyticsContext;

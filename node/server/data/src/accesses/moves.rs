@@ -6,8 +6,8 @@ use std::io::{self, Write};
 
 use vaultaire_learner::digest::events::Note;
 use vaultaire_learner::digest::own::MoveNotes;
-use vaultaire_learner::digest::stock::StockedObject;
 use vaultaire_learner::logs::{Log, Renewal};
+use vaultaire_learner::stock::StockedObject;
 
 /// Reads a line of JSON with the second, bucket and key. Then comes the tier of a move, or the second at which a
 /// restored copy expires, or nothing if a first copy has arrived. A move that a plan has inferred ends with `true`, so

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_learner::logs::csv;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{Clock, NodeId, Operation, TimeMs};

@@ -3,8 +3,8 @@
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::VersionSelector;
-use vaultaire_proto::command::level::ENVELOPE_LEVEL;
+use vaultaire_proto::level::ENVELOPE_LEVEL;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
 use vaultaire_proto::row::{BlobOwner, BlobState};
 use vaultaire_proto::{Catalog, Consistency};

@@ -7,7 +7,7 @@ use std::path::Path;
 use tokio::time::timeout;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_cluster::runtime::executor::{Executor, blocking};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{BackendRow, BackendState, NodePhase};
@@ -17,8 +17,8 @@ use vaultaire_runtime::grpc::labels::full_backend;
 use vaultaire_storage::backends::cloud::Cloud;
 use vaultaire_storage::backends::disk::identity;
 use vaultaire_storage::backends::disk::opening::OPENS_WITHIN;
-use vaultaire_storage::backends::identity::Identity;
 use vaultaire_storage::config::BackendConfig;
+use vaultaire_storage::identity::Identity;
 
 /// The identity at a configured location, if it names this cluster. Nothing is written there.
 pub async fn stored_identity(

@@ -19,9 +19,9 @@ use vaultaire_runtime::health::Problem;
 use vaultaire_runtime::health::code::Code;
 use vaultaire_runtime::metrics::Metrics;
 use vaultaire_storage::backend::Backend;
-use vaultaire_storage::backends::identity::Claim;
 use vaultaire_storage::config::BackendConfig;
 use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::identity::Claim;
 use vaultaire_storage::registry::Registry;
 
 /// Pause between two attempts to open them.
@@ -71,8 +71,7 @@ impl MissingBackends {
         registry: &Registry,
     ) -> Result<(), Error> {
         // The caller decides about a new backend, whose failure is usually a configuration mistake.
-        let in_use =
-            opening.expect == vaultaire_storage::backends::identity::ExpectedIdentity::Ours;
+        let in_use = opening.expect == vaultaire_storage::identity::ExpectedIdentity::Ours;
         match self.open_now(named, opening.clone(), registry).await {
             Ok(backend) => Ok(registry.insert(backend)?),
             Err(Error::Storage(error)) if in_use && !is_conflict(&error) => {
@@ -252,8 +251,8 @@ mod tests {
     #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
     use vaultaire_runtime::config::settings::Takes;
-    use vaultaire_storage::backends::identity::ExpectedIdentity;
     use vaultaire_storage::config::DiskConfig;
+    use vaultaire_storage::identity::ExpectedIdentity;
 
     use super::*;
 

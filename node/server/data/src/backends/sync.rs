@@ -316,9 +316,9 @@ impl ZoneNumbers {
 #[cfg(test)]
 mod tests {
     use vaultaire_cluster::catalog::commands::Proposer;
-    use vaultaire_proto::catalog::local::LocalCatalog;
     use vaultaire_proto::command::members::MemberChange;
     use vaultaire_proto::id::form::BlobForm;
+    use vaultaire_proto::local_catalog::LocalCatalog;
     use vaultaire_proto::object::{Blob, Location};
     use vaultaire_proto::row::{CopyPolicy, NodeRole};
     use vaultaire_proto::settle::settle_backend;

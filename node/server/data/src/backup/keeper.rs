@@ -25,7 +25,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_cluster::runtime::executor::{Executor, blocking};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::{Consistency, GroupId, NodeId, Operation, TimeMs};

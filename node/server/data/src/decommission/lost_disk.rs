@@ -22,8 +22,8 @@ use vaultaire_runtime::{admin, handlers};
 use vaultaire_storage::backend::{Backend, BackendKind, LIST_PAGE_MAX};
 use vaultaire_storage::backends::disk::Disk;
 use vaultaire_storage::backends::disk::pack::UNINDEXED;
-use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity, FIRST_GENERATION};
 use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::identity::{Claim, ExpectedIdentity, FIRST_GENERATION};
 use vaultaire_storage::registry::Registry;
 
 use crate::data::DataContext;

@@ -4,7 +4,7 @@
 use vaultaire_cluster::catalog::bulk::{BulkReader, first_location};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
+use vaultaire_proto::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::row::move_source::MoveSource;
 use vaultaire_proto::row::{BackendRow, BackendState, BlobState};
 use vaultaire_proto::{BackendId, Consistency};

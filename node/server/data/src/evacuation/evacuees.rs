@@ -11,12 +11,13 @@ use tokio::time::Instant;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ScanPosition, queries};
-use vaultaire_proto::command::{VersionSelector, shard_of};
-use vaultaire_proto::convert::Stored;
+use vaultaire_proto::command::shard_of;
 use vaultaire_proto::object::archived::RestoreSpeed;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Blob, Location, Version, VersionEntry};
 use vaultaire_proto::prices::{Book, Tier as Priced};
 use vaultaire_proto::row::Bucket;
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::{
     BackendId, BucketId, Catalog, Consistency, GroupId, ObjectKey, Operation, VersionId,
 };

@@ -18,7 +18,7 @@ use vaultaire_cluster::catalog::bulk::first_location;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::PLACEMENT_LEVEL;
+use vaultaire_proto::level::PLACEMENT_LEVEL;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::Garbage;
 use vaultaire_proto::steps::{self, CrashPoint};

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
+use vaultaire_proto::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::Garbage;
 use vaultaire_proto::row::move_source::Successor;

@@ -7,9 +7,10 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{
     ListItem, ListPage, ListUploads, ListVersions, ListedVersion, queries,
 };
-use vaultaire_proto::command::{Expiring, VersionSelector};
+use vaultaire_proto::command::Expiring;
 use vaultaire_proto::lifecycle::{DueTransition, Expired, VersionScan, expired_upload};
 use vaultaire_proto::object::VersionEntry;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::row::lifecycle::LifecycleRule;
 use vaultaire_proto::row::replication::{self, Mark};
 use vaultaire_proto::row::time_gap::{TimeGap, written_at};

@@ -16,9 +16,10 @@ use vaultaire_proto::region::{FarLag, RegionAnswer, RegionRequest};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::replication::{self, Mark};
 use vaultaire_proto::site::change::SiteQuery;
-use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
+use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::site::field;
 use vaultaire_proto::site::membership::SiteMember;
+use vaultaire_proto::site::subject::SubjectKind;
 use vaultaire_proto::{Catalog, Consistency, TimeMs};
 use vaultaire_router::sites;
 

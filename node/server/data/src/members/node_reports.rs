@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use vaultaire_cluster::peer::command_level;
+use vaultaire_cluster::peer_services::command_level;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::NodePhase;
 use vaultaire_proto::wire::v1 as wire;

@@ -21,10 +21,11 @@ use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::error::Error as StorageError;
 
 use super::spill;
-use super::writer::{NewMember, PackWriter, fits};
+use super::writer::{PackWriter, fits};
 use crate::backends::blob_copy;
 use crate::data::DataContext;
 use crate::data::parking::{AttemptError, is_store};
+use crate::packs::member::NewMember;
 
 /// Every change is a compare-and-set, so old rows do no harm.
 const STALE: Consistency = Consistency::Stale;

@@ -6,8 +6,8 @@ use vaultaire_storage::backend::BlobAttributes;
 use vaultaire_storage::envelope::Envelope;
 use vaultaire_storage::pack;
 
-use super::writer::NewMember;
 use crate::data::DataContext;
+use crate::packs::member::NewMember;
 
 /// The unchecked bytes of a member that is compacted. `None`: it has to stay in its pack.
 pub async fn read(context: &DataContext, member: &NewMember) -> Option<(Bytes, BlobAttributes)> {

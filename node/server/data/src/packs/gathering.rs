@@ -8,10 +8,11 @@ use tokio::time::Instant;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::{BackendId, BucketId, GroupId};
 
-use super::writer::{NewMember, PackWriter, fits};
+use super::writer::{PackWriter, fits};
 use crate::data::DataContext;
 use crate::data::limits::MoveLimits;
 use crate::data::parking::AttemptError;
+use crate::packs::member::NewMember;
 
 /// How long a pack waits for members that trickle in.
 const WAIT_MAX: Duration = Duration::from_secs(60);

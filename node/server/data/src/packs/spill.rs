@@ -5,13 +5,15 @@ use std::collections::BTreeSet;
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::{SendToTier, Target, VersionSelector};
+use vaultaire_proto::command::{SendToTier, Target};
 use vaultaire_proto::object::VersionEntry;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::row::{BackendRow, BackendState, BlobOwner, BlobState};
 use vaultaire_proto::{BackendId, Consistency, Operation};
 
-use super::writer::{NewMember, PackWriter};
+use super::writer::PackWriter;
 use crate::data::parking::{AttemptError, is_store};
+use crate::packs::member::NewMember;
 
 const FRESH: Consistency = Consistency::Linearizable;
 

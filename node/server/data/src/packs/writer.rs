@@ -10,9 +10,9 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::MovedBlob;
-use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::command::placement::{NewCopies, PlacementChange, SetPlacement, TierMove};
 use vaultaire_proto::id::form::{BlobForm, Extent, MEMBERS_MAX, PACK_BYTES_MAX};
+use vaultaire_proto::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::BlobState;
@@ -27,22 +27,13 @@ use crate::backends::blob_copy::{self, CopyError, CopySource};
 use crate::backends::blob_label;
 use crate::data::DataContext;
 use crate::data::parking::{self, AttemptError};
+use crate::packs::member::NewMember;
 use crate::placement;
 
 const READS_IN_FLIGHT: usize = 16;
 
 /// Where retrieval costs most, a request costs as much as reading so many bytes more.
 const GAP_BYTES_MAX: u64 = 256 << 10;
-
-/// A blob that is to become a member.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NewMember {
-    pub blob: Blob,
-    pub attributes: BlobAttributes,
-    /// The copies that it replaces: all that a moving version has, or else one.
-    pub from: Vec<Location>,
-    pub transition: Option<u64>,
-}
 
 pub struct PackWriter<'step> {
     pub context: &'step DataContext,

@@ -18,8 +18,8 @@ use vaultaire_proto::state::{self, backend, dedupe, member};
 use vaultaire_proto::tables::Reader;
 use vaultaire_proto::{GroupId, NodeId, TimeMs};
 use vaultaire_runtime::config::settings::{NamedBackend, Settings};
-use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity};
 use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::identity::{Claim, ExpectedIdentity};
 use vaultaire_storage::registry;
 
 use crate::backends::{disk_list, existing};

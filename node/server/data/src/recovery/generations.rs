@@ -7,7 +7,7 @@ use tokio::time::sleep;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::raft::directory::Directory;
-use vaultaire_cluster::raft::startup;
+use vaultaire_cluster::raft::objections;
 use vaultaire_proto::{GroupId, NodeId};
 use vaultaire_runtime::config::settings::Settings;
 use vaultaire_storage::error::Error as StorageError;
@@ -56,7 +56,7 @@ pub async fn superseded_while_starting(
                 registry::open(&named.config, claim).await
                 && found > generation
             {
-                return startup::superseded(error.to_string());
+                return objections::superseded(error.to_string());
             }
         }
         sleep(PAUSE).await;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::raft::replica::Replica;
 use vaultaire_cluster::tables::table::Table;

@@ -3,12 +3,12 @@
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_proto::row::BackendRow;
 use vaultaire_runtime::config::settings::NamedBackend;
 use vaultaire_storage::backends::disk::identity;
-use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity};
 use vaultaire_storage::config::BackendConfig;
+use vaultaire_storage::identity::{Claim, ExpectedIdentity};
 
 use crate::backends::existing::stored_identity;
 use crate::recovery::put_back;

@@ -11,8 +11,8 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::ClusterId;
 use vaultaire_runtime::config::settings::{NamedBackend, Settings};
 use vaultaire_storage::backend::{Backend, BackendKind};
-use vaultaire_storage::backends::identity::{ANY_GENERATION, Claim, ExpectedIdentity};
 use vaultaire_storage::config::BackendConfig;
+use vaultaire_storage::identity::{ANY_GENERATION, Claim, ExpectedIdentity};
 use vaultaire_storage::registry;
 
 use crate::backends::existing::{self, read_disk};

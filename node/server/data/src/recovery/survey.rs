@@ -12,8 +12,8 @@ use vaultaire_proto::state::{key, rows};
 use vaultaire_proto::{BackendKey, BlobKey, NodeId};
 use vaultaire_runtime::config::settings::Settings;
 use vaultaire_storage::backend::{Backend, LIST_PAGE_MAX};
-use vaultaire_storage::backends::identity::ANY_GENERATION;
 use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::identity::ANY_GENERATION;
 use vaultaire_storage::registry;
 
 use crate::backends::existing;

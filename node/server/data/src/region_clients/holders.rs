@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::guards::Encryption;
-use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_proto::object::{Body, Location, Version};
 use vaultaire_proto::region::{FarBucket, RegionRequest};
 use vaultaire_proto::row::BlobOwner;
@@ -21,8 +21,7 @@ use vaultaire_storage::backend::ByteStream;
 use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::region::{Region, RegionError};
 
-use crate::region_clients;
-use crate::region_clients::RegionClients;
+use crate::region_clients::{self, RegionClients};
 
 const STALE: Consistency = Consistency::Stale;
 /// No version has so many parts. A region that has the version refuses this place as `InvalidPartNumber`,

@@ -15,12 +15,12 @@ use vaultaire_router::place::plan::{BackendStates, Desired, Step};
 
 use super::COPIES_IN_FLIGHT;
 use super::blob_repair::{self, BlobRepair, Preparation, RepairOutcome};
-use super::fetch::Fetcher;
 use super::move_sources::MoveSources;
 use crate::backends::condition::is_in_cloud;
 use crate::data::DataContext;
 use crate::data::retention::Retention;
 use crate::region_clients::holders::Rests;
+use crate::repair::fetcher::Fetcher;
 use crate::repair::lost_logs;
 
 /// A batch has at least `COPIES_IN_FLIGHT` blobs, or one while it rebalances, and more within these limits.

@@ -22,7 +22,7 @@ use crate::backends::condition::is_in_cloud;
 use crate::data::DataContext;
 use crate::placement::{self, Execution, PrepareError, PreparedChange, RemovalProof};
 use crate::region_clients::holders::Holding;
-use crate::repair::fetch::Fetcher;
+use crate::repair::fetcher::Fetcher;
 use crate::repair::read_back;
 use crate::repair::tier_notes::note_replacement;
 

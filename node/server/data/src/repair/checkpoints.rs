@@ -14,7 +14,6 @@ use vaultaire_proto::state::key;
 use vaultaire_proto::{BucketId, GroupId, ObjectKey, VersionId};
 
 use super::assessment::Scope;
-use super::scan::Scan;
 
 const FILE: &str = "scan.json";
 const SAVE_EVERY: Duration = Duration::from_secs(10);
@@ -63,14 +62,16 @@ impl CheckpointFile {
         self.inherited.remove(&shard.0).map(Saved::into_checkpoint)
     }
 
-    pub fn save_if_due<'all>(&mut self, scans: impl Iterator<Item = (GroupId, &'all Scan)>) {
+    pub fn save_if_due<'all>(
+        &mut self,
+        checkpoints: impl Iterator<Item = (GroupId, &'all Checkpoint)>,
+    ) {
         let Some(path) = &self.path else { return };
         if self.written_at.is_some_and(|at| at.elapsed() < SAVE_EVERY) {
             return;
         }
 
-        let current =
-            scans.filter_map(|(shard, scan)| Some((shard.0, Saved::of(scan.checkpoint()?))));
+        let current = checkpoints.map(|(shard, checkpoint)| (shard.0, Saved::of(checkpoint)));
         let current = BTreeMap::from_iter(current);
         if current == self.written {
             return;

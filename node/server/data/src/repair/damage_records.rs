@@ -9,17 +9,16 @@ use vaultaire_cluster::catalog::bulk::first_location;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::PLACEMENT_LEVEL;
+use vaultaire_proto::level::PLACEMENT_LEVEL;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::{BackendId, Catalog, Consistency, GroupId, Operation};
 use vaultaire_runtime::health::repair::RepairCounts;
 use vaultaire_storage::backoff::Backoff;
 
 use super::batch::ShardRepair;
-use super::damaged::PAID_RETRY_AFTER_MAX;
-use super::scan::Rest;
 use crate::backends::condition::is_in_cloud;
 use crate::data::DataContext;
+use crate::repair::retries::{PAID_RETRY_AFTER_MAX, Rest};
 
 const PAGE: usize = 128;
 

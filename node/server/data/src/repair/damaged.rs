@@ -29,17 +29,14 @@ use crate::data::DataContext;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
 use crate::repair::damaged_packs::PackChecks;
 use crate::repair::failing_disks::{DiskError, DiskErrors};
-use crate::repair::fetch::Fetcher;
+use crate::repair::fetcher::Fetcher;
 use crate::repair::move_sources::{MoveSources, sources_of};
-use crate::repair::retained::checks;
+use crate::repair::retries::PAID_RETRY_AFTER_MAX;
 use crate::repair::suspects::note_condition;
-use crate::repair::{COPIES_IN_FLIGHT, PAGE, damage_records, for_at_most, originals};
+use crate::repair::{COPIES_IN_FLIGHT, PAGE, copy_checks, damage_records, for_at_most, originals};
 
 /// How long a copy waits that could not be replaced, as when the others do not answer.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
-
-/// Each attempt in a cloud may pay for reading the whole copy, so the wait doubles up to this.
-pub const PAID_RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// For this long, reports of a copy in a cloud are ignored once it was found to be beyond repair.
 const IGNORED_FOR: Duration = Duration::from_secs(3600);
@@ -330,7 +327,7 @@ async fn record_if_retained(
     throttle.take(row.size_bytes).await;
     let backends = (&**registry, &UnresponsiveBackends::default());
     let status =
-        checks::check(backends, proposer.catalog().cluster().cluster, copy, &row, true).await;
+        copy_checks::check(backends, proposer.catalog().cluster().cluster, copy, &row, true).await;
 
     let why = match judge(registry, copy, status).await {
         CopyCondition::Good | CopyCondition::Archived => {

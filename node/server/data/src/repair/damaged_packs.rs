@@ -18,8 +18,7 @@ use vaultaire_storage::backends::disk::pack;
 use crate::backends::blob_check::{CopyStatus, UnresponsiveBackends};
 use crate::backends::condition::is_on_disk;
 use crate::data::DataContext;
-use crate::repair::PAGE;
-use crate::repair::retained::checks;
+use crate::repair::{PAGE, copy_checks};
 
 /// Keys that were issued at the same moment can be out of order by up to this count.
 const DISORDER_MAX: u64 = 128;
@@ -107,7 +106,7 @@ async fn damaged_members(
 
         throttle.take(row.size_bytes).await;
         let backends = (&*context.registry, unresponsive);
-        match checks::check(backends, cluster, member, &row, true).await {
+        match copy_checks::check(backends, cluster, member, &row, true).await {
             CopyStatus::NoAnswer { why } | CopyStatus::NotAsked { why } => {
                 return Err(Error::Found(why));
             }

@@ -3,19 +3,15 @@
 //! bytes that its row describes. An SSE-C object has the same stored bytes in every region, and arrives as those.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::object::{Blob, Location, Version};
+use vaultaire_proto::object::{Blob, Version};
 use vaultaire_proto::row::{BlobOwner, CopyPolicy};
 use vaultaire_proto::{BackendId, Consistency};
-use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_router::epochs::KeyLease;
 use vaultaire_router::place::plan::{BackendStates, Desired, Step, backends_of};
-use vaultaire_router::reader::ObjectReader;
 use vaultaire_storage::backend::ByteStream;
 use vaultaire_storage::label;
 use vaultaire_storage::pipeline::compress::compressed;
@@ -26,50 +22,12 @@ use crate::backends::blob_copy::{self, CopyError};
 use crate::backends::blob_label;
 use crate::backends::condition::{CopyCondition, inspect, is_on_disk};
 use crate::data::versions::blobs_of;
-use crate::region_clients::RegionClients;
-use crate::region_clients::holders::{Holders, Holding, Rests, SharedBlob};
+use crate::region_clients::holders::{Holding, SharedBlob};
 use crate::region_clients::pace::paced;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
+use crate::repair::fetcher::Fetcher;
 
 const STALE: Consistency = Consistency::Stale;
-/// Bytes that are damaged over there too show that only at their end, and each attempt is paid for.
-const BROKEN_REST_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-
-#[derive(Debug)]
-pub struct Fetcher {
-    reader: ObjectReader,
-    holders: Holders,
-    pub keys: Arc<KeyRing>,
-    throttle: Arc<Throttle>,
-    /// Copies whose bytes have not arrived whole from a remote.
-    broken: Rests<(Location, String)>,
-}
-
-impl Fetcher {
-    pub fn new(
-        reader: ObjectReader,
-        clients: Arc<RegionClients>,
-        keys: Arc<KeyRing>,
-        throttle: Arc<Throttle>,
-    ) -> Self {
-        Self {
-            reader,
-            holders: Holders::new(clients),
-            keys,
-            throttle,
-            broken: Rests::new(BROKEN_REST_MAX),
-        }
-    }
-
-    async fn master_key(&self, blob: &Blob) -> Result<Option<MasterKey>, Error> {
-        match &blob.sealing {
-            Some(sealing) if !blob.has_customer_key() => {
-                Ok(Some(self.keys.get(sealing.ring_key).await?))
-            }
-            Some(_) | None => Ok(None),
-        }
-    }
-}
 
 impl BlobRepair<'_> {
     /// Writes a copy through the reader of GET, which takes each block from a copy in which it is intact.

@@ -5,7 +5,7 @@
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
+use vaultaire_proto::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::row::move_source::MoveSource;
 use vaultaire_proto::{BackendId, Catalog, Consistency};
@@ -16,7 +16,7 @@ use crate::backends::blob_label;
 use crate::backends::condition::is_in_cloud;
 use crate::region_clients::holders::Rests;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
-use crate::repair::damaged::PAID_RETRY_AFTER_MAX;
+use crate::repair::retries::PAID_RETRY_AFTER_MAX;
 
 /// The sources of the blob that has this live copy.
 pub async fn sources_of(catalog: &dyn Catalog, copy: Location) -> Result<Vec<MoveSource>, Error> {

@@ -11,7 +11,8 @@ use vaultaire_router::place::plan::backends_of;
 
 use super::batch::{BatchResults, Policies, ShardRepair};
 use crate::packs::compaction::members_of;
-use crate::packs::writer::{NewMember, PackWriter};
+use crate::packs::member::NewMember;
+use crate::packs::writer::PackWriter;
 
 impl ShardRepair<'_> {
     pub async fn rebalance_packs(

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::PLACEMENT_LEVEL;
+use vaultaire_proto::level::PLACEMENT_LEVEL;
 use vaultaire_proto::row::{BackendRow, BackendState, disk};
 use vaultaire_proto::{Consistency, GroupId};
 use vaultaire_router::place::balance::Balance;

@@ -3,10 +3,10 @@
 //! to them. No backup knows the location of a new copy, so a restore relinks it, as it does after a move.
 
 pub mod blobs;
-pub mod checks;
 
 use std::collections::BTreeSet;
 
+use blobs::{RetainedBlob, RetainedCopy, RetainedReader};
 use futures::future::join_all;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
@@ -25,7 +25,7 @@ use crate::backends::blob_copy::{self, CopyError};
 use crate::backends::condition::is_in_cloud;
 use crate::data::DataContext;
 use crate::placement;
-use blobs::{RetainedBlob, RetainedCopy, RetainedReader};
+use crate::repair::copy_checks;
 
 /// The rest of each disk is left to new objects.
 const FREE_PERCENT_MIN: u64 = 10;
@@ -274,7 +274,7 @@ impl<'step> RetainedRepair<'step> {
 
         self.repair.throttle.yield_to_clients().await;
         self.repair.throttle.take(source.row.size_bytes).await;
-        let expected = checks::expected_content(registry, cluster, from, &source.row).await;
+        let expected = copy_checks::expected_content(registry, cluster, from, &source.row).await;
         let RecordedBlob { size_bytes, crc64nvme } = expected.map_err(CopyError::Source)?;
 
         let disk = registry.get(from.backend).map_err(CopyError::Source)?;

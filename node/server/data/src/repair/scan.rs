@@ -20,6 +20,7 @@ use super::batch::{BatchResults, ShardRepair, Task};
 use super::checkpoints::Checkpoint;
 use super::{COPIES_IN_FLIGHT, PAGE, rebalance, retained};
 use crate::packs::compaction::Compactor;
+use crate::repair::retries::Rest;
 
 /// The pause after a pass that changed nothing, doubled each time.
 pub const REST_MIN: Duration = Duration::from_secs(5);
@@ -85,12 +86,6 @@ struct Tally {
 enum Cursor<T> {
     After(Option<T>),
     Ended,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Rest {
-    until: Instant,
-    pause: Duration,
 }
 
 impl Scan {
@@ -389,21 +384,5 @@ impl<T> Cursor<T> {
     /// Only an empty page ends a scan.
     fn following(last_of_page: Option<T>) -> Self {
         last_of_page.map_or(Self::Ended, |last| Self::After(Some(last)))
-    }
-}
-
-impl Rest {
-    pub fn after(previous: Option<Self>, backoff: Backoff) -> Self {
-        let pause = backoff.after(previous.map_or(Duration::ZERO, |rest| rest.pause));
-        Self { until: Instant::now() + pause, pause }
-    }
-
-    /// The next rest is still longer than this one.
-    fn ended(self) -> Self {
-        Self { until: Instant::now(), ..self }
-    }
-
-    pub fn lasts(rest: Option<Self>) -> bool {
-        rest.is_some_and(|rest| rest.until > Instant::now())
     }
 }

@@ -21,9 +21,10 @@ use vaultaire_storage::backend::{Backend, BlobAttributes, collect, one_chunk_str
 use vaultaire_storage::backends::memory::Memory;
 use vaultaire_storage::backends::memory::faults::Faults;
 
-use super::scan::{REST_MAX, REST_MIN, Rest};
+use super::scan::{REST_MAX, REST_MIN};
 use super::{PAGE, Repairer};
 use crate::garbage::tests::{add_memory, collect as collect_garbage};
+use crate::repair::retries::Rest;
 use crate::world::{SHARD, TestCluster};
 
 const BYTES: &[u8] = b"the bytes of an object";
@@ -544,7 +545,7 @@ async fn a_scan_resumes_at_its_checkpoint_and_then_covers_the_skipped_blobs() {
     let folder = tempfile::tempdir().unwrap();
     let mut file = CheckpointFile::open(folder.path());
     tokio::time::advance(REST_MAX).await;
-    file.save_if_due([(SHARD, &former)].into_iter());
+    file.save_if_due(former.checkpoint().map(|checkpoint| (SHARD, checkpoint)).into_iter());
 
     pool.repairer = pool.repairer.with_data_dir(folder.path());
     pool.repairer.round(&pool.world.context).await;

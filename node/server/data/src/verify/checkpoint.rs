@@ -3,9 +3,9 @@
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::BackendId;
-use vaultaire_proto::convert::Stored;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::stored_operation::StoredOperation;
+use vaultaire_proto::stored::Stored;
 use vaultaire_runtime::admin::{VerifyCheckpoint, VerifyPhase, verify_checkpoint};
 use vaultaire_runtime::grpc::method;
 

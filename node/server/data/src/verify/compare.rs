@@ -16,11 +16,11 @@ use tokio::time::Instant;
 use vaultaire_cluster::catalog::commands::{self, Proposer};
 use vaultaire_cluster::data_dir::recovery_hints::REJOIN;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::peer::about::NodeReporter;
-use vaultaire_cluster::peer::command_level::{
+use vaultaire_cluster::peer::pool::PeerPool;
+use vaultaire_cluster::peer_services::about::NodeReporter;
+use vaultaire_cluster::peer_services::command_level::{
     ANSWER_WAIT_MAX, CommandLevelCheck, answer, no_answer_text,
 };
-use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{NodePhase, NodeRole, NodeRow};

@@ -14,7 +14,7 @@ use vaultaire_router::salvage::examination::{Examination, Obstacle};
 use crate::backends::blob_check::{CopyStatus, RecordedBlob, check_copy};
 use crate::verify::Verifier;
 use crate::verify::missing::{Loss, MissingCopy};
-use crate::verify::orphans::UnknownBlob;
+use crate::verify::unknown_blob::UnknownBlob;
 
 /// Each batch takes one pass over the rows of all blobs.
 const BATCH_MAX: usize = 200_000;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ListItem, ListVersions, queries};
-use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_proto::object::{Body, Version};
 use vaultaire_proto::row::{BlobOwner, Versioning};
 use vaultaire_proto::{BucketId, BucketName, Consistency, ObjectKey, TimeMs, VersionId};
@@ -16,7 +16,7 @@ use vaultaire_storage::envelope::{Envelope, WriteKind};
 use crate::backends::blob_label;
 use crate::data::versions::blobs_of;
 use crate::verify::Verifier;
-use crate::verify::orphans::UnknownBlob;
+use crate::verify::unknown_blob::UnknownBlob;
 
 const FRESH: Consistency = Consistency::Linearizable;
 

@@ -24,6 +24,7 @@ use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pack::index::PackIndex;
 
 use crate::verify::reunion::Reunion;
+use crate::verify::unknown_blob::UnknownBlob;
 use crate::verify::{Finding, Options, Verifier, imported, lost_versions};
 
 /// Keys per query for their rows.
@@ -31,15 +32,6 @@ const KEYS_PER_QUERY: usize = 1000;
 
 /// For how long an archived blob is restored, so that an operator can examine and salvage it.
 pub const RESTORE_DAYS: u32 = 7;
-
-/// Bytes that no row knows.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct UnknownBlob {
-    pub location: Location,
-    pub size_bytes: u64,
-    /// Whether a sweep will look at their epoch again.
-    pub awaits_sweep: bool,
-}
 
 /// The write epoch that a key belongs to: its shard, generation, node and id.
 type EpochKey = (GroupId, (u32, NodeId, EpochId));

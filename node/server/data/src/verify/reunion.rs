@@ -23,7 +23,7 @@ use vaultaire_storage::pipeline::checksum::{Algorithms, Digests, Sums};
 use vaultaire_storage::pipeline::expand::expanded;
 
 use crate::verify::missing::{Loss, MissingCopy};
-use crate::verify::orphans::UnknownBlob;
+use crate::verify::unknown_blob::UnknownBlob;
 use crate::verify::{Verifier, relink};
 
 const FRESH: Consistency = Consistency::Linearizable;

@@ -9,7 +9,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::catalog::bulk::BulkReader;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ScanPosition, queries};
-use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
 use vaultaire_proto::row::{BackendRow, BlobOwner, BlobRow, BlobState};
 use vaultaire_proto::{Consistency, GroupId};
@@ -23,9 +23,8 @@ use crate::data::retention::Retention;
 use crate::data::versions::{blobs_of, is_first_row};
 use crate::region_clients;
 use crate::region_clients::holders::SharedBlob;
-use crate::repair::retained::checks;
 use crate::repair::suspects::note_condition;
-use crate::repair::{damage_records, failing_disks};
+use crate::repair::{copy_checks, damage_records, failing_disks};
 use crate::verify::missing::Loss;
 use crate::verify::{Finding, Verifier, outages};
 
@@ -97,7 +96,8 @@ impl Verifier {
             retention.covers(*copy, row) && is_on_disk(&self.registry, *copy)
         });
         let runs = Vec::from_iter(retained.map(|(copy, row)| async move {
-            let status = checks::check(backends, cluster, *copy, row, self.options.checksums).await;
+            let status =
+                copy_checks::check(backends, cluster, *copy, row, self.options.checksums).await;
             if self.shows_damage(*copy, &status) {
                 damage_records::set(&self.proposer, *copy, true).await?;
             }

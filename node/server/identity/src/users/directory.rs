@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries::{self, PAGE};
-use vaultaire_proto::command::level::IDENTITY_LEVEL;
+use vaultaire_proto::level::IDENTITY_LEVEL;
 use vaultaire_proto::row::identity::{ChangeRecord, SsoAccount, SsoBinding};
 use vaultaire_proto::row::{AccessKey, User};
 use vaultaire_proto::{Catalog, CatalogError, Consistency, UserId};

@@ -11,16 +11,15 @@ use vaultaire_cluster::idempotency;
 use vaultaire_data::buckets::owner;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::identity::IdentityChange;
-use vaultaire_proto::command::level::IDENTITY_LEVEL;
+use vaultaire_proto::level::IDENTITY_LEVEL;
 use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::identity::{Entity, KeyLimits};
 use vaultaire_proto::{Catalog, Consistency, GroupId, Operation, Rejection, Response};
 use vaultaire_runtime::accounts::{create_key, ensure_user};
 use vaultaire_runtime::config::settings::check_chosen;
 use vaultaire_runtime::grpc::handler::{Effect, reads};
-use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::grpc::pages::page_size;
-use vaultaire_runtime::grpc::{completed_calls, details};
+use vaultaire_runtime::grpc::{completed_calls, details, names};
 use vaultaire_runtime::{admin, handlers};
 
 use crate::users::{IdentityContext, revisions, rules, site_credentials};

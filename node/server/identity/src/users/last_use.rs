@@ -6,7 +6,7 @@ use std::time::Duration;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::IDENTITY_LEVEL;
+use vaultaire_proto::level::IDENTITY_LEVEL;
 use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
 use vaultaire_router::local::LocalClient;
 

@@ -6,7 +6,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::idempotency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::identity::{ChangeIdentity, IdentityChange};
-use vaultaire_proto::command::level::IDENTITY_LEVEL;
+use vaultaire_proto::level::IDENTITY_LEVEL;
 use vaultaire_proto::row::identity::{Entity, bucket_revision};
 use vaultaire_proto::row::role;
 use vaultaire_proto::{CatalogError, Consistency, Operation, Rejection, Response};

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::ROLES_LEVEL;
+use vaultaire_proto::level::ROLES_LEVEL;
 use vaultaire_proto::row::named_key::NamedKey;
 use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_runtime::metrics::Metrics;

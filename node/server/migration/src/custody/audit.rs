@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::try_join_all;
-use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, sleep};
 use vaultaire_cluster::error::Error;
 use vaultaire_data::buckets::object_pages::ObjectPages;
@@ -20,18 +20,13 @@ use vaultaire_storage::backoff::Backoff;
 
 use super::cutover::{self, Permits};
 use super::listings::{Listed, Objects, OpenListings, Pages};
-use super::steward::Progress;
 use super::uploads::UploadWait;
-use super::{Estate, KEYS_AT_ONCE, STEP_MAX, versions};
-
-/// Most forwarded writes have got their rows by then, and need not count as differences.
-pub(super) const NOTED_AFTER: Duration = Duration::from_secs(2);
+use super::{Estate, STEP_MAX, versions};
+use crate::custody::audit_steps::{NOTED_AFTER, SUSPECTS_MAX, all, conclude};
+use crate::custody::progress::Progress;
 
 /// Listings cost money, so the pause doubles with each audit that finds a difference.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(6 * 60 * 60));
-
-/// So many keys are looked at singly in one step.
-pub(super) const SUSPECTS_MAX: usize = 1000;
 
 /// Goes on for a while with the audit that is under way.
 pub async fn advance(
@@ -188,16 +183,6 @@ async fn compare(
     Ok(conclude(estate, audit.clone(), is_over))
 }
 
-/// What records a step of a comparison.
-pub(super) fn conclude(estate: &Estate<'_>, mut audit: Audit, is_over: bool) -> CustodyChange {
-    audit.differences = audit.differences.max(u64::from(!audit.example.is_empty()));
-
-    if is_over && audit.differences == 0 && estate.mode == AdoptionMode::Indexing {
-        return CustodyChange::Fence { audit };
-    }
-    CustodyChange::Audited { audit, is_over }
-}
-
 /// Walks the listing and the rows side by side. Returns the keys that are not plainly the same original in both, and
 /// whether both have ended.
 async fn merge(
@@ -291,12 +276,4 @@ async fn confirm(
 
 async fn tell(estate: &Estate<'_>, seen: &Sighting) -> Result<Option<()>, Error> {
     Ok(estate.bucket.tell(seen, Occasion::Doubt).await.map_err(failed)?.then_some(()))
-}
-
-/// The outcomes that there are, in order.
-pub(super) fn all<T, F: Future<Output = Result<Option<T>, Error>>>(
-    work: impl Iterator<Item = F>,
-) -> impl Future<Output = Result<Vec<T>, Error>> {
-    let outcomes = stream::iter(Vec::from_iter(work)).buffered(KEYS_AT_ONCE);
-    outcomes.try_filter_map(futures::future::ok).try_collect()
 }

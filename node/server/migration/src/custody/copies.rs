@@ -16,9 +16,9 @@ use vaultaire_proto::{GroupId, ObjectKey};
 use vaultaire_router::custody::evidence::{CopyCheck, DamagedCopy};
 use vaultaire_storage::backoff::Backoff;
 
-use super::audit::all;
-use super::steward::Progress;
 use super::{Estate, FRESH, KEYS_AT_ONCE, PAUSE};
+use crate::custody::audit_steps::all;
+use crate::custody::progress::Progress;
 
 /// Reading a copy may cost money, so the pause doubles with each failure.
 const BACKOFF: Backoff = Backoff::new(PAUSE, Duration::from_secs(3600));

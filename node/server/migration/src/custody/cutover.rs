@@ -18,9 +18,9 @@ use vaultaire_proto::row::custody::{Audit, WritePermit};
 use vaultaire_proto::{GroupId, ObjectKey, Operation};
 use vaultaire_router::custody::is_fenced;
 
-use super::steward::Progress;
 use super::uploads::UploadWait;
 use super::{Estate, FRESH, KEYS_AT_ONCE};
+use crate::custody::progress::Progress;
 
 const PAGE: usize = 256;
 

@@ -15,8 +15,8 @@ use vaultaire_proto::{BucketName, GroupId, ObjectKey};
 use vaultaire_runtime::workers::WorkerContext;
 
 use super::remains::Deleter;
-use super::steward::Progress;
 use super::{Estate, FRESH, KEYS_AT_ONCE, STEP_MAX};
+use crate::custody::progress::Progress;
 
 const PAGE: usize = 256;
 

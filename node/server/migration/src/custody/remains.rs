@@ -18,8 +18,8 @@ use vaultaire_runtime::workers::WorkerContext;
 use vaultaire_storage::origin::survey;
 
 use super::copies::{self, KeptOriginals};
-use super::steward::Progress;
 use super::{Estate, FRESH, KEYS_AT_ONCE, STEP_MAX, unanswered};
+use crate::custody::progress::Progress;
 
 const PAGE: usize = 256;
 

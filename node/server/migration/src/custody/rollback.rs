@@ -7,9 +7,9 @@ use vaultaire_proto::catalog::ListedObject;
 use vaultaire_proto::catalog::imported::{ImportedKey, ImportedPages};
 use vaultaire_proto::row::origin::AdoptionMode::{Clearing, Closing, Owned, Returning};
 
-use super::audit::all;
-use super::steward::Progress;
 use super::{Estate, homeward};
+use crate::custody::audit_steps::all;
+use crate::custody::progress::Progress;
 
 /// Checks that the origin still has each moved version, because a rollback deletes the copy here.
 #[derive(Debug, Default)]

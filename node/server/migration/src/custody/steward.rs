@@ -22,9 +22,10 @@ use vaultaire_storage::backoff::Backoff;
 use super::copies::FinalCheck;
 use super::listings::OpenListings;
 use super::remains::Deleter;
-use super::rollback::SourceCheck;
+use super::rollback::{self, SourceCheck};
 use super::uploads::UploadWait;
-use super::{Estate, PAUSE, audit, homeward, rollback, unanswered};
+use super::{Estate, PAUSE, audit, homeward, unanswered};
+use crate::custody::progress::Progress;
 
 /// Requests to a store cost money, so the pause doubles with each failure.
 const BACKOFF: Backoff = Backoff::new(PAUSE, Duration::from_secs(300));
@@ -43,15 +44,6 @@ pub struct Steward {
     upload_wait: UploadWait,
     limits: Arc<MoveLimits>,
     failures: u32,
-}
-
-/// What has come of a step that did not fail.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Progress {
-    Made,
-    Idle,
-    /// Something else must happen first, and it costs nothing to look again.
-    Held(String),
 }
 
 impl Steward {

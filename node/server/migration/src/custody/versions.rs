@@ -18,10 +18,10 @@ use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::{GroupId, ObjectKey, Operation, Rejection};
 use vaultaire_router::custody::versions::VersionsSighting;
 
-use super::audit::{NOTED_AFTER, SUSPECTS_MAX, all, conclude};
 use super::cutover::Permits;
 use super::listings::Pages;
 use super::{Estate, FRESH, STEP_MAX};
+use crate::custody::audit_steps::{NOTED_AFTER, SUSPECTS_MAX, all, conclude};
 
 /// A key whose rows differ from the origin before the cutover.
 struct Mismatch {

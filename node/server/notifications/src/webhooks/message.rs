@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::VersionEntry;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::row::events::PendingEvent;
 use vaultaire_proto::{BucketName, Catalog, CatalogError, Consistency, TimeMs};
 use vaultaire_router::attributes::url_encode;

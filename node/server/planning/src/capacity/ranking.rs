@@ -4,11 +4,11 @@ use std::collections::BinaryHeap;
 
 use vaultaire_learner::digest::Digest;
 use vaultaire_learner::digest::events::{Event, EventKind};
-use vaultaire_learner::digest::stock::{Stock, StockedObject};
 use vaultaire_learner::error::Error;
 use vaultaire_learner::logs::access::Operation;
 use vaultaire_learner::objects::source::Handle;
 use vaultaire_learner::spill::spool::Lookahead;
+use vaultaire_learner::stock::{Stock, StockedObject};
 use vaultaire_proto::prices::calendar::DAY_S;
 
 /// Older reads do not count.

@@ -11,7 +11,7 @@ use vaultaire_data::accesses::objects::parse_key;
 use vaultaire_data::buckets;
 use vaultaire_data::data::DataContext;
 use vaultaire_data::data::limits::MoveLimits;
-use vaultaire_learner::digest::stock::Stock;
+use vaultaire_learner::stock::Stock;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::{SendToTier, Target, shard_of};
 use vaultaire_proto::row::watermark::Watermark;

@@ -6,23 +6,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::Mutex;
 use vaultaire_cluster::error::Error;
-use vaultaire_data::accesses::digests::{self, Digests};
+use vaultaire_data::accesses::digests::Digests;
 use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_data::functions::calls::FunctionCaller;
-use vaultaire_data::pricing::gather;
 use vaultaire_learner::live::savings::{OfBucket, Savings};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::ConfigureTiering;
-use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::row::{Tiering, TransitionTotals};
-use vaultaire_proto::{BucketId, Consistency, GroupId, NodeId, Operation, TimeMs};
+use vaultaire_proto::{BucketId, Consistency, GroupId, NodeId, Operation};
 use vaultaire_runtime::access_buffer::AccessLogBuffer;
 
 use super::budgets::Share;
-use super::nightly::NightlyPlan;
-use crate::learning::adopted::ledger::AdoptionLedger;
-use crate::learning::adopted::night::AdoptedNight;
-use crate::learning::adopted::{journal, store_log};
 use crate::metering::StoreMeter;
 
 /// The ledger of the cluster's own buckets, in the internal bucket.
@@ -57,34 +51,6 @@ impl Planner {
         Ok(serde_json::from_slice(&bytes).ok())
     }
 
-    /// The ledger of all buckets, adopted ones included. None: nothing was planned yet.
-    pub async fn savings(&self) -> Result<Option<Savings>, Error> {
-        let mut all = self.own_savings().await?;
-        for bucket in
-            gather::planned_buckets(&self.objects, Consistency::Stale).await?.1.into_keys()
-        {
-            match (AdoptionLedger::read(self, bucket).await?.savings, &mut all) {
-                (Some(more), Some(all)) => all.merge(more),
-                (Some(first), None) => all = Some(first),
-                (None, _) => {}
-            }
-        }
-        Ok(all)
-    }
-
-    /// The midnight of the last plan for the cluster's own buckets if there are any, and for each adopted one.
-    pub async fn midnights(&self) -> Result<Vec<u64>, Error> {
-        let ((own, adopted), mut midnights) =
-            (gather::planned_buckets(&self.objects, Consistency::Stale).await?, Vec::new());
-        if !own.is_empty() {
-            midnights.push(self.own_savings().await?.map_or(0, |savings| savings.until));
-        }
-        for bucket in adopted.into_keys() {
-            midnights.push(AdoptionLedger::read(self, bucket).await?.tried_s);
-        }
-        Ok(midnights)
-    }
-
     /// Sums up the objects on their way between tiers.
     pub async fn underway(&self) -> Result<TransitionTotals, Error> {
         let proposer = &self.objects.proposer;
@@ -106,50 +72,6 @@ impl Planner {
 
     pub async fn read(&self, name: &str) -> Result<Option<Bytes>, Error> {
         self.objects.get_derived(name).await
-    }
-
-    /// Makes and carries out the plans. `now` is the cluster's time, the midnights are those of the
-    /// log.
-    pub async fn run(&self, now: TimeMs, wanted: PlanOptions) -> Result<Savings, Error> {
-        let _one_at_a_time = self.lock.lock().await;
-        let (own, adopted) =
-            gather::planned_buckets(&self.objects, Consistency::Linearizable).await?;
-        if own.is_empty() && adopted.is_empty() {
-            gather::cluster_book(&self.objects).await?;
-            return Err(Error::Unmet(
-                "no bucket uses tiering: `vaultaire tier bucket BUCKET` enables shadow mode, \
-                 which moves nothing"
-                    .to_owned(),
-            ));
-        }
-        let of_adopted =
-            adopted.keys().flat_map(|id| [journal::digest_name(*id), store_log::digest_name(*id)]);
-        self.digests.keep_only(&of_adopted.chain([digests::OF_CLUSTER.to_owned()]).collect());
-        let digest = self.digests.of_cluster(&self.objects).await?;
-        let in_log = |time| self.notes.clock.of(time).0 / 1000;
-        let next_s = (in_log(now) + 1).next_multiple_of(DAY_S);
-        let now_s = wanted.until_s.unwrap_or(next_s);
-        // A plan from the future was made with a wrong clock.
-        let is_due = |planned_s| wanted.until_s.is_none() || !(now_s..=next_s).contains(&planned_s);
-        let mut outcome = Ok(());
-        if !own.is_empty() && is_due(self.own_savings().await?.map_or(0, |savings| savings.until)) {
-            outcome = NightlyPlan { planner: self, buckets: own, digest: digest.clone(), now_s }
-                .run(now, wanted)
-                .await;
-        }
-        for (bucket, tiering) in adopted.values() {
-            if is_due(AdoptionLedger::read(self, bucket.id).await?.tried_s) {
-                // A store's log comes hours late, and a day without its reads would mislead the forecasts.
-                let now_s = now_s.min(next_s - DAY_S);
-                AdoptedNight { planner: self, bucket, tiering, digest: &digest, now_s }
-                    .run()
-                    .await?;
-            }
-        }
-        outcome?;
-        self.savings().await?.ok_or_else(|| {
-            Error::Unmet("no plan was completed: `vaultaire adopt status` says why".to_owned())
-        })
     }
 
     /// Reads what moves of a bucket have risked and may risk in each shard.

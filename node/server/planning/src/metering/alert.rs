@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_learner::metering::spend::{self, BASELINE_DAYS, THRESHOLD_MIN};
-use vaultaire_learner::page::text::money;
+use vaultaire_learner::text::money;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_runtime::metrics::Metrics;
 

@@ -7,7 +7,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_learner::metering::charges::StorePrices;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
+use vaultaire_proto::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::prices::{Book, Tier};
 use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{BackendId, Consistency};

@@ -190,7 +190,7 @@ impl fmt::Debug for Queue {
 
 #[cfg(test)]
 mod tests {
-    use vaultaire_learner::bill::pricing::TierStep;
+    use vaultaire_learner::objects::history::TierStep;
     use vaultaire_proto::prices::books;
 
     use super::*;

@@ -15,7 +15,7 @@ use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::{ListedVersion, queries};
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::guards::Retention;
-use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_proto::region::{self, FarBucket};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::replication::ReplicationRule;

@@ -9,8 +9,9 @@ use vaultaire_data::{buckets, region_clients};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::replication;
 use vaultaire_proto::site::change::SiteQuery;
-use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
+use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::site::membership::{SiteMember, SiteView};
+use vaultaire_proto::site::subject::SubjectKind;
 use vaultaire_proto::{BucketId, BucketName, Catalog, Consistency, GroupId};
 use vaultaire_router::sites;
 

@@ -6,7 +6,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::LinkChange;
 use vaultaire_proto::row::link::{Heard, LinkProgress, Links};
-use vaultaire_proto::site::membership::RULE_PREFIX;
+use vaultaire_proto::row::replication::RULE_PREFIX;
 use vaultaire_proto::{Consistency, GroupId, Operation};
 
 const STALE: Consistency = Consistency::Stale;

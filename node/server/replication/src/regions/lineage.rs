@@ -2,7 +2,7 @@
 
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::site::change::SiteQuery;
-use vaultaire_proto::site::entry::SubjectKind;
+use vaultaire_proto::site::subject::SubjectKind;
 use vaultaire_proto::{BucketId, BucketName, Catalog, CatalogError, Consistency};
 
 const STALE: Consistency = Consistency::Stale;

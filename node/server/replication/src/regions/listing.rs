@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::{ListItem, ListPage, ListVersions, ListedVersion, queries};
-use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::region::{FarBucket, RegionAnswer, RegionRequest};
 use vaultaire_proto::site::call::DatedVersion;
 use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey, TimeMs, VersionId};

@@ -4,9 +4,9 @@
 use std::cmp::Reverse;
 
 use vaultaire_proto::catalog::{ListItem, ListVersions, queries};
-use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::VersionEntry;
-use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_proto::object::replication_status::ReplicationStatus;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::row::link::{Lane, Unsent};
 use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::{BucketId, Catalog, CatalogError, Consistency, LinkId, ObjectKey, VersionId};

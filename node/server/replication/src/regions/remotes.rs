@@ -8,8 +8,8 @@ use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::UserRulesChange;
-use vaultaire_proto::region::{REMOTE_POLICY, RegionAnswer, RegionRequest, USER_PREFIX};
-use vaultaire_proto::row::replication::{MarkNote, Remote};
+use vaultaire_proto::region::{REMOTE_POLICY, RegionAnswer, RegionRequest};
+use vaultaire_proto::row::replication::{MarkNote, Remote, USER_PREFIX};
 use vaultaire_proto::{Catalog, Consistency, GroupId, Operation};
 use vaultaire_runtime::accounts::{create_key, ensure_user};
 use vaultaire_runtime::grpc::details;
@@ -18,8 +18,7 @@ use vaultaire_runtime::grpc::names::is_plain;
 use vaultaire_runtime::{admin, handlers, outside, providers};
 use vaultaire_storage::region::RegionError;
 
-use crate::regions;
-use crate::regions::ReplicationContext;
+use crate::regions::{self, ReplicationContext};
 
 pub(crate) const REMOTES_MAX: usize = 8;
 const NAME_LEN_MAX: usize = 32;

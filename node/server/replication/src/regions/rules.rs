@@ -6,16 +6,15 @@ mod limits;
 use std::collections::BTreeMap;
 
 use vaultaire_cluster::error::Error;
-use vaultaire_data::region_clients::RegionClients;
-use vaultaire_data::{buckets, region_clients};
+use vaultaire_data::buckets;
+use vaultaire_data::region_clients::{self, RegionClients};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::command::replication::LinkChange;
 use vaultaire_proto::region::{FarBucket, RegionAnswer, RegionRequest};
 use vaultaire_proto::row::lifecycle::LifecycleFilter;
-use vaultaire_proto::row::replication::{LINKS_MAX, Replication, ReplicationRule};
+use vaultaire_proto::row::replication::{LINKS_MAX, RULE_PREFIX, Replication, ReplicationRule};
 use vaultaire_proto::row::{Bucket, Versioning};
-use vaultaire_proto::site::membership::RULE_PREFIX;
 use vaultaire_proto::{BucketName, Catalog, Consistency, GroupId, LinkId, Operation, TimeMs};
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::error::code::Code;
@@ -26,11 +25,9 @@ use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::{admin, handlers};
 use vaultaire_storage::region::RegionError;
 
-use crate::regions;
 use crate::regions::lineage::shared_epoch;
 use crate::regions::listing::{LocalListing, RegionListing};
-use crate::regions::mixing;
-use crate::regions::{ReplicationContext, cost, status};
+use crate::regions::{self, ReplicationContext, cost, mixing, status};
 
 const FRESH: Consistency = Consistency::Linearizable;
 

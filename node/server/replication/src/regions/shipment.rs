@@ -22,10 +22,10 @@ use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_data::region_clients;
 use vaultaire_data::region_clients::pace::UNLIMITED;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::FOREIGN_CONTACT_LEVEL;
 use vaultaire_proto::command::replication::{
     DELIVERIES_MAX, Delivery, LinkChange, LinkNews, ReplicasSent,
 };
+use vaultaire_proto::level::FOREIGN_CONTACT_LEVEL;
 use vaultaire_proto::region::{FarMark, FarNote, OFFERED_MAX, RegionAnswer, RegionRequest};
 use vaultaire_proto::row::link::{Contact, Heard, Lane, Link, LinkProgress, Links, Taken};
 use vaultaire_proto::row::replication;

@@ -5,7 +5,7 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::buckets;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::SWITCHOVER_LEVEL;
+use vaultaire_proto::level::SWITCHOVER_LEVEL;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::switchover::Switchover;
 use vaultaire_proto::settle::settle_bucket;

@@ -8,12 +8,12 @@ use tokio::time::timeout;
 use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer};
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
-use vaultaire_proto::command::level::COMMAND_LEVEL;
-use vaultaire_proto::convert::Stored;
+use vaultaire_proto::level::COMMAND_LEVEL;
 use vaultaire_proto::region::{RegionAnswer, RegionRequest};
 use vaultaire_proto::row::replication::Remote;
 use vaultaire_proto::site::call::{SiteAnswer, SiteCall, SiteRequest};
 use vaultaire_proto::site::membership::{KEY_PREFIX, REMOVED_MESSAGE, SiteMember};
+use vaultaire_proto::stored::Stored;
 use vaultaire_router::error::code::Code;
 use vaultaire_storage::region::{Region, RegionError};
 

@@ -7,10 +7,11 @@ use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
 use vaultaire_proto::row::identity::SsoAccount;
 use vaultaire_proto::row::replication::LINKS_MAX;
 use vaultaire_proto::site::call::{BucketSurvey, SiteObstacles};
-use vaultaire_proto::site::entry::{SiteEntry, Subject, SubjectKind};
+use vaultaire_proto::site::entry::{INVITATION_USER, SiteEntry};
 use vaultaire_proto::site::field::{self, SiteReference};
-use vaultaire_proto::site::membership::{INVITATION_USER, SiteMember};
+use vaultaire_proto::site::membership::SiteMember;
 use vaultaire_proto::site::policy::mentions_user;
+use vaultaire_proto::site::subject::{Subject, SubjectKind};
 use vaultaire_runtime::admin;
 use vaultaire_runtime::config::settings::is_well_known;
 
@@ -404,8 +405,8 @@ fn account_conflicts<'a>(existing: impl Iterator<Item = &'a SiteEntry>) -> Vec<S
 
 #[cfg(test)]
 mod tests {
-    use vaultaire_proto::convert::Stored;
-    use vaultaire_proto::site::entry::Stamp;
+    use vaultaire_proto::site::register::Stamp;
+    use vaultaire_proto::stored::Stored;
 
     use super::*;
 

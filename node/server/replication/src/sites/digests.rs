@@ -5,8 +5,8 @@ use vaultaire_cluster::error::Error;
 use vaultaire_data::lifecycle::sites::shared_entry;
 use vaultaire_proto::BucketName;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::command::replication::MirrorChange;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::site::call::SiteAnswer;
 use vaultaire_proto::site::digest::{

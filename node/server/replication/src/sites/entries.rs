@@ -4,14 +4,15 @@
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::SITES_LEVEL;
-use vaultaire_proto::convert::Stored;
+use vaultaire_proto::level::SITES_LEVEL;
 use vaultaire_proto::row::identity::Entity;
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::site::change::{SiteChange, SiteQuery};
-use vaultaire_proto::site::entry::{LocalState, SiteEntry, Subject, SubjectKind};
+use vaultaire_proto::site::entry::{LocalState, SiteEntry};
 use vaultaire_proto::site::field::{self, SiteSecret};
 use vaultaire_proto::site::membership::{JoinPhase, SiteMember, SiteMembership, SiteView};
+use vaultaire_proto::site::subject::{Subject, SubjectKind};
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::{Consistency, GroupId, Operation};
 
 use crate::regions::ReplicationContext;

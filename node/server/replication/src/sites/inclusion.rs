@@ -7,8 +7,9 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::Operation;
 use vaultaire_proto::site::call::{SiteAnswer, SiteRequest};
 use vaultaire_proto::site::change::SiteChange;
-use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
+use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::site::membership::{REVIEW_USER, SiteMember};
+use vaultaire_proto::site::subject::SubjectKind;
 
 use crate::regions::ReplicationContext;
 use crate::sites::client::{SiteClient, SiteError};

@@ -15,8 +15,9 @@ use vaultaire_proto::Operation;
 use vaultaire_proto::row::replication::Remote;
 use vaultaire_proto::site::call::{BucketSurvey, SiteAnswer, SiteObstacles, SiteRequest};
 use vaultaire_proto::site::change::SiteChange;
-use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
+use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::site::membership::{JoinPhase, SiteMember};
+use vaultaire_proto::site::subject::SubjectKind;
 use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::{admin, handlers};
 

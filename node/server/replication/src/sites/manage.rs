@@ -8,9 +8,10 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::Operation;
 use vaultaire_proto::site::call::{SiteDirection, SiteRequest};
 use vaultaire_proto::site::change::SiteChange;
-use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
+use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::site::field;
 use vaultaire_proto::site::membership::SiteMember;
+use vaultaire_proto::site::subject::SubjectKind;
 use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::{admin, handlers};
 

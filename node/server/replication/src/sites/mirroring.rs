@@ -5,11 +5,12 @@ use std::time::Duration;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Operation;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::MIRROR_LEVEL;
+use vaultaire_proto::level::MIRROR_LEVEL;
 use vaultaire_proto::site::call::{MirrorSurvey, SiteAnswer, SiteRequest};
 use vaultaire_proto::site::change::SiteChange;
-use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
+use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::site::field;
+use vaultaire_proto::site::subject::SubjectKind;
 use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::{admin, handlers};
 

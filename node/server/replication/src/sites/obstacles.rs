@@ -10,9 +10,10 @@ use vaultaire_proto::row::named_key::{self, OF_RING};
 use vaultaire_proto::row::replication::{MarkNote, ReplicationRule};
 use vaultaire_proto::row::{Bucket, BucketExtras};
 use vaultaire_proto::site::call::{BucketObstacle, SiteAnswer, SiteObstacles};
-use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
+use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::site::field;
 use vaultaire_proto::site::membership::SiteMember;
+use vaultaire_proto::site::subject::SubjectKind;
 
 use crate::regions::ReplicationContext;
 use crate::sites::entries::{self, FRESH, Roster, STALE};

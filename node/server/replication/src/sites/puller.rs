@@ -14,8 +14,9 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::region::RegionRequest;
 use vaultaire_proto::site::call::{SiteAnswer, SiteRequest};
 use vaultaire_proto::site::change::{SiteChange, SiteQuery};
-use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
+use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::site::membership::{JoinPhase, SiteMember, SiteMembership};
+use vaultaire_proto::site::subject::SubjectKind;
 
 use crate::regions::ReplicationContext;
 use crate::sites::client::{SiteClient, SiteError};

@@ -10,13 +10,14 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::replication::LINKS_MAX;
 use vaultaire_proto::site::call::{SiteAnswer, SiteDirection, SiteRequest};
 use vaultaire_proto::site::change::SiteQuery;
-use vaultaire_proto::site::entry::{SEQUENCES_PER_MS, SiteEntry, SubjectKind};
+use vaultaire_proto::site::entry::{SEQUENCES_PER_MS, SiteEntry};
 use vaultaire_proto::site::field;
 use vaultaire_proto::site::membership::{JoinPhase, SiteMember, is_mirroring};
 use vaultaire_proto::site::problem::Problem;
-use vaultaire_runtime::admin::ExistingVersions;
+use vaultaire_proto::site::subject::SubjectKind;
+use vaultaire_runtime::admin::{self, ExistingVersions};
 use vaultaire_runtime::grpc::handler::reads;
-use vaultaire_runtime::{admin, handlers};
+use vaultaire_runtime::handlers;
 
 use crate::regions::{self, ReplicationContext, site_health};
 use crate::sites::client::{SiteClient, SiteError};

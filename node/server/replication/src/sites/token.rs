@@ -6,14 +6,12 @@ use vaultaire_cluster::data_dir::secrets::Credentials;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::identity::IdentityChange;
-use vaultaire_proto::command::level::EVALUATOR_LEVEL;
-use vaultaire_proto::command::level::SITES_LEVEL;
+use vaultaire_proto::level::{EVALUATOR_LEVEL, SITES_LEVEL};
 use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::identity::KeyLimits;
 use vaultaire_proto::site::change::SiteChange;
-use vaultaire_proto::site::membership::{
-    INVITATION_USER, KEY_PREFIX, SiteMember, TOKEN_OF_UNKNOWN_CREATOR,
-};
+use vaultaire_proto::site::entry::INVITATION_USER;
+use vaultaire_proto::site::membership::{KEY_PREFIX, SiteMember, TOKEN_OF_UNKNOWN_CREATOR};
 use vaultaire_proto::{BucketName, Operation, UserId};
 use vaultaire_runtime::grpc::details;
 use vaultaire_runtime::grpc::handler::Effect;

@@ -22,7 +22,7 @@ use crate::config::backup::BackupSection;
 use crate::config::cache::CacheSection;
 use crate::config::functions::FunctionsSection;
 use crate::config::gc::{self, Gc};
-use crate::config::http::HttpSection;
+use crate::config::http::{HttpSection, TlsSection};
 use crate::config::memory;
 use crate::config::repair::RepairSection;
 use crate::config::replication::ReplicationSection;
@@ -206,16 +206,6 @@ impl S3 {
             given => Ok(given.unwrap_or(IDLE_TIMEOUT)),
         }
     }
-}
-
-/// `[s3.tls]` and `[http.tls]`: PEM files.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct TlsSection {
-    /// Certificate chain, in PEM. Required.
-    pub cert_file: PathBuf,
-    /// Private key, in PEM. Required.
-    pub key_file: PathBuf,
 }
 
 /// `[admin]`.

@@ -13,7 +13,6 @@ use vaultaire_storage::config::connection::ConnectionKeys;
 use vaultaire_storage::config::secret::SecretSource;
 use vaultaire_storage::outbound::redaction::redact_url;
 
-use crate::config::file::TlsSection;
 use crate::outside;
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -151,6 +150,16 @@ fn origin(key: &str, text: &str) -> Result<String, Error> {
         let shown = redact_url(text);
         Error::setting(key, format!("is {shown:?}: write an address without a path, such as \"https://storage.example.com\""))
     })
+}
+
+/// `[s3.tls]` and `[http.tls]`: PEM files.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TlsSection {
+    /// Certificate chain, in PEM. Required.
+    pub cert_file: PathBuf,
+    /// Private key, in PEM. Required.
+    pub key_file: PathBuf,
 }
 
 #[cfg(test)]

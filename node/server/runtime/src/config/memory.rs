@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use bytesize::ByteSize;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::machine::METADATA_CACHE_BYTES_MIN;
+use vaultaire_cluster::tables::limits::METADATA_CACHE_BYTES_MIN;
 
 pub const VARIABLE: &str = "VAULTAIRE_MEMORY";
 

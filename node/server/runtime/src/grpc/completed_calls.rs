@@ -15,9 +15,9 @@ use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::idempotency;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::COMPLETED_CALLS_LEVEL;
-use vaultaire_proto::convert::Stored;
+use vaultaire_proto::level::COMPLETED_CALLS_LEVEL;
 use vaultaire_proto::row::Settings;
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, RequestId, TimeMs};
 
 use crate::grpc::control::ControlPlane;

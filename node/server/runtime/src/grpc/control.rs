@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_proto::row::audit::Attribution;
 use vaultaire_proto::{GroupId, Operation, Response};
 

@@ -14,7 +14,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::idempotency;
 use vaultaire_cluster::status::{self, Reply};
 use vaultaire_proto::RequestId;
-use vaultaire_proto::command::level::AUDIT_DETAILS_LEVEL;
+use vaultaire_proto::level::AUDIT_DETAILS_LEVEL;
 use vaultaire_proto::row::audit::Attribution;
 
 use crate::grpc::completed_calls::{CompletedCalls, OnRepeat};

@@ -4,11 +4,11 @@ use crate::command::changes::{Guard, SetGuard};
 use crate::command::replication::{LinkChange, ReplicasSent};
 use crate::command::{
     ConfigureBucket, Expiring, MoveBlobs, MovedBlob, Operation, RuleCondition, SendToTier, Target,
-    VersionSelector,
 };
 use crate::id::order::TIME_MAX;
 use crate::id::{BackendId, BucketId, VersionId};
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::ReplicationStatus;
+use crate::object::selector::VersionSelector;
 use crate::object::{Blob, INLINE_PARTS_MAX, Version};
 use crate::rejection::Rejection;
 use crate::response::Response;

@@ -2,8 +2,9 @@
 
 use super::removals::upgraded;
 use super::site::{Site, rule, with_existing};
+use crate::command::Operation;
 use crate::command::replication::{LinkChange, ReplicasSent};
-use crate::command::{Operation, VersionSelector};
+use crate::object::selector::VersionSelector;
 use crate::row::link::{Contact, Lane};
 use crate::row::replication::ReplicationRule;
 use crate::state::deletion_guard::{HOUR_MS, LOOKBACK_MS};

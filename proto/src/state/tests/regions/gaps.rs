@@ -1,8 +1,9 @@
 //! What a link reports when rules are disabled or removed, and when its own shard loses writes.
 
 use crate::command::replication::{LinkChange, ReplicasSent};
-use crate::command::{Expiring, Operation, VersionSelector};
+use crate::command::{Expiring, Operation};
 use crate::object::guards::{Encryption, KeyProof};
+use crate::object::selector::VersionSelector;
 use crate::row::Versioning;
 use crate::row::link::{Contact, Lane};
 use crate::row::replication::ReplicationRule;

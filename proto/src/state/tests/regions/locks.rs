@@ -1,10 +1,11 @@
 //! Retention and legal holds between upgraded regions.
 
+use crate::command::Operation;
 use crate::command::changes::{Guard, SetGuard};
-use crate::command::{Operation, VersionSelector};
 use crate::id::VersionId;
 use crate::object::guards::{Retention, RetentionMode};
 use crate::object::lock_history::LockHistory;
+use crate::object::selector::VersionSelector;
 use crate::object::{Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::response::Response;

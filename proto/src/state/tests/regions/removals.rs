@@ -1,9 +1,10 @@
 //! Removals by version ID between upgraded regions: undeletes, erasures, expiry and purges.
 
 use crate::command::replication::LinkChange;
-use crate::command::{Expiring, Operation, VersionSelector};
+use crate::command::{Expiring, Operation};
 use crate::id::VersionId;
 use crate::object::VersionEntry;
+use crate::object::selector::VersionSelector;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::link::Lane;

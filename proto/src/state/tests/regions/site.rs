@@ -5,10 +5,11 @@ use crate::command::replication::{
     BeginReplica, Delivery, LinkChange, LinkNews, PutReplica, RemoveReplica, ReplicaBytes,
     ReplicasSent,
 };
-use crate::command::{CreateUpload, Expire, Expiring, Operation, PutPart, Target, VersionSelector};
+use crate::command::{CreateUpload, Expire, Expiring, Operation, PutPart, Target};
 use crate::id::{BucketId, ClusterId, VersionId};
 use crate::name::BucketName;
-use crate::object::replication::ReplicationStatus;
+use crate::object::replication_status::ReplicationStatus;
+use crate::object::selector::VersionSelector;
 use crate::object::{Blob, Body, DeleteMarker, Version, VersionEntry};
 use crate::region::portable;
 use crate::rejection::Rejection;

@@ -5,8 +5,8 @@ use super::world::{Site, exchange, member};
 use crate::command::identity::IdentityChange;
 use crate::row::identity::SsoAccount;
 use crate::site::change::{SiteChange, SiteQuery};
-use crate::site::entry::Subject;
 use crate::site::problem::Problem;
+use crate::site::subject::Subject;
 use crate::state::sso;
 
 fn account() -> SsoAccount {

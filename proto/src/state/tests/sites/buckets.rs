@@ -4,7 +4,7 @@ use super::pair;
 use super::world::{Site, allow, exchange, include, joined, new_bucket};
 use crate::command::Operation;
 use crate::command::changes::BucketChange;
-use crate::command::level::EVALUATOR_LEVEL;
+use crate::level::EVALUATOR_LEVEL;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::lifecycle::{LifecycleFilter, LifecycleRule, LifecycleTransition};

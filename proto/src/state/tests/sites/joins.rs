@@ -4,13 +4,14 @@ use super::pair;
 use super::world::{Site, exchange, joined, member};
 use crate::command::Operation;
 use crate::command::identity::IdentityChange;
-use crate::command::level::EVALUATOR_LEVEL;
 use crate::id::NodeId;
+use crate::level::EVALUATOR_LEVEL;
 use crate::row::AccessKey;
 use crate::row::audit::Attribution;
 use crate::site::change::{SiteChange, SiteQuery};
+use crate::site::entry::INVITATION_USER;
 use crate::site::field;
-use crate::site::membership::{INVITATION_USER, SiteMember, TOKEN_OF_UNKNOWN_CREATOR};
+use crate::site::membership::{SiteMember, TOKEN_OF_UNKNOWN_CREATOR};
 use crate::state::user_rules;
 use crate::time::TimeMs;
 

@@ -9,9 +9,9 @@ use crate::command::changes::{BucketChange, UserRulesChange};
 use crate::command::identity::IdentityChange;
 use crate::row::identity::SsoAccount;
 use crate::site::change::SiteChange;
-use crate::site::entry::SubjectKind;
-use crate::site::membership::{QUARANTINE_GROUP, REVIEW_USER};
-use crate::site::problem::Problem;
+use crate::site::membership::REVIEW_USER;
+use crate::site::problem::{Problem, QUARANTINE_GROUP};
+use crate::site::subject::SubjectKind;
 use crate::state::{bucket, user_rules};
 
 fn grant_to(user: &str) -> String {

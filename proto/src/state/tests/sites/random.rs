@@ -11,8 +11,8 @@ use crate::response::Response;
 use crate::row::identity::SsoAccount;
 use crate::row::role::Role;
 use crate::site::change::{SiteChange, SiteQuery};
-use crate::site::entry::{Subject, SubjectKind};
 use crate::site::field::Fields;
+use crate::site::subject::{Subject, SubjectKind};
 use crate::state::tests::Random;
 
 const SEEDS: u64 = 8;

@@ -6,7 +6,7 @@ use super::pair;
 use super::world::{Site, allow, exchange};
 use crate::command::Operation;
 use crate::command::changes::BucketChange;
-use crate::command::level::{EVALUATOR_LEVEL, SITES_LEVEL};
+use crate::level::{EVALUATOR_LEVEL, SITES_LEVEL};
 use crate::object::guards::{Acl, Grant, Grantee, Permission};
 use crate::row::role::Role;
 use crate::state::{bucket, role};

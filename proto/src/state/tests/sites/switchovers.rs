@@ -4,8 +4,8 @@ use super::pair;
 use super::world::{Site, exchange};
 use crate::command::Operation;
 use crate::command::changes::BucketChange;
-use crate::command::level::SWITCHOVER_LEVEL;
 use crate::id::BucketId;
+use crate::level::SWITCHOVER_LEVEL;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::switchover::{

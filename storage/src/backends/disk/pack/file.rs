@@ -10,7 +10,6 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use bytes::Bytes;
 use rustix::fs::{AtFlags, FallocateFlags, Mode, OFlags};
 use rustix::io::Errno;
 use vaultaire_proto::TimeMs;
@@ -19,6 +18,7 @@ use super::index::Index;
 use super::table::{Entry, HEADER_BYTES, Slot, TABLE_BYTES, Table, read_padded};
 use crate::backends::disk::directories::Folder;
 use crate::backends::disk::layout::file_name;
+use crate::backends::disk::pack_queue::NewMember;
 use crate::backends::disk::root::DiskRoot;
 
 const WRITABLE: OFlags = OFlags::RDWR.union(OFlags::CLOEXEC).union(OFlags::NOFOLLOW);
@@ -29,33 +29,6 @@ const ATTEMPTS_MAX: usize = 8;
 
 /// Less dead room than this is not worth writing a pack anew.
 const DEAD_BYTES_MIN: u64 = 32 * 1024;
-
-#[derive(Debug)]
-pub struct NewMember {
-    pub number: u64,
-    pub chunks: Vec<Bytes>,
-    pub label: Vec<u8>,
-}
-
-impl NewMember {
-    fn pieces(&self) -> impl Iterator<Item = &[u8]> {
-        self.chunks.iter().map(|chunk| &chunk[..]).chain([&self.label[..]])
-    }
-
-    fn entry(&self, offset: u64, written: TimeMs) -> Entry {
-        let mut crc = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
-        self.pieces().for_each(|piece| crc.update(piece));
-
-        Entry {
-            number: self.number,
-            offset,
-            size_bytes: self.chunks.iter().map(|chunk| chunk.len() as u64).sum(),
-            label_bytes: self.label.len() as u64,
-            written,
-            crc32c: crc.finalize() as u32,
-        }
-    }
-}
 
 pub struct PackFile<'disk> {
     root: &'disk DiskRoot,
@@ -245,4 +218,24 @@ impl<'disk> PackFile<'disk> {
 /// The folder and the name.
 fn split(path: &str) -> (&str, &str) {
     path.rsplit_once('/').unwrap_or(("", path))
+}
+
+impl NewMember {
+    fn pieces(&self) -> impl Iterator<Item = &[u8]> {
+        self.chunks.iter().map(|chunk| &chunk[..]).chain([&self.label[..]])
+    }
+
+    fn entry(&self, offset: u64, written: TimeMs) -> Entry {
+        let mut crc = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
+        self.pieces().for_each(|piece| crc.update(piece));
+
+        Entry {
+            number: self.number,
+            offset,
+            size_bytes: self.chunks.iter().map(|chunk| chunk.len() as u64).sum(),
+            label_bytes: self.label.len() as u64,
+            written,
+            crc32c: crc.finalize() as u32,
+        }
+    }
 }

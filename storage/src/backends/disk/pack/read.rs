@@ -12,7 +12,7 @@ use vaultaire_proto::BackendKey;
 use super::Seat;
 use super::index::Index;
 use super::table::{Record, SLOT_BYTES, Slot, Table};
-use crate::backends::disk::read::{open_cached, read_cached};
+use crate::backends::disk::page_cache::{open_cached, read_cached};
 use crate::backends::disk::root::{DiskRoot, IoKind};
 use crate::error::Error;
 

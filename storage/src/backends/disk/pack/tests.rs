@@ -15,8 +15,8 @@ use super::*;
 use crate::backend::{Backend, BlobAttributes, one_chunk_stream};
 use crate::backends::disk::Disk;
 use crate::backends::disk::settings::Settings;
-use crate::backends::identity::ExpectedIdentity;
 use crate::error::Error;
+use crate::identity::ExpectedIdentity;
 
 const SECTOR_BYTES: usize = 512;
 const LARGE: usize = MEMBER_BYTES_MAX as usize + 1;

@@ -1,45 +1,18 @@
 //! Gives each pack one writer at a time, on a blocking thread. It takes all that waits, and syncs once
 //! for it. Who is alone never waits for others.
 
-use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
-use quick_cache::sync::Cache;
 use tokio::sync::oneshot;
 use vaultaire_proto::BackendKey;
 
 use super::Seat;
-use super::file::{NewMember, PackFile};
+use super::file::PackFile;
+use crate::backends::disk::pack_queue::{Answer, Changes, NewMember};
 use crate::backends::disk::root::{DiskRoot, IoKind};
 use crate::error::Error;
-
-/// More than the packs that are filled at once. One that is forgotten costs a sync of its folder.
-const DURABLE_NAMES_MAX: usize = 4096;
-
-#[derive(Debug)]
-pub struct PackWriters {
-    /// A pack is here while it has a writer. Each change has a caller who waits, which bounds them.
-    waiting: Mutex<HashMap<String, Changes>>,
-    /// Packs whose folders were synced since they got their files.
-    pub(super) durable_names: Cache<String, ()>,
-}
-
-impl Default for PackWriters {
-    fn default() -> Self {
-        Self { waiting: Mutex::default(), durable_names: Cache::new(DURABLE_NAMES_MAX) }
-    }
-}
-
-type Answer = oneshot::Sender<io::Result<bool>>;
-
-#[derive(Debug, Default)]
-struct Changes {
-    additions: Vec<(NewMember, Answer)>,
-    removals: Vec<(u64, Answer)>,
-}
 
 /// Stores a blob durably. Returns false if its pack has no place for it.
 pub async fn add(

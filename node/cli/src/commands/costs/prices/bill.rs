@@ -69,8 +69,10 @@ mod tests {
     use bytes::Bytes;
     use rand::rngs::StdRng;
     use rand::{RngExt, SeedableRng};
-    use vaultaire_learner::bill::pricing::{self, Prices, TierStep, Total};
+    use vaultaire_learner::objects::history::TierStep;
     use vaultaire_learner::objects::history::{Life, Read};
+    use vaultaire_learner::pricing;
+    use vaultaire_learner::pricing::{Prices, Total};
     use vaultaire_proto::object::archived::RestoreSpeed;
     use vaultaire_proto::prices::calendar::{DAY_S, Ticks};
     use vaultaire_proto::prices::{Book, books};

@@ -9,7 +9,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_learner::invoice::{Comparison, Invoice};
 use vaultaire_learner::metering::charges::Kind;
 use vaultaire_learner::metering::report::{StoreCosts, StoreTotals};
-use vaultaire_learner::page::text::money;
+use vaultaire_learner::text::money;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_runtime::admin;

@@ -2,7 +2,7 @@
 
 use vaultaire_learner::hosting::Hosting;
 use vaultaire_learner::hosting::option::HostingOption;
-use vaultaire_learner::page::text::dollars;
+use vaultaire_learner::text::dollars;
 
 use crate::commands::simulate::advice::printable;
 use crate::output::table;

@@ -7,7 +7,7 @@ use vaultaire_cluster::blobs::client::name_with_node;
 use vaultaire_cluster::data_dir::replaced;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::DEFAULT_BACKUPS_LEVEL;
+use vaultaire_proto::level::DEFAULT_BACKUPS_LEVEL;
 use vaultaire_proto::row::{BackendRow, BackendState, ClusterStatus};
 use vaultaire_proto::{Consistency, TimeMs};
 use vaultaire_runtime::admin;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::DEFAULT_BACKUPS_LEVEL;
+use vaultaire_proto::level::DEFAULT_BACKUPS_LEVEL;
 use vaultaire_proto::row::{BackendRow, BackendState, ClusterStatus};
 use vaultaire_proto::{BackendId, Catalog, Consistency, GroupId, TimeMs};
 use vaultaire_runtime::config::backup::{CHANGES_EVERY, EVERY};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::COMMAND_LEVEL;
+use vaultaire_proto::level::COMMAND_LEVEL;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::{BackendKey, Consistency, GroupId, Operation};
 use vaultaire_storage::backend::{Backend, BlobAttributes, one_chunk_stream};

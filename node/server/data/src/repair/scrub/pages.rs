@@ -19,8 +19,7 @@ use vaultaire_storage::backend::Backend;
 use super::passes::Pass;
 use crate::backends::blob_check::{CopyStatus, UnresponsiveBackends};
 use crate::data::DataContext;
-use crate::repair::for_at_most;
-use crate::repair::retained::checks;
+use crate::repair::{copy_checks, for_at_most};
 
 /// Copies per step, so that no disk waits long for another one.
 const PAGE: usize = 256;
@@ -140,7 +139,7 @@ pub fn check_copies(
             let backends = (&*context.registry, &*unresponsive);
 
             throttle.take(COPY_BYTES_MIN).await;
-            let status = checks::check(backends, cluster, location, &row, true).await;
+            let status = copy_checks::check(backends, cluster, location, &row, true).await;
             if !matches!(status, CopyStatus::Missing) {
                 throttle.take(row.size_bytes.saturating_sub(COPY_BYTES_MIN)).await;
             }

@@ -8,8 +8,9 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::archives::RequestRestore;
 use vaultaire_proto::command::placement::{PlacementChange, SetPlacement, TierMove};
-use vaultaire_proto::command::{MovedBlob, Target, VersionSelector};
+use vaultaire_proto::command::{MovedBlob, Target};
 use vaultaire_proto::id::form::MEMBER_BYTES_MAX;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Blob, Body, Location, PARTS_PER_ROW, Version, VersionEntry};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::archive::ArchiveRules;
@@ -28,7 +29,7 @@ use crate::data::limits::MoveLimits;
 use crate::data::parking::{self, AttemptError};
 use crate::data::{DataContext, source_buckets};
 use crate::packs::gathering::Destination;
-use crate::packs::writer::NewMember;
+use crate::packs::member::NewMember;
 use crate::placement::{self, Execution, PrepareError, PreparedChange, RemovalProof};
 
 /// Blobs of one object that are copied concurrently.

@@ -2,7 +2,8 @@
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ListItem, ListVersions, queries};
-use vaultaire_proto::command::{VersionSelector, shard_of};
+use vaultaire_proto::command::shard_of;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::Transition;
 use vaultaire_proto::row::origin::AdoptionMode;

@@ -6,6 +6,7 @@ use vaultaire_runtime::admin::import_users_response::Outcome;
 use super::deletions::{USER_DELETED_HERE, remove_user};
 use super::{Plan, Step, times};
 use crate::users::export::{Account, Rights, Times};
+use crate::users::plan::deletions::holder;
 
 impl Plan {
     /// Deletes the users whose accounts the file records as deleted under another name.
@@ -130,11 +131,6 @@ impl Plan {
             remove_user(file, &name);
         }
     }
-}
-
-pub(super) fn holder(rights: &Rights, account: &Account) -> Option<String> {
-    let found = rights.users.iter().find(|(_, user)| user.sso.as_ref() == Some(account));
-    found.map(|(name, _)| name.clone())
 }
 
 /// Whether this cluster has applied the deletion before, so that an operator has linked the account

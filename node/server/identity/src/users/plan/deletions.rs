@@ -3,7 +3,6 @@
 
 use vaultaire_runtime::admin::import_users_response::Outcome;
 
-use super::accounts::holder;
 use super::{Plan, Step, times};
 use crate::users::export::{Account, Rights, Times, UserRights, is_local};
 
@@ -233,4 +232,9 @@ fn is_tombstone_of(tombstone: Times, key: Times) -> bool {
 pub(super) fn remove_user(rights: &mut Rights, name: &str) -> bool {
     rights.keys.retain(|_, key| key.user != name);
     rights.users.remove(name).is_some()
+}
+
+pub fn holder(rights: &Rights, account: &Account) -> Option<String> {
+    let found = rights.users.iter().find(|(_, user)| user.sso.as_ref() == Some(account));
+    found.map(|(name, _)| name.clone())
 }

@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 use vaultaire_learner::digest::adopted::{AdoptedObjects, TagHistory};
 use vaultaire_learner::digest::events::Tagging;
 use vaultaire_learner::digest::joined::Join;
-use vaultaire_learner::digest::stock::StockedObject;
 use vaultaire_learner::error::Error;
 use vaultaire_learner::spill::Record;
 use vaultaire_learner::spill::fields::{read_bytes, write_bytes};
 use vaultaire_learner::spill::file::Writer;
 use vaultaire_learner::spill::spool::Spool;
+use vaultaire_learner::stock::StockedObject;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use super::ledger::Census;

@@ -3,7 +3,7 @@
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::ObjectKey;
 use vaultaire_proto::catalog::ListedVersion;
-use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_runtime::admin::{
     CompareRegionsResponse, DifferenceCause, DifferenceKind, ReplicaDifference,
 };

@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_proto::object::{Body, VersionEntry};
 use vaultaire_proto::row::link::{Link, Unsent};
 use vaultaire_proto::row::tombstone::Removal;

@@ -6,15 +6,14 @@ use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ListedVersion, queries};
 use vaultaire_proto::object::VersionEntry;
-use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::link::Lane;
-use vaultaire_proto::row::replication::ReplicationRule;
+use vaultaire_proto::row::replication::{RULE_PREFIX, ReplicationRule};
 use vaultaire_proto::row::tombstone::{Removal, Tombstone};
 use vaultaire_proto::site::call::{
     DatedVersion, Deletion, DeletionPosition, SiteAnswer, SiteRequest,
 };
-use vaultaire_proto::site::membership::RULE_PREFIX;
 use vaultaire_proto::{BucketName, GroupId, LinkId, ObjectKey, VersionId};
 
 use crate::regions::ReplicationContext;

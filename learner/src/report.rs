@@ -1,0 +1,317 @@
+//! The result of a simulation as it is serialized. Money is in nano-dollars.
+
+pub mod series;
+
+use std::collections::BTreeMap;
+
+use serde::{Serialize, Serializer};
+use vaultaire_proto::prices::calendar::Date;
+use vaultaire_proto::prices::{Book, Tier};
+
+use crate::bill::calibration::Calibration;
+use crate::bill::ledger::Ledger;
+use crate::error::Error;
+use crate::guard::{self, GuardOutcome};
+use crate::lifecycle;
+use crate::logs::Names;
+use crate::objects::history::Window;
+use crate::policies::{idle, learned, needs_vaultaire};
+use crate::pricing::ChargeKind;
+use crate::report::series::Series;
+use crate::text::{days, money, share};
+
+/// The policies side by side. Its time and today's bill are serialized with the advice.
+#[derive(Clone, Debug, Serialize)]
+pub struct Report {
+    #[serde(skip)]
+    pub charge_from: u64,
+    #[serde(skip)]
+    pub until: u64,
+    pub versions: u64,
+    /// The hash of the last network's weights. None: no policy used forecasts.
+    pub model: Option<String>,
+    /// The tiers that objects may use.
+    pub tiers: Vec<String>,
+    /// How often forecasts came true. None: there were none.
+    pub calibration: Option<Calibration>,
+    /// After this many days a log shows what moves save.
+    pub days_enough: u64,
+    /// What is paid if nothing changes.
+    #[serde(skip)]
+    pub today: Bill,
+    pub optimum: Bill,
+    pub all_hot: Bill,
+    #[serde(serialize_with = "with_former_names")]
+    pub policies: BTreeMap<String, Bill>,
+    /// Against what is paid today: of each policy, of `optimum` and of `all_hot`.
+    pub savings: BTreeMap<String, Saving>,
+}
+
+/// How much less than today something costs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Saving {
+    /// In the whole time that is charged.
+    pub total_nanousd: i128,
+    pub month_nanousd: i128,
+    pub year_nanousd: i128,
+    /// From then on the sum of all that was paid is never higher than today. None: it ends higher.
+    pub pays_back_after_days: Option<u64>,
+    /// By how much that sum was higher at most.
+    pub behind_most_nanousd: i128,
+}
+
+/// Days of a year of the calendar, in hundredths.
+const YEAR_DAYS_100: i128 = 36_525;
+
+/// What an amount of some days is in a month.
+pub fn per_month(amount: i128, days: u64) -> i128 {
+    amount * YEAR_DAYS_100 / (100 * i128::from(days)) / 12
+}
+
+/// Rules wait this long before an object moves to the coldest tier.
+const LAST_MOVE_DAYS: u64 = 90;
+
+/// How long a log shows what moves save: until the last objects of its beginning have moved and have
+/// stayed in their tier for the shortest time that is charged there.
+pub fn days_enough(book: &Book, allowed: &[usize]) -> u64 {
+    let stays = allowed.iter().map(|tier| u64::from(book.tiers[*tier].stay_days_min));
+    LAST_MOVE_DAYS + stays.max().unwrap_or(0)
+}
+
+impl Report {
+    /// The number of days that are charged.
+    pub fn days(&self) -> u64 {
+        Window { from_s: self.charge_from, until_s: self.until }.days()
+    }
+
+    /// What an amount of the whole time is in a year.
+    pub fn in_a_year(&self, amount: i128) -> i128 {
+        amount * YEAR_DAYS_100 / (100 * i128::from(self.days()))
+    }
+
+    pub fn saving(&self, bill: &Bill) -> Saving {
+        let total_nanousd = self.today.total_nanousd - bill.total_nanousd;
+        let year_nanousd = self.in_a_year(total_nanousd);
+        let over_time = Series::of(self, &self.today).minus(&Series::of(self, bill));
+        Saving {
+            total_nanousd,
+            month_nanousd: year_nanousd / 12,
+            year_nanousd,
+            pays_back_after_days: over_time.pays_back_after().map(|days| days as u64),
+            behind_most_nanousd: over_time.behind_most(),
+        }
+    }
+
+    /// The policy to recommend: `guarded` if it saves anything, else `learned`, else the cheapest.
+    pub fn recommended(&self) -> Option<(&str, &Bill)> {
+        let saves = |bill: &Bill| bill.total_nanousd < self.today.total_nanousd;
+        let of = |name: &str| self.policies.get_key_value(name).filter(|(_, bill)| saves(bill));
+        let others = || {
+            self.policies
+                .iter()
+                .filter(|(name, _)| !["stay", lifecycle::PRESENT].contains(&name.as_str()))
+        };
+        let cheapest = || others().min_by_key(|(_, bill)| bill.total_nanousd);
+        let found = of(guard::NAME).or_else(|| of(learned::NAME)).or_else(cheapest);
+        found.map(|(name, bill)| (name.as_str(), bill))
+    }
+
+    /// What the recommended policy and the optimum save, in sentences for people.
+    pub fn in_words(&self) -> Vec<String> {
+        let (today, mut sentences) = (self.today.total_nanousd, Vec::new());
+        let saves = |saving: Saving| {
+            format!(
+                "{} a month ({})",
+                money(saving.month_nanousd),
+                share(saving.total_nanousd, today)
+            )
+        };
+        if let Some((name, bill)) = self.recommended() {
+            let saving = self.saving(bill);
+            let who = if needs_vaultaire(name) {
+                format!("With Vaultaire, the policy {name}")
+            } else {
+                format!("The policy {name}")
+            };
+            sentences.push(match (saving.total_nanousd, saving.pays_back_after_days) {
+                (..=0, _) => format!("{who} would have saved nothing."),
+                (_, Some(after @ 1..)) => format!(
+                    "{who} would have saved {}, and paid for its moves after {}.",
+                    saves(saving),
+                    days(after)
+                ),
+                _ => format!("{who} would have saved {}.", saves(saving)),
+            });
+            if bill.slow_restores_saving_nanousd > 0 {
+                let more = money(per_month(bill.slow_restores_saving_nanousd, self.days()));
+                sentences.push(format!(
+                    "If readers can wait for the slowest restores (`vaultaire \
+                    tier archive rules BUCKET --speed bulk`), that is {more} a month more."
+                ));
+            }
+        }
+        sentences.push(format!(
+            "With perfect foresight, the maximum is {}.",
+            saves(self.saving(&self.optimum))
+        ));
+        sentences
+    }
+
+    pub fn savings_by_name(&self) -> BTreeMap<String, Saving> {
+        let references = [("optimum", &self.optimum), ("all_hot", &self.all_hot)];
+        let policies = self.policies.iter().map(|(name, bill)| (name.as_str(), bill));
+        let all = policies.chain(references);
+        all.map(|(name, bill)| (name.to_owned(), self.saving(bill))).collect()
+    }
+
+    /// What the reader of the results should know. Empty: they are as good as they look.
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if self.days() < self.days_enough {
+            warnings.push(format!(
+                "{} days are too short for a conclusion: moves are paid at once and save later; {} days show what they save",
+                self.days(),
+                self.days_enough
+            ));
+        }
+        warnings
+    }
+}
+
+/// Also writes a renamed policy under its former name, for programs that look for that.
+fn with_former_names<S: Serializer>(
+    policies: &BTreeMap<String, Bill>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    let former = policies.get(idle::NAME).map(|bill| (idle::FORMER_NAME, bill));
+    let current = policies.iter().map(|(name, bill)| (name.as_str(), bill));
+    serializer.collect_map(current.chain(former))
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Bill {
+    pub total_nanousd: i128,
+    pub by_bucket: BTreeMap<String, i128>,
+    pub by_kind: ByKind,
+    /// Only days with charges, as `2026-11-29`.
+    pub by_day: BTreeMap<String, i128>,
+    pub transitions: u64,
+    pub restores: u64,
+    /// The rest of the minimum stays at the end, which is not in the total.
+    pub owed_nanousd: i128,
+    /// How much less the same restores would have cost at the slowest speed.
+    pub slow_restores_saving_nanousd: i128,
+    /// Only in the bill of `guarded`.
+    #[serde(flatten)]
+    pub guard: Option<GuardFigures>,
+}
+
+/// What the guard reports for each bucket besides its bill.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct GuardFigures {
+    /// The loss budget: by default what three months of hot storage cost, when the bucket held most.
+    pub budget_nanousd: BTreeMap<String, i128>,
+    /// What objects lost beyond the risks of their moves, mainly by being read more than once before
+    /// they were back. The budget does not cover it.
+    pub excess_nanousd: BTreeMap<String, i128>,
+    /// Always zero, for programs that look for it.
+    pub switching_nanousd: BTreeMap<String, i128>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct ByKind {
+    pub storage: i128,
+    pub requests: i128,
+    pub retrieval: i128,
+    pub transitions: i128,
+    pub early_delete: i128,
+    pub monitoring: i128,
+    pub restore_copy: i128,
+    pub egress: i128,
+}
+
+impl ByKind {
+    /// The amounts with their names for people.
+    pub fn named(&self) -> [(&'static str, i128); 8] {
+        [
+            ("storage", self.storage),
+            ("requests", self.requests),
+            ("retrieval", self.retrieval),
+            ("transitions", self.transitions),
+            ("early deletion", self.early_delete),
+            ("monitoring", self.monitoring),
+            ("restored copies", self.restore_copy),
+            ("egress", self.egress),
+        ]
+    }
+
+    fn get_mut(&mut self, kind: ChargeKind) -> &mut i128 {
+        match kind {
+            ChargeKind::Storage => &mut self.storage,
+            ChargeKind::Requests => &mut self.requests,
+            ChargeKind::Retrieval => &mut self.retrieval,
+            ChargeKind::Transitions => &mut self.transitions,
+            ChargeKind::EarlyDelete => &mut self.early_delete,
+            ChargeKind::Monitoring => &mut self.monitoring,
+            ChargeKind::RestoreCopy => &mut self.restore_copy,
+            ChargeKind::Egress => &mut self.egress,
+        }
+    }
+}
+
+impl Bill {
+    pub fn guarded(guarded: &GuardOutcome<'_>, names: &Names) -> Result<Self, Error> {
+        let (book, mut guard) = (guarded.ledger.book, GuardFigures::default());
+        for (name, (budget, excess)) in names.buckets.iter().zip(&guarded.accounts) {
+            guard.budget_nanousd.insert(name.clone(), *budget);
+            guard
+                .excess_nanousd
+                .insert(name.clone(), book.rounded(*excess).ok_or(Error::TooLarge)?.0);
+            guard.switching_nanousd.insert(name.clone(), 0);
+        }
+        Ok(Self { guard: Some(guard), ..Self::of(&guarded.ledger, names)? })
+    }
+
+    pub fn of(ledger: &Ledger<'_>, names: &Names) -> Result<Self, Error> {
+        let mut bill = Self {
+            // Buckets without charges are listed too.
+            by_bucket: names.buckets.iter().map(|name| (name.clone(), 0)).collect(),
+            transitions: ledger.transitions,
+            restores: ledger.restores.values().sum(),
+            owed_nanousd: ledger.book.rounded(ledger.owed).ok_or(Error::TooLarge)?.0,
+            ..Self::default()
+        };
+        let mut by_day: BTreeMap<u64, i128> = BTreeMap::new();
+        let mut retrieval = vec![0; ledger.book.tiers.len()];
+        ledger.lines(|line| {
+            let amount = line.amount.0;
+            bill.total_nanousd += amount;
+            *bill.by_kind.get_mut(line.kind) += amount;
+            retrieval[line.tier] += if line.kind == ChargeKind::Retrieval { amount } else { 0 };
+            *by_day.entry(line.day).or_default() += amount;
+            if let Some(sum) = bill.by_bucket.get_mut(&names.buckets[line.bucket as usize]) {
+                *sum += amount;
+            }
+        })?;
+        let slower = |(tier, count): (&usize, &u64)| {
+            slow_saving(&ledger.book.tiers[*tier], *count, retrieval[*tier])
+        };
+        bill.slow_restores_saving_nanousd = ledger.restores.iter().filter_map(slower).sum();
+        bill.by_day =
+            by_day.into_iter().map(|(day, sum)| (Date::of_day(day).to_string(), sum)).collect();
+        Ok(bill)
+    }
+}
+
+/// How much less some restores cost at a tier's slowest speed. What their requests did not cost was
+/// paid for their bytes.
+fn slow_saving(tier: &Tier, count: u64, paid: i128) -> Option<i128> {
+    let (used, slowest) = (
+        tier.restore?,
+        tier.speeds.iter().map(|speed| speed.restore).max_by_key(|speed| speed.hours)?,
+    );
+    let for_bytes = paid - used.request.0 * i128::from(count);
+    let bytes_saving = (for_bytes * (used.retrieval.0 - slowest.retrieval.0))
+        .checked_div(used.retrieval.0 + tier.retrieval.0);
+    Some((used.request.0 - slowest.request.0) * i128::from(count) + bytes_saving.unwrap_or(0))
+}

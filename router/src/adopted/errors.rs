@@ -1,0 +1,104 @@
+//! Turns the errors of a source bucket into S3 errors.
+
+use http::{HeaderMap, StatusCode};
+use vaultaire_storage::origin::refusal::{OriginError, Refusal};
+
+use crate::adopted::request;
+use crate::attributes;
+use crate::error::Error;
+use crate::error::code::Code;
+
+const HEADERS: [&str; 7] = [
+    "accept-ranges",
+    "allow",
+    "content-length",
+    "content-range",
+    "etag",
+    "last-modified",
+    "retry-after",
+];
+
+const OF_STORE: [&str; 4] =
+    ["x-amz-bucket-region", "x-amz-id-2", "x-amz-request-charged", "x-amz-request-id"];
+
+/// The elements of errors that are about the request. Others show how the cluster signs.
+const DETAILS: [&str; 17] = [
+    "AccessTier",
+    "ActualObjectSize",
+    "ArgumentName",
+    "ArgumentValue",
+    "Condition",
+    "ETag",
+    "Key",
+    "MaxSizeAllowed",
+    "Method",
+    "MinSizeAllowed",
+    "PartNumber",
+    "ProposedSize",
+    "RangeRequested",
+    "ResourceType",
+    "StorageClass",
+    "UploadId",
+    "VersionId",
+];
+
+pub fn shown(headers: &HeaderMap) -> HeaderMap {
+    request::kept(headers, |name| match name.starts_with("x-amz-") {
+        true => !OF_STORE.contains(&name),
+        false => HEADERS.contains(&name) || attributes::CONTENT_HEADERS.contains(&name),
+    })
+}
+
+pub fn error(error: OriginError) -> Error {
+    error_about("", error)
+}
+
+/// A key of the cluster that has expired is never a 403: the client's own rights are fine.
+pub fn error_about(key: &str, error: OriginError) -> Error {
+    match error {
+        OriginError::Refused(refusal) => refused(key, *refusal),
+        OriginError::Unreachable(_) | OriginError::Unfit { .. } | OriginError::Unsupported(_) => {
+            unavailable()
+        }
+        OriginError::Unsendable(_) => Error::with(
+            Code::InvalidArgument,
+            "A header of the request is not UTF-8, or the request is too long.",
+        ),
+    }
+}
+
+pub fn unavailable() -> Error {
+    let message = "The source of this adopted bucket is unavailable; try again. `vaultaire info` \
+        shows an operator why.";
+    Error::with(Code::ServiceUnavailable, message).retry_later()
+}
+
+fn refused(key: &str, Refusal { status, code, message, mut details, headers }: Refusal) -> Error {
+    let code = match status {
+        _ if !code.is_empty() => &code,
+        StatusCode::NOT_FOUND => Code::NoSuchKey.name(),
+        StatusCode::FORBIDDEN => Code::AccessDenied.name(),
+        StatusCode::PRECONDITION_FAILED => Code::PreconditionFailed.name(),
+        StatusCode::RANGE_NOT_SATISFIABLE => Code::InvalidRange.name(),
+        StatusCode::METHOD_NOT_ALLOWED => Code::MethodNotAllowed.name(),
+        _ => Code::BadRequest.name(),
+    };
+    // AWS names the account and the user that it refuses.
+    let message = match message.contains("arn:") {
+        true => {
+            "The source of this adopted bucket denies this request to the cluster's key.".to_owned()
+        }
+        false => message,
+    };
+    if code == Code::NoSuchKey.name() && !key.is_empty() {
+        details.insert("Key".to_owned(), key.to_owned());
+    }
+    let mut headers = shown(&headers);
+    for name in ["content-length", "content-type", "content-encoding"] {
+        headers.remove(name);
+    }
+    let error = Error::relayed(code, status, message, headers);
+    let error = if status == StatusCode::SERVICE_UNAVAILABLE { error.retry_later() } else { error };
+    let details = DETAILS.into_iter().filter_map(|name| Some((name, details.remove(name)?)));
+    details.fold(error, |error, (name, value)| error.detail(name, value))
+}

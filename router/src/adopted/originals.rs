@@ -1,0 +1,33 @@
+//! Reads the objects of a migrating bucket that are still in its source bucket.
+
+use vaultaire_proto::object::Version;
+use vaultaire_proto::state::deviation::deviates;
+
+use crate::access::{self, Wanted};
+use crate::call::{Call, Context};
+use crate::error::Error;
+use crate::operation::Operation;
+use crate::ops::get_object_tagging;
+use crate::reply::Reply;
+
+const TAG_COUNT: &str = "x-amz-tagging-count";
+
+pub async fn read_original(
+    ctx: &Context,
+    call: &mut Call,
+    original: &Version,
+) -> Result<Reply, Error> {
+    if deviates(original) && call.operation == Operation::GetObjectTagging {
+        let bucket = access::bucket(ctx, call).await?;
+        access::check(ctx, &bucket, Wanted::of(call).on_version(Some(original))).await?;
+        return get_object_tagging::show(&bucket, original);
+    }
+    let mut reply = super::read(ctx, call, Some(original)).await?;
+    if deviates(original) {
+        match original.attributes.tags.len() {
+            0 => reply.headers_mut().remove(TAG_COUNT),
+            count => reply.headers_mut().insert(TAG_COUNT, count.into()),
+        };
+    }
+    Ok(reply)
+}

@@ -1,0 +1,20 @@
+//! The settings and the HTTP client that each source of credentials needs.
+
+use parking_lot::Mutex;
+
+use super::environment::Environment;
+
+/// What a search starts from.
+#[derive(Debug)]
+pub struct Places {
+    /// The backend or bucket that needs the credentials.
+    pub name: String,
+    pub environment: Environment,
+    /// The profile that the backend names, which goes before that of the environment.
+    pub profile: Option<String>,
+    /// The region in which roles are assumed.
+    pub region: String,
+    pub http: reqwest::Client,
+    /// The last warning about an unused profile, which later lookups do not repeat.
+    pub warned: Mutex<String>,
+}
