@@ -83,7 +83,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Backend {{ $labels.subject }} refuses to return stored data"
-          action: "At the provider, allow the backend's key to read its data, or restore the data that a lifecycle rule has archived. `vaultaire verify` names the affected versions."
+          action: "Allow the backend's key to read its data, restore the data that a lifecycle rule has archived, or raise the limit that is reached. `vaultaire verify` names the affected versions."
       - alert: VaultaireProviderRuleHarmful
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="provider_rule_harmful", cause=""})
         for: 5m
@@ -124,7 +124,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Objects have no intact copy"
-          action: "Do not erase any disk. After a restore, run `vaultaire cluster reconcile` first. `vaultaire verify` names the affected versions: recover or delete them. `vaultaire backend losses NAME` applies only if that whole backend is lost."
+          action: "Do not erase any disk. After a restore, run `vaultaire cluster reconcile` first. `vaultaire verify` names the affected versions: recover or delete them, and run it again. `vaultaire backend losses NAME` applies only if that whole backend is lost."
       - alert: VaultaireObjectsUnavailable
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="objects_unavailable", cause=""})
         for: 5m

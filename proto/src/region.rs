@@ -150,6 +150,8 @@ pub enum RegionAnswer {
         idle_ms: u64,
         /// The number of its latest change of identities and settings. 0: it is not a site.
         site_sequence: u64,
+        /// An operator has paused deletions, so no other site may expire shared versions.
+        has_paused_deletions: bool,
     },
 }
 

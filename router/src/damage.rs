@@ -23,7 +23,7 @@ pub struct DamagedCopies {
     is_in_repair: AtomicBool,
     /// The backends with a report that their own node has not been told about.
     suspected: Mutex<BTreeSet<BackendId>>,
-    /// Copies that their backend has denied, or has archived.
+    /// Copies that their backend has failed to return, although they may be intact.
     refused: Mutex<BTreeSet<Location>>,
 }
 

@@ -183,7 +183,7 @@ choice!(
         Begun { parts },
         Noted { cluster, receipt, is_mending, buckets, taken },
         Listed { page, has_attributes, archived, undecryptable },
-        Lagging { receipts, buckets, idle_ms, site_sequence },
+        Lagging { receipts, buckets, idle_ms, site_sequence, has_paused_deletions },
     },
     renamed {
         Greeting in Greeting {

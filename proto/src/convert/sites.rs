@@ -31,6 +31,7 @@ choice!(
     units [
         NotSetUp, BeingDeleted, AdoptedName, DifferentOwners, KeptForOwner, KeptNotEmpty,
         InvalidName, ReplicationKey, AccountBlocked, Forwarding, NeedsReview, NotCompared,
+        MigratedName,
     ],
     records {
         Awaits { subject },

@@ -47,6 +47,8 @@ pub const RETENTION: &str = "default retention";
 pub const EXCLUDED: &str = "excluded";
 /// The exclusion is the result of a conflict between owners, and no operator has confirmed it.
 pub const OWNERS_DIFFERED: &str = "owners differed";
+/// The exclusion is the result of a migration into a name that another site uses, and no operator has confirmed it.
+pub const WAS_MIGRATED: &str = "was migrated";
 /// The permissions of an excluded bucket were in doubt, and no operator has reviewed them.
 pub const NEEDS_REVIEW: &str = "needs review";
 pub const SHARES_EXPIRATION: &str = "expiration option";

@@ -9,6 +9,7 @@ pub enum Problem {
     NotSetUp,
     BeingDeleted,
     AdoptedName,
+    MigratedName,
     DifferentOwners,
     KeptForOwner,
     KeptNotEmpty,
@@ -43,6 +44,9 @@ impl Problem {
             Self::AdoptedName => {
                 "has the name of an adopted bucket here; detach that, or exclude the name".to_owned()
             }
+            Self::MigratedName => format!(
+                "was migrated at one site while another had a bucket of that name, so each site keeps its own bucket; confirm that with `vaultaire site bucket {name} --exclude`, or delete the other bucket and run `vaultaire site bucket {name} --include`"
+            ),
             Self::DifferentOwners => format!(
                 "had different owners at different sites, so each site keeps its own bucket; confirm that with `vaultaire site bucket {name} --exclude`, or delete the buckets of all owners but one and run `vaultaire site bucket {name} --include`"
             ),

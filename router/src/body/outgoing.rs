@@ -452,11 +452,10 @@ impl SegmentReader {
                 Class::Transient if matches!(error, StorageError::Io { .. }) => {
                     ctx.settings.targets.damaged.request_repair(copy);
                 }
-                Class::Operator | Class::Archived => {
+                Class::Operator | Class::Archived | Class::Transient | Class::Unknown => {
                     ctx.settings.targets.damaged.report_refusal(copy);
                 }
-                // The copy may be as good as the others.
-                Class::Conflict | Class::Request | Class::Transient | Class::Unknown => {}
+                Class::Conflict | Class::Request => {}
             }
         }
         more_informative(before, error)

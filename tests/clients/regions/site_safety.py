@@ -3,7 +3,7 @@
 import json
 
 from case import equal, eventually, keys, put, refused
-from cluster import BUCKET
+from cluster import ACCESS_KEY, BUCKET
 from failback import becomes_ready, home
 from harness import check
 from sites import READ, address, back_up, join, joined, new_site, notes, policy, reader, settled, token_of
@@ -163,3 +163,61 @@ def half_restored_site(case):
 
     eu.cli("backend", "remove", "hot@2", "--lost")
     becomes_ready(eu)
+
+
+def expire_all_objects(site, bucket=BUCKET):
+    rule = {"ID": "all", "Status": "Enabled", "Filter": {}, "Expiration": {"Date": "2020-01-01T00:00:00Z"}}
+    site.s3.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration={"Rules": [rule]})
+    site.run_worker("lifecycle")
+
+
+def held_rule_at_new_site(case):
+    """A site that joins does not allow a held rule because its own copy of the bucket is still empty."""
+    eu, us = sites = [new_site(case, name, shards=1) for name in ("eu", "us")]
+    eu.make_versioned("photos")
+    put(eu, "kept", b"x" * 4_000_000, "photos")
+    eu.configure("", '\n[replication]\nbytes_per_second = "1 MB"\n')
+    expire_all_objects(eu, "photos")
+
+    join(us, token_of(eu, *address(eu)))
+    us.run_worker("lifecycle")
+    settled(*sites)
+
+    eventually(lambda: us.run_worker("lifecycle") or reports(us, "lifecycle_held"), "the held rule at us")
+    equal(keys(eu, "photos"), ["kept"], "the objects")
+
+
+def paused_deletions(case):
+    """A pause at one site stops the shared expiration rules at all of them."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    put(eu, "previewed", b"x")
+    eu.cli("cluster", "gc", "pause")
+    expire_all_objects(eu)
+    settled(*sites)
+
+    us.cli("lifecycle", "confirm", BUCKET)
+    us.run_worker("lifecycle")
+    settled(*sites)
+    equal(keys(eu), ["previewed"], "the objects during the pause")
+
+    eu.cli("cluster", "gc", "resume")
+    eventually(lambda: us.run_worker("lifecycle") or not keys(eu), "the expiration")
+
+
+def migrated_name(case):
+    """A migration does not combine its bucket with one that another site has created with that name."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    source = new_site(case, "source", shards=1)
+    source.s3.create_bucket(Bucket="app")
+    source.s3.put_object(Bucket="app", Key="state", Body=b"migrated")
+
+    key = ["--access-key", ACCESS_KEY, "--secret-key-file", f"{source.folder}/secret"]
+    migrate = ["migrate", source.line.url, *key, "--bucket", "app", "--accept-unlisted"]
+    eu.cli(*migrate)
+    us.s3.create_bucket(Bucket="app")
+    put(us, "state", b"stray", "app")
+    eventually(lambda: "adopted bucket" in notes(eu), "the conflict")
+
+    eu.cli(*migrate, "--cut-over")
+    eventually(lambda: all("was migrated at one site" in notes(site) for site in sites), "the exclusion")
+    equal(eu.s3.get_object(Bucket="app", Key="state")["Body"].read(), b"migrated", "the object at eu")

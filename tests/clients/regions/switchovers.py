@@ -17,6 +17,7 @@ from site_safety import becomes_unready, reports
 from sites import buckets, console_page, joined, notes, outcome, settled
 
 WRITE_PAUSE_S = 0.02
+FAILBACK_LAG_MAX_S = 10
 # The comparison of several buckets then takes long enough to be interrupted.
 SLOW_ROUND_TRIP_S = 0.5
 
@@ -145,6 +146,20 @@ def switchover_to_failed_site(case):
     for options in ([], ["--no-verify"]):
         eu.refuses("site", "switchover", "--to", "us", *options, saying=["at us", "cannot be stored"])
     check(is_writable(eu), "a failure has left the block")
+
+
+def switchover_with_third_site(case):
+    """A site that lacks the writes of a third one would refuse reads, so it does not get the clients."""
+    eu, _, ap = joined(case, "eu", "us", "ap", shards=1)
+    for remote in ("eu", "us"):
+        ap.cli("remote", "pause", remote)
+    put(ap, "unsent", b"x")
+    time.sleep(FAILBACK_LAG_MAX_S)
+
+    eu.refuses("site", "switchover", "--to", "us", saying=["at us", "ap"])
+    for remote in ("eu", "us"):
+        ap.cli("remote", "resume", remote)
+    eu.cli("site", "switchover", "--to", "us")
 
 
 def refused_switchover(case):

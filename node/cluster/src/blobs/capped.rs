@@ -160,7 +160,7 @@ impl Capped {
         Err(Error::Unavailable {
             backend: self.inner.id(),
             operation: operation.name(),
-            subject: "a blob".to_owned(),
+            subject: format!("a blob, because {why}"),
             source: why.into(),
         })
     }
@@ -243,8 +243,16 @@ impl Layer for Capped {
         self.inner.restore(key, order).await
     }
 
+    async fn prove_writable(&self) -> Result<(), Error> {
+        self.admit(Operation::Write)?;
+        self.inner.prove_writable().await
+    }
+
+    /// A backend that refuses writes is probed every few seconds, which must not add to its bill.
     async fn space(&self) -> Result<Option<Space>, Error> {
-        self.count(&mut self.ledger.counted.lock(), 1, 0);
+        if self.admit(Operation::Look).is_err() {
+            return Ok(None);
+        }
         self.inner.space().await
     }
 
@@ -288,6 +296,7 @@ mod tests {
         let refused = backend.head(&key).await.unwrap_err();
         assert!(std::error::Error::source(&refused).unwrap().to_string().contains("4 requests"));
         assert!(put(&backend, &BackendKey::parse("w/2").unwrap()).await.is_err());
+        assert!(backend.prove_writable().await.unwrap_err().to_string().contains("month_max"));
         backend.identify().await.unwrap();
         backend.delete(&key).await.unwrap();
         assert!(Arc::ptr_eq(&open(MonthlyCaps::default()), &inner), "without caps");

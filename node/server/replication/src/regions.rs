@@ -56,6 +56,7 @@ pub struct ReplicationContext {
     pub reader: ObjectReader,
     pub objects: InternalBucket,
     pub health: Arc<dyn ClusterHealth>,
+    pub failback: Arc<homecoming::Homecoming>,
     /// The certificate authority of the S3 port, if this node has made its own.
     pub ca_file: Option<PathBuf>,
     /// `replication.require_remote`.

@@ -130,6 +130,16 @@ pub async fn open_backends(
     });
 
     for backend in backends {
+        let is_kept = backend.record.is_some() || settings.taken_over.contains(&backend.tier);
+        let cluster = proposer.catalog().cluster().cluster;
+        if !is_kept && existing::is_removed(&backend.named, cluster, node, &rows).await {
+            opened.absent.note_removed(&backend.named);
+            if backend.named.takes == Takes::NewObjects {
+                opened.write_names.push(backend.tier);
+            }
+            continue;
+        }
+
         match open_backend(proposer, support, node, &backend, &settings.taken_over, &opened).await {
             Err(Error::Storage(error)) if has_served && !missing::is_conflict(&error) => {
                 opened.absent.note_unusable(&backend.named, &error.to_string());

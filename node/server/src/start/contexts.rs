@@ -14,62 +14,58 @@ use vaultaire_cluster::data_dir::discovery::Announcement;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_data::accesses::history::AccessHistory;
-use vaultaire_data::backends::BackendsContext;
-use vaultaire_data::backup::BackupContext;
+use vaultaire_data::backends::{self, BackendsContext};
 use vaultaire_data::backup::create::BackupSource;
 use vaultaire_data::backup::keeper::BackupKeeper;
-use vaultaire_data::buckets::BucketsContext;
+use vaultaire_data::backup::{self, BackupContext};
+use vaultaire_data::buckets::{self, BucketsContext};
 use vaultaire_data::data::DataContext;
 use vaultaire_data::data::limits::MoveLimits;
-use vaultaire_data::decommission::DecommissionContext;
 use vaultaire_data::decommission::lost_disk::LostDiskContext;
-use vaultaire_data::functions::FunctionsContext;
-use vaultaire_data::garbage::GarbageContext;
-use vaultaire_data::lifecycle::LifecycleContext;
-use vaultaire_data::members::MembersContext;
-use vaultaire_data::packs::PacksContext;
-use vaultaire_data::recovery::RecoveryContext;
+use vaultaire_data::decommission::{self, DecommissionContext};
+use vaultaire_data::functions::{self, FunctionsContext};
+use vaultaire_data::garbage::{self, GarbageContext};
+use vaultaire_data::lifecycle::{self, LifecycleContext};
+use vaultaire_data::members::{self, MembersContext};
+use vaultaire_data::packs::{self, PacksContext};
+use vaultaire_data::recovery::{self, RecoveryContext};
 use vaultaire_data::region_clients::RegionClients;
-use vaultaire_data::tiers::TiersContext;
-use vaultaire_data::verify::VerifyContext;
+use vaultaire_data::tiers::{self, TiersContext};
 use vaultaire_data::verify::compare::Comparer;
 use vaultaire_data::verify::running::RunningChecks;
-use vaultaire_data::{
-    archives, backends, backup, buckets, decommission, evacuation, functions, garbage, lifecycle,
-    members, operations, packs, recovery, tiers, verify,
-};
+use vaultaire_data::verify::{self, VerifyContext};
+use vaultaire_data::{archives, evacuation, operations};
 use vaultaire_identity::admin_token::AdminToken;
-use vaultaire_identity::users::IdentityContext;
-use vaultaire_identity::{audit, quotas, roles, shares, sign_in, users};
-use vaultaire_keys::encryption;
-use vaultaire_keys::encryption::EncryptionContext;
+use vaultaire_identity::users::{self, IdentityContext};
+use vaultaire_identity::{audit, quotas, roles, shares, sign_in};
 use vaultaire_keys::encryption::health::KeyHealth;
+use vaultaire_keys::encryption::{self, EncryptionContext};
 use vaultaire_learner::live::savings::Savings;
-use vaultaire_notifications::webhooks;
-use vaultaire_notifications::webhooks::WebhooksContext;
-use vaultaire_planning::learning::PlanningContext;
+use vaultaire_notifications::webhooks::{self, WebhooksContext};
 use vaultaire_planning::learning::planner::Planner;
-use vaultaire_planning::{learning, metering};
-use vaultaire_replication::regions::ReplicationContext;
-use vaultaire_replication::{regions, sites, switchover};
+use vaultaire_planning::learning::{self, PlanningContext};
+use vaultaire_planning::metering;
+use vaultaire_replication::regions::homecoming::Homecoming;
+use vaultaire_replication::regions::{self, ReplicationContext};
+use vaultaire_replication::{sites, switchover};
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::local::LocalClient;
 use vaultaire_router::service::S3Service;
+use vaultaire_runtime::admin;
 use vaultaire_runtime::config::settings::Settings;
 use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_runtime::grpc::handler::AdminApi;
 use vaultaire_runtime::grpc::recent_requests::RecentRequests;
-use vaultaire_runtime::time::TimeContext;
+use vaultaire_runtime::time::{self, TimeContext};
 use vaultaire_runtime::workers::Workers;
-use vaultaire_runtime::{admin, time};
 use vaultaire_storage::config::location::StoreLocation;
 
-use crate::adoption::AdoptionContext;
+use crate::adoption::{self, AdoptionContext};
 use crate::observe::monitor::HealthMonitor;
 use crate::observe::status::StatusContext;
 use crate::start::console::ConsoleContext;
 use crate::start::engine::Engine;
-use crate::{adoption, imports, observe};
+use crate::{imports, observe};
 
 /// The parts of a node from which the contexts are built.
 pub(super) struct NodeParts<'node> {
@@ -84,6 +80,7 @@ pub(super) struct NodeParts<'node> {
     pub custodian: &'node Custodian,
     pub planner: &'node Arc<Planner>,
     pub regions: &'node Arc<RegionClients>,
+    pub failback: &'node Arc<Homecoming>,
     pub comparer: &'node Arc<Comparer>,
     pub key_health: &'node Arc<KeyHealth>,
     pub monitor: &'node Arc<HealthMonitor>,
@@ -426,6 +423,7 @@ impl NodeParts<'_> {
             reader: self.service.reader(),
             objects: self.planner.objects.clone(),
             health: Arc::clone(self.monitor) as _,
+            failback: Arc::clone(self.failback),
             ca_file: self.announcement.ca_file.clone(),
             requires_remote: self.settings.replication_requires_remote,
             stop: self.stop.clone(),

@@ -340,7 +340,7 @@ impl Node {
                 sites: Some(Arc::clone(&sites) as _),
                 accesses: notes.clone().map(|notes| notes as _),
                 promotions: Some(Arc::clone(&read_accounts) as _),
-                regions: Some(homecoming),
+                regions: Some(Arc::clone(&homecoming) as _),
                 cache: cache.clone(),
                 ..vaultaire_router::config::Settings::new(Arc::clone(&engine.watch.targets))
             },
@@ -363,6 +363,7 @@ impl Node {
             announcement: &self.announcement,
             data_dir: self.data_dir.path(),
             token: &ports.token,
+            failback: &homecoming,
             control: control_plane(&engine),
             service: &service,
             s3: &s3,

@@ -44,6 +44,7 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
         capture::detach(entry);
         return match existing {
             Some(_) if entry.is_set(field::OWNERS_DIFFERED) => Err(Problem::DifferentOwners),
+            Some(_) if entry.is_set(field::WAS_MIGRATED) => Err(Problem::MigratedName),
             Some(_) if entry.is_set(field::NEEDS_REVIEW) => Err(Problem::NeedsReview),
             Some(_) | None => Ok(()),
         };
@@ -92,6 +93,20 @@ pub(super) fn separate_owners(context: &Context<'_>, entry: &mut SiteEntry) {
         capture::detach(entry);
         entry.local.problem = Some(Problem::DifferentOwners);
     }
+}
+
+/// The versions of a migrated bucket would sort below those of any bucket that another site has with its
+/// name. Only an inclusion compares the two.
+pub(super) fn separate_migrated(context: &Context<'_>, entry: &mut SiteEntry) {
+    begin_exclusion(context, entry);
+    entry.write(field::WAS_MIGRATED, store::stamp(context), field::flag(true));
+    capture::detach(entry);
+    entry.local.problem = Some(Problem::MigratedName);
+}
+
+/// Whether the name was excluded because the sites' buckets have nothing else in common.
+pub(super) fn has_unrelated_buckets(entry: &SiteEntry) -> bool {
+    entry.is_set(field::OWNERS_DIFFERED) || entry.is_set(field::WAS_MIGRATED)
 }
 
 /// Whether another site has deleted this very bucket while it was mirrored.
@@ -297,7 +312,7 @@ fn unused_id(id: &str, rules: &[LifecycleRule], local: &[LifecycleRule]) -> Stri
 
 pub(super) fn exclude(context: &mut Context<'_>, name: &str) {
     let mut entry = store::get_or_new(context.tables, &SubjectKind::Bucket.named(name));
-    let is_unconfirmed = entry.is_set(field::OWNERS_DIFFERED) || entry.is_set(field::NEEDS_REVIEW);
+    let is_unconfirmed = has_unrelated_buckets(&entry) || entry.is_set(field::NEEDS_REVIEW);
     if !entry.is_excluded() || is_unconfirmed {
         begin_exclusion(context, &mut entry);
         merge::put_into_effect(context, entry);

@@ -8,6 +8,7 @@ use crate::row::identity::Entity;
 use crate::site::entry::{FieldDigest, SiteEntry};
 use crate::site::field::{self, Fields};
 use crate::site::membership::{KEY_PREFIX, is_local_user};
+use crate::site::problem::Problem;
 use crate::site::register::Stamp;
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
@@ -78,6 +79,10 @@ pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
         detach(entry);
         return;
     };
+
+    if entry.local.problem == Some(Problem::AdoptedName) && entry.exists() {
+        return buckets::separate_migrated(context, entry);
+    }
 
     if entry.local.epoch == 0 {
         let is_new_bucket = entry.subject.kind == SubjectKind::Bucket && !entry.exists();

@@ -90,7 +90,7 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
 
     let mut entry = store::get_or_new(context.tables, &incoming.subject);
     let is_notable = needs_review || unsent.is_some();
-    if is_notable && !entry.is_set(field::OWNERS_DIFFERED) {
+    if is_notable && !buckets::has_unrelated_buckets(&entry) {
         let stamp = store::stamp(context);
         if let Some(unsent) = unsent {
             entry.write_concurrently(field::PREDECESSOR, stamp, unsent);
@@ -137,7 +137,9 @@ fn is_separated(own: &SiteEntry, incoming: &SiteEntry) -> bool {
     let mut creations = all.iter().map(|last| last.register(field::CREATED));
     let first = creations.next();
     let is_one_bucket = creations.all(|other| Some(other) == first);
-    !is_one_bucket || own.is_set(field::OWNERS_DIFFERED) || incoming.is_set(field::OWNERS_DIFFERED)
+    !is_one_bucket
+        || buckets::has_unrelated_buckets(own)
+        || buckets::has_unrelated_buckets(incoming)
 }
 
 /// Leaves the local bucket only the permissions that the other entry grants too. With

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use object_store::list::PaginatedListOptions;
 use object_store::{GetOptions, PutMode, UpdateVersion};
+use tokio::time::timeout;
 use tracing::{error, warn};
 use vaultaire_proto::BackendKey;
 
@@ -27,12 +28,29 @@ const REPLACEMENTS_MAX: usize = 4;
 /// conditions. One that takes longer is found out before the next deletion.
 const SETTLES_WITHIN: Duration = Duration::from_secs(10);
 
+/// How long a start waits for a store that was in use before.
+const START_WAIT_MAX: Duration = Duration::from_secs(10);
+
 static KEY: LazyLock<BackendKey> =
     LazyLock::new(|| BackendKey::parse(NAME).expect("the name is a valid key"));
 
 /// Verifies that the prefix is this backend. A fresh prefix becomes it, if `expect` allows that.
 pub async fn establish(cloud: &Cloud, expect: ExpectedIdentity) -> Result<(), Error> {
-    match verify(cloud).await {
+    let verified = match expect {
+        ExpectedIdentity::FreshOrOurs => verify(cloud).await,
+        ExpectedIdentity::Ours => {
+            timeout(START_WAIT_MAX, verify(cloud)).await.unwrap_or_else(|elapsed| {
+                Err(Error::Unavailable {
+                    backend: cloud.id,
+                    operation: "get",
+                    subject: NAME.to_owned(),
+                    source: elapsed.into(),
+                })
+            })
+        }
+    };
+
+    match verified {
         Err(Error::IdentityMissing { .. }) => {}
         // A node can start while an endpoint that it has used before is down. Nothing is written or
         // swept there before its identity was verified.

@@ -23,6 +23,7 @@ use vaultaire_proto::row::audit::Attribution;
 use vaultaire_proto::{
     Answer, Catalog, CatalogError, Command, Consistency, NodeId, Query, Response,
 };
+use vaultaire_replication::regions::homecoming::Homecoming;
 use vaultaire_replication::regions::sender::{self, ReplicaSender};
 use vaultaire_replication::regions::{ReplicationContext, remotes};
 use vaultaire_replication::sites::service::SiteService;
@@ -81,11 +82,14 @@ impl Process {
         let clients =
             machine.network.clients(machine.at, metadata.clone(), Arc::clone(&machine.sealer));
 
+        let clients = Arc::new(clients);
+
         let replication = Arc::new(ReplicationContext {
             proposer: data.proposer.clone(),
             control: control.clone(),
             sealer: Arc::clone(&machine.sealer),
-            regions: Arc::new(clients),
+            failback: Arc::new(Homecoming::new(data.proposer.clone(), Arc::clone(&clients), false)),
+            regions: clients,
             reader: service.reader(),
             objects: InternalBucket {
                 proposer: data.proposer.clone(),

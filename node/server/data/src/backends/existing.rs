@@ -29,6 +29,30 @@ pub async fn stored_identity(
     Ok(any_identity(named).await?.filter(|found| found.cluster() == cluster))
 }
 
+/// Whether a section still leads to a backend that an operator has removed. A disk that is still being
+/// replaced is not one of these: [`explain_mismatch`] tells how to recover its data.
+pub async fn is_removed(
+    named: &NamedBackend,
+    cluster: ClusterId,
+    node: NodeId,
+    rows: &[BackendRow],
+) -> bool {
+    let owner = named.kind().is_of_node().then_some(node);
+    let mut same_name =
+        rows.iter().filter(|row| row.name == named.name && row.node == owner).peekable();
+    if same_name.peek().is_none()
+        || same_name.clone().any(|row| !row.state.is_gone() && row.settled)
+    {
+        return false;
+    }
+
+    let Ok(Some(found)) = stored_identity(named, cluster).await else { return false };
+    let is_final = |row: &BackendRow| {
+        row.state == BackendState::Removed || owner.is_none() && row.state.is_gone()
+    };
+    same_name.any(|row| row.id == found.backend() && is_final(row))
+}
+
 /// The identity at a configured location, of whichever cluster.
 pub async fn any_identity(named: &NamedBackend) -> Result<Option<Identity>, Error> {
     let BackendConfig::Disk(disk) = &named.config else {

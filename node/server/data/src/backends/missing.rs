@@ -152,6 +152,16 @@ impl MissingBackends {
         self.unused.write().push(Problem::with_next_step(Code::PathUnused, &subject, &message));
     }
 
+    /// Reports a section that still leads to a removed backend.
+    pub fn note_removed(&self, named: &NamedBackend) {
+        let subject = format!("[backends.{}] on node {}", named.name, self.node);
+        let message = format!(
+            "{subject} is not used, because it leads to a backend that was removed or declared lost: \
+             delete the section, or give it an empty disk or prefix, and restart the node"
+        );
+        self.unused.write().push(Problem::new(Code::PathUnused, &subject, message));
+    }
+
     pub fn is_unlisted(&self, id: BackendId) -> bool {
         self.unlisted.read().contains_key(&id)
     }

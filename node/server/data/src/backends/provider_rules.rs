@@ -19,7 +19,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(6 * 3600);
 
 /// While a rule is reported, or after a check that got no answer.
 const RECHECK_EVERY: Duration = Duration::from_secs(300);
-const CHECK_MAX: Duration = Duration::from_secs(30);
+const CHECK_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub struct ProviderRules {
@@ -52,7 +52,10 @@ impl ProviderRules {
                 }
                 // A key that is limited to objects cannot read the rules.
                 Ok(Err(error)) if error.class() == Class::Operator => CHECK_EVERY,
-                Ok(Err(_)) | Err(_) => RECHECK_EVERY,
+                Ok(Err(_)) | Err(_) => {
+                    context.targets.request_probe(id);
+                    RECHECK_EVERY
+                }
             };
             self.next_checks.insert(id, Instant::now() + wait);
         }

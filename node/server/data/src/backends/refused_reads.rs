@@ -1,14 +1,17 @@
-//! Reports the backends that respond, but refuse to return data: their provider has archived it, or denies
-//! reading it. The probes of `sync` read only a backend's identity, so this worker reads one byte of the
-//! copies that clients or `verify` could not read.
+//! Reports the backends that respond, but refuse to return data: their provider has archived it, denies
+//! reading it, or a limit is reached. The probes of `sync` read only a backend's identity, so this worker
+//! reads one byte of the copies that clients or `verify` could not read. A file keeps them over a restart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
+use vaultaire_cluster::data_dir::files::{self, Readers};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
+use vaultaire_proto::stored::Stored;
 use vaultaire_proto::{BackendId, Consistency};
 use vaultaire_runtime::health::Problem;
 use vaultaire_runtime::health::code::Code;
@@ -20,7 +23,9 @@ use crate::data::DataContext;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
 
-/// Each check of a backend costs two requests.
+const FILE: &str = "refused-reads.json";
+
+/// Each check of a backend costs a request.
 const CHECK_EVERY: Duration = Duration::from_secs(30);
 const CHECK_MAX: Duration = Duration::from_secs(10);
 
@@ -28,16 +33,31 @@ const CHECK_MAX: Duration = Duration::from_secs(10);
 pub struct RefusedReads {
     problems: BTreeMap<BackendId, Problem>,
     next_checks: BTreeMap<BackendId, Instant>,
+    /// `None`: nothing is saved.
+    path: Option<PathBuf>,
+    saved: BTreeSet<Location>,
 }
 
 enum Access {
     /// The copy is readable, or nothing needs to read it.
     Resolved,
     Refused(Problem),
-    Unknown,
 }
 
 impl RefusedReads {
+    pub fn new(context: &DataContext, data_dir: Option<&Path>) -> Self {
+        let path = data_dir.map(|folder| folder.join(FILE));
+        let bytes = path.as_ref().and_then(|path| std::fs::read(path).ok()).unwrap_or_default();
+        let encoded: Vec<Vec<u8>> = serde_json::from_slice(&bytes).unwrap_or_default();
+
+        let saved =
+            BTreeSet::from_iter(encoded.iter().filter_map(|copy| Location::decode(copy).ok()));
+        for copy in &saved {
+            context.targets.damaged.report_refusal(*copy);
+        }
+        Self { path, saved, ..Self::default() }
+    }
+
     pub async fn step(&mut self, context: &DataContext) {
         self.next_checks.retain(|_, at| *at > Instant::now());
 
@@ -46,7 +66,8 @@ impl RefusedReads {
                 continue;
             }
 
-            match timeout(CHECK_MAX, check(context, copy)).await {
+            let is_reported = self.problems.contains_key(&copy.backend);
+            match timeout(CHECK_MAX, check(context, copy, is_reported)).await {
                 Ok(Ok(Access::Resolved)) => {
                     context.targets.damaged.forget_refusal(copy);
                     continue;
@@ -54,7 +75,7 @@ impl RefusedReads {
                 Ok(Ok(Access::Refused(problem))) => {
                     self.problems.insert(copy.backend, problem);
                 }
-                Ok(Ok(Access::Unknown) | Err(_)) | Err(_) => {}
+                Ok(Err(_)) | Err(_) => {}
             }
             self.next_checks.insert(copy.backend, Instant::now() + CHECK_EVERY);
         }
@@ -62,18 +83,30 @@ impl RefusedReads {
         let refused = context.targets.damaged.refused();
         self.problems.retain(|backend, _| refused.iter().any(|copy| copy.backend == *backend));
         context.metrics.health.set("refused-reads", self.problems.values().cloned());
+        self.save(refused);
+    }
+
+    fn save(&mut self, refused: BTreeSet<Location>) {
+        let Some(path) = self.path.as_ref().filter(|_| refused != self.saved) else { return };
+
+        let encoded = Vec::from_iter(refused.iter().map(Stored::encode));
+        if let Err(error) = files::write_json(path, &encoded, Readers::Owner) {
+            tracing::warn!(%error, "the refused reads could not be recorded, and a restart would forget them");
+        }
+        self.saved = refused;
     }
 }
 
-async fn check(context: &DataContext, copy: Location) -> Result<Access, Error> {
+async fn check(context: &DataContext, copy: Location, is_reported: bool) -> Result<Access, Error> {
     let catalog = context.proposer.catalog();
     let blob = queries::blob_of(catalog, Consistency::Stale, copy.key.shard, copy).await?;
-    if blob.is_none() || archive_backends(catalog).await?.contains(&copy.backend) {
+    let backends = queries::backends(catalog, Consistency::Stale).await?;
+    let is_gone = backends.iter().any(|row| row.id == copy.backend && row.state.is_gone());
+    if blob.is_none() || is_gone || archive_backends(catalog).await?.contains(&copy.backend) {
         return Ok(Access::Resolved);
     }
 
-    // A backend that was removed has no data to return, and one that is not open has a problem of its own.
-    let Ok(backend) = context.registry.get(copy.backend) else { return Ok(Access::Resolved) };
+    let backend = context.registry.get(copy.backend)?;
     let key = copy.stored().key.backend_key(catalog.cluster().cluster);
     let Err(error) = backend.get(&key, Some(0..1)).await else { return Ok(Access::Resolved) };
 
@@ -81,8 +114,11 @@ async fn check(context: &DataContext, copy: Location) -> Result<Access, Error> {
         Class::Archived => {
             ". Then restore the archived data at the provider, and copy it back to a storage class that is read instantly"
         }
-        Class::Operator => "",
-        Class::Transient | Class::Unknown => return Ok(Access::Unknown),
+        // The probes of disks cost nothing, and find their outages.
+        Class::Transient | Class::Unknown if backend.kind().is_of_node() => {
+            return Ok(Access::Resolved);
+        }
+        Class::Operator | Class::Transient | Class::Unknown => "",
         // Repair handles a copy that is missing or corrupt.
         Class::Missing | Class::Corrupt | Class::Conflict | Class::Request => {
             return Ok(Access::Resolved);
@@ -90,7 +126,9 @@ async fn check(context: &DataContext, copy: Location) -> Result<Access, Error> {
     };
 
     // A backend that refuses every request is reported as failed.
-    backend.identify().await?;
+    if !is_reported {
+        backend.identify().await?;
+    }
 
     let name = full_name(&*backend, context.epochs.node());
     let message = format!("backend {name} refuses to return stored data: {error}{next_step}");
@@ -172,6 +210,19 @@ mod tests {
 
         backend.is_restored.store(true, Ordering::SeqCst);
         assert_eq!(codes_after_a_minute(&mut worker, &world).await, []);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refusal_outlasts_a_restart() {
+        let folder = tempfile::tempdir().unwrap();
+        let (world, _) = archived().await;
+        RefusedReads::new(&world.context, Some(folder.path())).step(&world.context).await;
+
+        let damaged = &world.context.targets.damaged;
+        damaged.refused().into_iter().for_each(|copy| damaged.forget_refusal(copy));
+
+        let mut restarted = RefusedReads::new(&world.context, Some(folder.path()));
+        assert_eq!(codes_after_a_minute(&mut restarted, &world).await, [Code::ReadsRefused]);
     }
 
     #[tokio::test(start_paused = true)]

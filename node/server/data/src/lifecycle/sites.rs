@@ -65,6 +65,7 @@ struct Backlog {
     marks: Vec<Mark>,
     has_unsent_settings: bool,
     is_silent: bool,
+    has_paused_deletions: bool,
 }
 
 impl SiteCheck {
@@ -93,13 +94,19 @@ impl SiteCheck {
             Some(answers) if now.since_ms(answers.asked_at) < ANSWER_AGE_MAX_MS => answers,
             Some(_) | None => self.ask_all(catalog, now).await?,
         };
-        let verdict = self.answers.insert(answers).judge(bucket, cutoff);
+        let answers = self.answers.insert(answers);
+        let verdict = answers.judge(bucket, cutoff);
 
         // It is read again, since it may have arrived while the sites were being asked.
         let entry = shared_entry(catalog, bucket).await?;
-        if entry
-            .is_some_and(|one| one.local.problem.is_some() && one.is_set(field::SHARES_EXPIRATION))
-        {
+        let Some(entry) = entry.filter(|one| one.is_set(field::SHARES_EXPIRATION)) else {
+            return Ok(verdict);
+        };
+
+        if let Some(site) = answers.site_with_paused_deletions() {
+            return Ok(Verdict::Stalled { why: format!("site {site} has paused deletions") });
+        }
+        if entry.local.problem.is_some() {
             let why = "this site cannot apply the bucket's settings".to_owned();
             return Ok(Verdict::Stalled { why });
         }
@@ -133,7 +140,10 @@ impl SiteCheck {
             Ok(answer) => answer,
             Err(error) => return Ok(Err(error.to_string().trim_end_matches('.').to_owned())),
         };
-        let RegionAnswer::Lagging { receipts, buckets, site_sequence, .. } = answer else {
+        let RegionAnswer::Lagging {
+            receipts, buckets, site_sequence, has_paused_deletions, ..
+        } = answer
+        else {
             return Ok(Err("does not report its backlog".to_owned()));
         };
 
@@ -151,12 +161,20 @@ impl SiteCheck {
             lags: buckets,
             marks: replication::marks(&notes).into_iter().map(|(_, mark)| mark).collect(),
             has_unsent_settings: pulled < site_sequence,
+            has_paused_deletions,
             is_silent: notes.iter().any(|note| now.since_ms(note.noted_at) > SILENCE_MS),
         }))
     }
 }
 
 impl Answers {
+    fn site_with_paused_deletions(&self) -> Option<&str> {
+        let mut sites = self.sites.iter();
+        let (site, _) = sites
+            .find(|(_, backlog)| backlog.as_ref().is_ok_and(|one| one.has_paused_deletions))?;
+        Some(site)
+    }
+
     fn judge(&self, bucket: &Bucket, cutoff: Option<TimeMs>) -> Verdict {
         let cutoff = cutoff.unwrap_or(self.asked_at);
         let mut verdict = Verdict::CompleteUntil(cutoff);

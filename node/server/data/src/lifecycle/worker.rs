@@ -61,6 +61,8 @@ struct Wait {
     cutoff: Option<TimeMs>,
     /// The day and the generation for which all other actions are done.
     scanned: Option<(u64, u64)>,
+    /// The day and the generation for which the objects that have arrived give no reason to hold the rules.
+    checked: Option<(u64, u64)>,
     /// When the first version that waits was due.
     due: Option<TimeMs>,
     problem: Option<Problem>,
@@ -134,8 +136,7 @@ impl LifecycleWorker {
                 let progress = match row.rules.lifecycle {
                     LifecycleState::Absent | LifecycleState::Held => continue,
                     LifecycleState::Active if is_paused => continue,
-                    LifecycleState::Unchecked => check(context, &row, now).await,
-                    LifecycleState::Active => {
+                    LifecycleState::Unchecked | LifecycleState::Active => {
                         let wait = waits.remove(&row.id).unwrap_or_default();
                         self.carry_out_or_wait(context, &row, now, wait).await
                     }
@@ -161,16 +162,31 @@ impl LifecycleWorker {
         now: TimeMs,
         mut wait: Wait,
     ) -> Result<Progress, Error> {
-        let (cutoff, why) =
-            match self.sites.judge(&context.proposer, bucket, now, wait.cutoff).await? {
-                Verdict::CompleteUntil(until) => {
-                    let progress =
-                        self.carry_out(context, bucket, until, Expirations::Apply).await?;
-                    return Ok(if day(until) == day(now) { progress } else { Progress::Again });
-                }
-                Verdict::Behind { cutoff, why } => (Some(cutoff), why),
-                Verdict::Stalled { why } => (None, why),
+        let verdict = self.sites.judge(&context.proposer, bucket, now, wait.cutoff).await?;
+
+        // A site that still lacks objects cannot tell how much new rules would remove, and its
+        // expirations would replicate to a site that holds the rules.
+        let is_complete = matches!(verdict, Verdict::CompleteUntil(_));
+        let is_check_due = is_complete || wait.checked != Some((day(now), bucket.generation));
+        if bucket.rules.lifecycle == LifecycleState::Unchecked && is_check_due {
+            let Some(state) = check(context, bucket, now).await? else {
+                return Ok(Progress::Again);
             };
+            if is_complete || state == LifecycleState::Held {
+                decide(&context.proposer, bucket, state).await?;
+                return Ok(Progress::Again);
+            }
+            wait.checked = Some((day(now), bucket.generation));
+        }
+
+        let (cutoff, why) = match verdict {
+            Verdict::CompleteUntil(until) => {
+                let progress = self.carry_out(context, bucket, until, Expirations::Apply).await?;
+                return Ok(if day(until) == day(now) { progress } else { Progress::Again });
+            }
+            Verdict::Behind { cutoff, why } => (Some(cutoff), why),
+            Verdict::Stalled { why } => (None, why),
+        };
 
         // The usual wait is too short to be worth a second scan.
         let is_short = cutoff.is_some_and(|cutoff| now.since_ms(cutoff) < SHORT_WAIT_MS);
@@ -323,11 +339,13 @@ pub async fn preview(
     Preview::of(scan, bucket.versioning == Versioning::Enabled).await
 }
 
-/// Lets new rules be carried out, or holds them.
-async fn check(context: &DataContext, bucket: &Bucket, now: TimeMs) -> Result<Progress, Error> {
-    let Some(rules) = rules(context, bucket).await? else {
-        return Ok(Progress::Again);
-    };
+/// Whether new rules may be carried out or must be held. `None`: they have changed again.
+async fn check(
+    context: &DataContext,
+    bucket: &Bucket,
+    now: TimeMs,
+) -> Result<Option<LifecycleState>, Error> {
+    let Some(rules) = rules(context, bucket).await? else { return Ok(None) };
     let percent = context.garbage.brake_percent;
     let is_too_much = percent < ALL_PERCENT
         && preview(&context.proposer, bucket, &rules, now).await?.exceeds(percent);
@@ -341,8 +359,7 @@ async fn check(context: &DataContext, bucket: &Bucket, now: TimeMs) -> Result<Pr
              are blocked: review them with `vaultaire bucket lifecycle preview`, and allow them with \
              `vaultaire bucket lifecycle confirm`");
     }
-    decide(&context.proposer, bucket, state).await?;
-    Ok(Progress::Again)
+    Ok(Some(state))
 }
 
 /// Sets whether the rules are carried out that a bucket has at its generation.

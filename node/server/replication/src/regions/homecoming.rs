@@ -99,6 +99,17 @@ impl Homecoming {
         self.state.lock().problems(Instant::now())
     }
 
+    /// Why a failback would wait, or refuse the reads of a bucket, once no switchover blocks this site.
+    pub async fn missing_writes(&self) -> Result<Option<String>, Error> {
+        let senders = self.observe().await?.senders;
+
+        let reason = |sender: &Sender| {
+            let lagging = sender.lagging.first().map(|lagging| lagging.reason(sender));
+            lagging.or_else(|| sender.unknown.clone())
+        };
+        Ok(senders.iter().find_map(reason))
+    }
+
     pub async fn step(&self) {
         let remotes = self.remotes(STALE).await.unwrap_or_default();
         let names: Vec<&str> = remotes.iter().map(|remote| remote.name.as_str()).collect();

@@ -35,10 +35,12 @@ pub async fn check(ctx: &ReplicationContext) -> Result<Fitness, Error> {
     let find =
         |codes: &[Code]| problems.iter().find(|one| codes.contains(&one.code)).map(Problem::line);
     let failed_cloud = failed_cloud(ctx).await?;
+    let missing_writes = ctx.failback.missing_writes().await?;
+
     Ok(Fitness {
         write_problem: find(&[Code::WritesRefused])
             .map(|why| format!("new objects cannot be stored: {why}")),
-        request_problem: find(&PARTIAL_FAILURES).or(failed_cloud),
+        request_problem: find(&PARTIAL_FAILURES).or(failed_cloud).or(missing_writes),
     })
 }
 

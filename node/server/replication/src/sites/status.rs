@@ -144,7 +144,8 @@ pub(super) async fn outgoing(
 
 /// A bucket that this site has, but does not replicate because of a conflict.
 fn is_unsent_bucket(entry: &SiteEntry) -> bool {
-    let is_separated = entry.local.problem == Some(Problem::DifferentOwners);
+    let is_separated =
+        matches!(entry.local.problem, Some(Problem::DifferentOwners | Problem::MigratedName));
     is_separated || entry.subject.kind == SubjectKind::Bucket && entry.is_outdated()
 }
 

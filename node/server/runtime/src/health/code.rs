@@ -66,7 +66,7 @@ codes! {
     BackendFailed = "backend_failed", Error,
         "Repair the backend. If a disk is permanently lost, run `vaultaire backend remove NAME --lost`.";
     ReadsRefused = "reads_refused", Critical,
-        "At the provider, allow the backend's key to read its data, or restore the data that a lifecycle rule has archived. `vaultaire verify` names the affected versions.";
+        "Allow the backend's key to read its data, restore the data that a lifecycle rule has archived, or raise the limit that is reached. `vaultaire verify` names the affected versions.";
     ProviderRuleHarmful = "provider_rule_harmful", Error,
         "Remove the rule at the provider, or limit it to another prefix. Then run `vaultaire verify`.";
     DiskFailing = "disk_failing", Error,
@@ -78,7 +78,7 @@ codes! {
     PathUnused = "path_unused", Warning,
         "Mount an empty disk at that path, or remove the path from the configuration. Then restart the node.";
     ObjectsUnreadable = "objects_unreadable", Critical,
-        "Do not erase any disk. After a restore, run `vaultaire cluster reconcile` first. `vaultaire verify` names the affected versions: recover or delete them. `vaultaire backend losses NAME` applies only if that whole backend is lost.";
+        "Do not erase any disk. After a restore, run `vaultaire cluster reconcile` first. `vaultaire verify` names the affected versions: recover or delete them, and run it again. `vaultaire backend losses NAME` applies only if that whole backend is lost.";
     ObjectsUnavailable = "objects_unavailable", Critical,
         "Bring back the unreachable nodes or backends, and do not erase their disks.";
     CopiesMissing = "copies_missing", Error,

@@ -86,7 +86,7 @@ pub fn spawn_all(workers: &Workers, parts: StorageParts, repairer: Repairer, his
         "corrupt-copies", suspects::PAUSE, () => |(), node| suspects::step(&node.data);
         "scrub", scrub::PAUSE, Scrubber::new(parts.scrub_every, parts.data_dir.as_deref())
             => |scrubber, node| scrubber.step(&node.data);
-        "refused-reads", refused_reads::PAUSE, RefusedReads::default() => |worker, node| worker.step(&node.data);
+        "refused-reads", refused_reads::PAUSE, RefusedReads::new(&parts.data, parts.data_dir.as_deref()) => |worker, node| worker.step(&node.data);
         "provider-rules", provider_rules::PAUSE, ProviderRules::default() => |worker, node| worker.step(&node.data);
 
         "watermarks", capacity::PAUSE, WatermarkKeeper::new(history, Arc::clone(&parts.move_limits))

@@ -62,7 +62,7 @@ pub async fn ask(
     let status = queries::cluster_status(catalog, Consistency::Stale).await?;
 
     match answer {
-        Ok(RegionAnswer::Lagging { receipts, buckets, idle_ms, site_sequence }) => {
+        Ok(RegionAnswer::Lagging { receipts, buckets, idle_ms, site_sequence, .. }) => {
             let has_lost_data = !receipts.iter().all(|one| note_of(&notes, one).is_some());
             let noted = receipts.iter().filter_map(|one| note_of(&notes, one));
             let noted_at = noted.map(|note| note.noted_at).min();

@@ -320,7 +320,7 @@ impl State {
 }
 
 impl Lagging {
-    fn reason(&self, sender: &Sender) -> String {
+    pub fn reason(&self, sender: &Sender) -> String {
         let Self { bucket, problem, .. } = self;
         let region = &sender.name;
         if !self.exists {

@@ -106,6 +106,14 @@ async fn expire(proposer: &Proposer, area: &Bucket) -> Result<(), Error> {
     let mut after = None;
 
     loop {
+        if queries::cluster_status(proposer.catalog(), FRESH)
+            .await?
+            .deletions_wait_since()
+            .is_some()
+        {
+            return Ok(());
+        }
+
         let mut page = versions::page(proposer, area.id, "", after).await?;
         let now = proposer.clock().now();
         page.versions
