@@ -30,7 +30,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::digest::events::{Entry, Event, EventKind};
 use crate::error::Error;
-use crate::logs::access::Operation;
+use crate::logs::access::LoggedOperation;
 use crate::spill::fields::{invalid, read_number, write_number};
 use crate::spill::file::{FRAME_BYTES, Reader, SealedFile, Writer};
 use crate::spill::read_array;
@@ -112,7 +112,7 @@ impl Digest {
         for entry in self.entries(bucket).records() {
             for event in entry?.events()? {
                 if let EventKind::Requests(read) = event.kind
-                    && read.operation == Operation::Get
+                    && read.operation == LoggedOperation::Get
                     && time_s.contains(&event.at_s)
                 {
                     let day = days.entry(event.at_s / DAY_S).or_default();

@@ -27,7 +27,7 @@ use crate::options::Options;
 use crate::pricing::{Itinerary, Mover, Prices, charge, charge_moves};
 use crate::progress::Progress;
 use crate::report::{Bill, Report};
-use crate::simulator::simulate::{self, Outcome};
+use crate::simulator::simulate::{self, SimulationResult};
 use crate::{lifecycle, policies};
 
 /// 2026-01-01.
@@ -56,16 +56,21 @@ fn options() -> Options {
 
 const KEEP: RecordingOptions<'_> = RecordingOptions { decisions: true, records: None };
 
-pub fn run(log: &Log, options: &Options) -> Outcome {
+pub fn run(log: &Log, options: &Options) -> SimulationResult {
     simulate::run(log, &books::builtin(), options, KEEP, &Progress::default()).unwrap()
 }
 
-pub fn forecast(log: &Log, book: &Book, options: &Options, forecaster: &dyn Forecaster) -> Outcome {
+pub fn forecast(
+    log: &Log,
+    book: &Book,
+    options: &Options,
+    forecaster: &dyn Forecaster,
+) -> SimulationResult {
     let progress = Progress::default();
     simulate::run_with_forecaster(log, book, options, KEEP, Some(forecaster), &progress).unwrap()
 }
 
-pub fn decisions(outcome: Outcome) -> Vec<Decision> {
+pub fn decisions(outcome: SimulationResult) -> Vec<Decision> {
     outcome.decisions.map(Result::unwrap).collect()
 }
 
@@ -303,7 +308,7 @@ fn take_version(rest: &mut Itinerary, life: &Life) -> Itinerary {
 
 /// Checks that a worker who carries out the recorded decisions gets the bill of each policy, and that
 /// of the optimum. All of the log must be charged.
-pub fn assert_priced_again(log: &Log, book: &Book, outcome: Outcome) {
+pub fn assert_priced_again(log: &Log, book: &Book, outcome: SimulationResult) {
     let window = Window::of(log, None).unwrap();
     let ticks = history::ticks(book, window);
     let (report, names) = (outcome.report.clone(), outcome.names.clone());

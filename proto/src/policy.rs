@@ -26,7 +26,7 @@ pub const POLICY_BYTES_MAX: usize = 20 * 1024;
 pub const POLICY_SYNTAX_LEVEL: u32 = 23;
 
 /// A policy of a user that allows nothing and denies nothing. `apply` stores it, so it never changes.
-pub const NO_RIGHTS: &str = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "sts:GetCallerIdentity", "Resource": "*"}]}"#;
+pub const NO_PERMISSIONS: &str = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "sts:GetCallerIdentity", "Resource": "*"}]}"#;
 
 /// The condition keys whose values are IDs of users. `apply` uses them, so they never change.
 pub(crate) const ID_KEYS: [&str; 3] = ["aws:userid", "aws:principalaccount", "s3:resourceaccount"];
@@ -313,7 +313,7 @@ impl Statement {
             && self.conditions.iter().all(|condition| condition.holds(request.facts))
     }
 
-    /// Rights to the cluster have to be spelt out, since policies with `*` were written for S3.
+    /// Permissions to the cluster have to be spelt out, since policies with `*` were written for S3.
     fn names(&self, action: &str) -> bool {
         let is_it = |pattern: &Pattern| {
             pattern.begins_with(actions::CLUSTER) && pattern.matches(action, &Facts::new())

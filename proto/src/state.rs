@@ -94,7 +94,7 @@ use crate::id::{ClusterId, GroupId};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::ClusterRow;
-use crate::state::context::{Context, LogPosition, Outcome};
+use crate::state::context::{ApplyResult, Context, LogPosition};
 use crate::state::events::Cause;
 use crate::tables::{Reader, Tables};
 
@@ -173,7 +173,7 @@ pub fn cluster(reader: &(impl Reader + ?Sized)) -> Option<ClusterRow> {
     rows::get(reader, &key::cluster())
 }
 
-fn execute(context: &mut Context<'_>, command: &Command) -> Outcome {
+fn execute(context: &mut Context<'_>, command: &Command) -> ApplyResult {
     attempt::admit(context, command)?;
 
     if let Operation::Reported(reported) = &command.operation {
@@ -183,7 +183,7 @@ fn execute(context: &mut Context<'_>, command: &Command) -> Outcome {
     carry_out(context, &command.operation)
 }
 
-fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
+fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
     match operation {
         // It is never within another one.
         Operation::Reported(_) => Err(Rejection::Malformed),

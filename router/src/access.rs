@@ -30,7 +30,7 @@ use crate::auth::{self, Identity};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::{acl, alias, functions, limits};
 
 /// What a request needs permission for: actions on its bucket, or on one of the bucket's objects.
@@ -67,7 +67,7 @@ impl<'a> Wanted<'a> {
     pub fn of(call: &'a Call) -> Self {
         let (key, version) = (call.key.as_ref(), call.query.get("versionId"));
         let operation = match call.operation {
-            Operation::GetObjectTagging if call.inherits_tags => Operation::GetObject,
+            S3Operation::GetObjectTagging if call.inherits_tags => S3Operation::GetObject,
             other => other,
         };
         let actions = actions::of(operation, version.is_some());

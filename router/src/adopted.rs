@@ -1,11 +1,11 @@
 //! Adopted buckets, whose objects stay at another store. The cluster's key there may reach more than any client
-//! should, so no request is passed on as it came: its rights are checked here, and a new one is made of the parts
+//! should, so no request is passed on as it came: its permissions are checked here, and a new one is made of the parts
 //! that are known. The origin answers every request, even if the bytes are `cached`, so nothing can be stale. Only a
 //! bucket that is `owned` is served from rows.
 
 pub mod table;
 pub mod clients;
-pub(crate) mod rights;
+pub(crate) mod permissions;
 pub(crate) mod keys;
 mod request;
 mod pinned;
@@ -43,7 +43,7 @@ use crate::accesses::AccessKind;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::get_acl;
 use crate::reply::Reply;
 use crate::{access, extraction, functions, object_lock, s3};
@@ -94,7 +94,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         Way::Read => read(ctx, &mut call, None).await,
         Way::Write => Box::pin(write(ctx, call)).await,
         Way::Refused(_)
-            if call.operation == Operation::PutBucketNotificationConfiguration
+            if call.operation == S3Operation::PutBucketNotificationConfiguration
                 && !row.rules.is_forwarded() =>
         {
             s3::serve_own(ctx, call).await
@@ -108,7 +108,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
 
 /// `row` is the object's row, if the cluster owns the bucket.
 async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<Reply, Error> {
-    let bucket = rights::to_read(ctx, call).await?;
+    let bucket = permissions::to_read(ctx, call).await?;
     let origin = ctx.origins.of(ctx, &bucket).await?;
     let mut answer = match pinned::read(ctx, call, &bucket, &origin, row).await {
         Ok(answer) => answer,
@@ -122,16 +122,16 @@ async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<R
             .await);
         }
     };
-    if call.operation == Operation::GetObjectAcl {
+    if call.operation == S3Operation::GetObjectAcl {
         return get_acl::show(ctx, bucket.owner, &Acl::private(bucket.owner)).await;
     }
-    if call.operation == Operation::GetObject
+    if call.operation == S3Operation::GetObject
         && let Some(read) = answer::access(&answer)
     {
         ctx.log_access(&bucket.name, call.object_key()?, cached::at_origin(read, &answer));
     }
 
-    if call.operation == Operation::ListMultipartUploads {
+    if call.operation == S3Operation::ListMultipartUploads {
         answer = Box::pin(upload_listing::confirm(call, &origin, answer)).await?;
     }
 
@@ -151,7 +151,8 @@ async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<R
 
 /// Asks the origin only for the HEAD of a version, which is what precedes a rename.
 async fn may_have_locks(call: &Call, origin: &Origin, reply: &Reply) -> bool {
-    if call.operation != Operation::HeadObject || !reply.headers().contains_key("x-amz-version-id")
+    if call.operation != S3Operation::HeadObject
+        || !reply.headers().contains_key("x-amz-version-id")
     {
         return false;
     }
@@ -162,8 +163,8 @@ async fn may_have_locks(call: &Call, origin: &Origin, reply: &Reply) -> bool {
 }
 
 async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
-    let bucket = rights::to_write(ctx, &mut call).await?;
-    if call.operation == Operation::PutObject {
+    let bucket = permissions::to_write(ctx, &mut call).await?;
+    if call.operation == S3Operation::PutObject {
         extraction::check(ctx, &call, &bucket).await?;
     }
     let origin = ctx.origins.of(ctx, &bucket).await?;
@@ -185,16 +186,16 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     }
 
     let answer = match call.operation {
-        Operation::DeleteObjects => return deletions::handle(ctx, call, &bucket, &origin).await,
-        Operation::PutObject | Operation::UploadPart => {
+        S3Operation::DeleteObjects => return deletions::handle(ctx, call, &bucket, &origin).await,
+        S3Operation::PutObject | S3Operation::UploadPart => {
             upload::send(ctx, &mut call, &bucket, &origin, &mut permit).await
         }
-        Operation::DeleteObject
-        | Operation::DeleteObjectTagging
-        | Operation::AbortMultipartUpload => {
+        S3Operation::DeleteObject
+        | S3Operation::DeleteObjectTagging
+        | S3Operation::AbortMultipartUpload => {
             permit.protect(origin.send(request::of(&call, Method::DELETE))).await
         }
-        Operation::CreateMultipartUpload => origin.send(request::of(&call, Method::POST)).await,
+        S3Operation::CreateMultipartUpload => origin.send(request::of(&call, Method::POST)).await,
         _ => match documents::request(ctx, &mut call, &origin).await {
             Ok(request) => permit.protect(origin.send(request)).await,
             Err(error) => {
@@ -210,7 +211,7 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
             return Err(Box::pin(access::hide_absence(ctx, &bucket, wanted, error)).await);
         }
     };
-    if call.operation == Operation::DeleteObject {
+    if call.operation == S3Operation::DeleteObject {
         ctx.log_access(&bucket.name, call.object_key()?, AccessKind::Delete);
     }
     Ok(answer::reply(&call, &origin, answer))
@@ -220,14 +221,14 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
 fn needs_permit_now(origin: &Origin, call: &Call) -> Result<bool, Error> {
     Ok(match call.operation {
         // MinIO locks the key during a conditional PUT, which must then not wait for a permit.
-        Operation::PutObject => !upload::is_long(call)? || conditions::may_ignore(origin, call),
-        Operation::DeleteObject
-        | Operation::CreateMultipartUpload
-        | Operation::CompleteMultipartUpload
-        | Operation::PutObjectTagging
-        | Operation::DeleteObjectTagging
-        | Operation::PutObjectRetention
-        | Operation::PutObjectLegalHold => true,
+        S3Operation::PutObject => !upload::is_long(call)? || conditions::may_ignore(origin, call),
+        S3Operation::DeleteObject
+        | S3Operation::CreateMultipartUpload
+        | S3Operation::CompleteMultipartUpload
+        | S3Operation::PutObjectTagging
+        | S3Operation::DeleteObjectTagging
+        | S3Operation::PutObjectRetention
+        | S3Operation::PutObjectLegalHold => true,
         _ => false,
     })
 }
@@ -254,7 +255,7 @@ pub async fn tags(
     let version = row.as_ref().and_then(Version::source_id).or(version);
 
     // An odd key may lead out of the bucket, and has not been checked yet.
-    rights::other_readings(key.as_str())?;
+    permissions::other_readings(key.as_str())?;
     let origin = ctx.origins.of(ctx, bucket).await?;
     Ok(origin_tags(&origin, key, version).await?.0)
 }

@@ -83,7 +83,7 @@ pub struct Identity {
     pub is_v2_form: bool,
     /// Whether the request was made within the process, for somebody who has signed in there.
     pub is_local: bool,
-    /// None: the key is a lasting one.
+    /// None: the key is a long-term one.
     pub session: Option<Arc<Session>>,
     /// The expiry and policy of the key, or of the key that the session came from. None: it has neither.
     pub limits: Option<Arc<KeyLimits>>,

@@ -12,7 +12,7 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::object_lock::{HOLD, MODE, UNTIL};
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::tags::{self, Tagged};
 use crate::{attributes, http_date, limits};
 
@@ -28,10 +28,12 @@ const ANONYMOUS_BYTES_MAX: u64 = limits::STS_BODY_BYTES_MAX;
 
 type Headers = Vec<(&'static str, String)>;
 
-pub fn applies_to(operation: Operation) -> bool {
+pub fn applies_to(operation: S3Operation) -> bool {
     matches!(
         operation,
-        Operation::PutObjectRetention | Operation::PutObjectLegalHold | Operation::PutObjectTagging
+        S3Operation::PutObjectRetention
+            | S3Operation::PutObjectLegalHold
+            | S3Operation::PutObjectTagging
     )
 }
 
@@ -43,8 +45,8 @@ pub async fn load(ctx: &Context, call: &mut Call) -> Result<(), Error> {
     }
 
     let found = match call.operation {
-        Operation::PutObjectRetention => of_retention(&document),
-        Operation::PutObjectLegalHold => of_legal_hold(&document),
+        S3Operation::PutObjectRetention => of_retention(&document),
+        S3Operation::PutObjectLegalHold => of_legal_hold(&document),
         _ => of_tagging(&document),
     };
     call.body = Body::from(document);
@@ -79,8 +81,8 @@ fn check_length(call: &Call) -> Result<(), Error> {
 
 fn bytes_max(call: &Call) -> u64 {
     match call.operation {
-        Operation::PutObjectTagging if is_known_sender(call) => TAGGING_BYTES_MAX,
-        Operation::PutObjectTagging => ANONYMOUS_BYTES_MAX,
+        S3Operation::PutObjectTagging if is_known_sender(call) => TAGGING_BYTES_MAX,
+        S3Operation::PutObjectTagging => ANONYMOUS_BYTES_MAX,
         _ => LOCK_BYTES_MAX,
     }
 }

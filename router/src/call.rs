@@ -28,7 +28,7 @@ use crate::functions::memory::FunctionMemory;
 use crate::host::ClientAddress;
 use crate::key_usage::KeyUsage;
 use crate::limits;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::promotion::ReadAccount;
 use crate::query::Query;
 use crate::quota::SharingTurn;
@@ -142,7 +142,7 @@ impl Context {
 pub struct Call {
     /// What the answer and the log call the request.
     pub id: String,
-    pub operation: Operation,
+    pub operation: S3Operation,
     pub bucket: Option<BucketName>,
     pub key: Option<ObjectKey>,
     pub query: Query,

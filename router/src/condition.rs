@@ -34,7 +34,7 @@ const COPY_SOURCE: ConditionHeaders = [
 
 /// The outcome of a read's conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum ConditionOutcome {
     Proceed,
     NotModified,
     Failed,
@@ -42,31 +42,35 @@ pub enum Outcome {
 
 /// Evaluates the conditions of a read. An ETag condition overrides the date beside it, and an
 /// invalid date is ignored. A condition that is not readable text fails.
-pub fn evaluate(headers: &HeaderMap, names: &ConditionHeaders, validators: Validators) -> Outcome {
+pub fn evaluate(
+    headers: &HeaderMap,
+    names: &ConditionHeaders,
+    validators: Validators,
+) -> ConditionOutcome {
     if !headers.keys().any(|name| names.contains(&name.as_str())) {
-        return Outcome::Proceed;
+        return ConditionOutcome::Proceed;
     }
     let [if_match, if_none_match, if_modified_since, if_unmodified_since] = *names;
     if names.iter().flat_map(|name| headers.get_all(*name)).any(|value| value.to_str().is_err()) {
-        return Outcome::Failed;
+        return ConditionOutcome::Failed;
     }
     let date = |name: &str| list(headers, name).as_deref().and_then(http_date::parse);
     let modified = whole_seconds(validators.modified);
     match list(headers, if_match) {
-        Some(tags) if !names_tag(&tags, validators.etag) => return Outcome::Failed,
+        Some(tags) if !names_tag(&tags, validators.etag) => return ConditionOutcome::Failed,
         Some(_) => {}
         None if date(if_unmodified_since).is_some_and(|limit| modified > limit) => {
-            return Outcome::Failed;
+            return ConditionOutcome::Failed;
         }
         None => {}
     }
     match list(headers, if_none_match) {
-        Some(tags) if names_tag(&tags, validators.etag) => Outcome::NotModified,
-        Some(_) => Outcome::Proceed,
+        Some(tags) if names_tag(&tags, validators.etag) => ConditionOutcome::NotModified,
+        Some(_) => ConditionOutcome::Proceed,
         None if date(if_modified_since).is_some_and(|limit| modified <= limit) => {
-            Outcome::NotModified
+            ConditionOutcome::NotModified
         }
-        None => Outcome::Proceed,
+        None => ConditionOutcome::Proceed,
     }
 }
 
@@ -110,9 +114,9 @@ pub fn range_applies(headers: &HeaderMap, validators: Validators) -> bool {
 /// Fails with 304 or 412 if the conditions of a GET or HEAD do not hold.
 pub fn check_read(headers: &HeaderMap, validators: Validators) -> Result<(), Error> {
     match evaluate(headers, &READ, validators) {
-        Outcome::Proceed => Ok(()),
-        Outcome::Failed => Err(Error::new(Code::PreconditionFailed)),
-        Outcome::NotModified => Err(Error::new(Code::NotModified)
+        ConditionOutcome::Proceed => Ok(()),
+        ConditionOutcome::Failed => Err(Error::new(Code::PreconditionFailed)),
+        ConditionOutcome::NotModified => Err(Error::new(Code::NotModified)
             .header("etag", headers::etag(validators.etag))
             .header("last-modified", http_date::header(validators.modified))),
     }
@@ -121,8 +125,10 @@ pub fn check_read(headers: &HeaderMap, validators: Validators) -> Result<(), Err
 /// Fails with 412 if a condition does not hold. Copies have no 304.
 pub fn check_copy_source(headers: &HeaderMap, validators: Validators) -> Result<(), Error> {
     match evaluate(headers, &COPY_SOURCE, validators) {
-        Outcome::Proceed => Ok(()),
-        Outcome::NotModified | Outcome::Failed => Err(Error::new(Code::PreconditionFailed)),
+        ConditionOutcome::Proceed => Ok(()),
+        ConditionOutcome::NotModified | ConditionOutcome::Failed => {
+            Err(Error::new(Code::PreconditionFailed))
+        }
     }
 }
 
@@ -185,7 +191,7 @@ mod tests {
     const BEFORE: &str = "Wed, 31 Dec 1969 23:59:59 GMT";
     const SAME: &str = "Fri, 02 Jan 1970 00:00:00 GMT";
 
-    fn outcome(pairs: &[(&'static str, &'static str)]) -> Outcome {
+    fn outcome(pairs: &[(&'static str, &'static str)]) -> ConditionOutcome {
         evaluate(&headers(pairs), &READ, validators())
     }
 
@@ -200,13 +206,17 @@ mod tests {
             for name in names {
                 let mut headers = HeaderMap::new();
                 headers.insert(name, HeaderValue::from_bytes(b"\xff").unwrap());
-                assert_eq!(evaluate(&headers, &names, validators()), Outcome::Failed, "{name}");
+                assert_eq!(
+                    evaluate(&headers, &names, validators()),
+                    ConditionOutcome::Failed,
+                    "{name}"
+                );
             }
         }
         let mut headers = headers(&[("if-none-match", OTHER), ("if-none-match", TAG)]);
         assert_eq!(
             evaluate(&headers, &READ, validators()),
-            Outcome::NotModified,
+            ConditionOutcome::NotModified,
             "lines are one list"
         );
         assert_eq!(parse_write(&headers).unwrap_err().code(), "InvalidArgument");
@@ -233,7 +243,7 @@ mod tests {
 
     #[test]
     fn precedence_is_s3s() {
-        use Outcome::{Failed, NotModified, Proceed};
+        use ConditionOutcome::{Failed, NotModified, Proceed};
         for (pairs, expected) in [
             (&[][..], Proceed),
             (&[("if-match", TAG)], Proceed),

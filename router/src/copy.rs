@@ -23,7 +23,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::functions::request::FUNCTION;
 use crate::lookup::Manifest;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::range::{self, RangeSpec};
 use crate::reply::{self, Reply};
 use crate::{archive, encryption, gate, limits, parts, query};
@@ -97,7 +97,7 @@ pub fn parse(text: &str) -> Result<SourceName, Error> {
 pub async fn find(ctx: &Context, call: &Call, own: &Bucket) -> Result<CopySource, Error> {
     let named = source_name(call)?;
     query::version(named.version.as_deref())?;
-    let actions = actions::of(Operation::GetObject, named.version.is_some());
+    let actions = actions::of(S3Operation::GetObject, named.version.is_some());
     let wanted =
         Wanted { version: named.version.as_deref(), ..Wanted::of(call).with(actions, &named.key) };
     let bucket = if named.bucket == own.name {

@@ -34,7 +34,7 @@ use vaultaire_storage::origin::tags::Original;
 use vaultaire_storage::origin::{OriginClient, key_probe, listing};
 
 use crate::adopted::clients::Origin;
-use crate::adopted::{forwarded, rights};
+use crate::adopted::{forwarded, permissions};
 use crate::call::Context;
 use crate::error::Error;
 use crate::error::code::Code;
@@ -125,7 +125,7 @@ impl OwnedBucket {
         })
     }
 
-    /// How the origin normalizes keys. It must have the deed.
+    /// How the origin normalizes keys. It must have the ownership marker.
     pub async fn origin_key_rules(&self) -> Result<KeyRules, Error> {
         let rules = self.origin.key_rules.get_or_try_init(|| key_probe::rules_of(self.client()));
         Box::pin(rules).await.copied().map_err(failure)
@@ -190,7 +190,7 @@ impl OwnedBucket {
 
     /// Refuses a key that a proxy may take for the bucket itself, or for something outside it.
     fn original<'a>(&'a self, key: &'a ObjectKey) -> Result<Original<'a>, Error> {
-        rights::other_readings(key.as_str())?;
+        permissions::other_readings(key.as_str())?;
         Ok(Original { client: self.client(), key: key.as_str(), version: None })
     }
 }

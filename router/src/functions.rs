@@ -43,7 +43,7 @@ use crate::error::code::Code;
 use crate::functions::decoding::Encoding;
 use crate::functions::memory::Reservation;
 use crate::functions::request::{FUNCTION, FunctionRequest};
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::get_object;
 use crate::reply::{self, Reply};
 use crate::{archive, encryption, headers, http_date, range};
@@ -160,7 +160,7 @@ pub async fn answer(
     }
 
     answer.headers_mut().insert(CONTENT_LENGTH, output.len().into());
-    if call.operation == Operation::GetObject {
+    if call.operation == S3Operation::GetObject {
         *answer.body_mut() = room.attach(output.into()).into();
     }
     Ok(answer)

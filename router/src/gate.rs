@@ -17,7 +17,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::host::{BaseDomain, ClientAddress};
 use crate::limits;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::query::Query;
 use table::{NoRoute, Resource};
 
@@ -26,7 +26,7 @@ use table::{NoRoute, Resource};
 pub struct ParsedRequest {
     /// What the answer and the log call the request. The service sets it.
     pub id: String,
-    pub operation: Operation,
+    pub operation: S3Operation,
     pub bucket: Option<BucketName>,
     pub key: Option<ObjectKey>,
     pub query: Query,
@@ -149,10 +149,10 @@ fn operation(
     resource: Resource,
     query: &Query,
     headers: &HeaderMap,
-) -> Result<Operation, Error> {
+) -> Result<S3Operation, Error> {
     if is_form(method, headers) {
         return match (resource, query.iter().next()) {
-            (Resource::Bucket, None) => Ok(Operation::PostObject),
+            (Resource::Bucket, None) => Ok(S3Operation::PostObject),
             _ => Err(Error::with(
                 Code::NotImplemented,
                 "A form is sent to a bucket, without query parameters; nothing was done.",
@@ -161,7 +161,7 @@ fn operation(
     }
     let is_form_of_sts = *method == Method::POST && !query.has(region::PARAMETER);
     if resource == Resource::Service && (is_form_of_sts || query.has("Action")) {
-        return Ok(Operation::Sts);
+        return Ok(S3Operation::Sts);
     }
     let is_post_to_bucket = *method == Method::POST && resource == Resource::Bucket;
     let found = table::resolve(method, resource, query).map_err(|unknown| match unknown {
@@ -183,8 +183,8 @@ fn operation(
     })?;
     let copies = headers.contains_key("x-amz-copy-source");
     match found {
-        Operation::PutObject if copies => Ok(Operation::CopyObject),
-        Operation::UploadPart if copies => Ok(Operation::UploadPartCopy),
+        S3Operation::PutObject if copies => Ok(S3Operation::CopyObject),
+        S3Operation::UploadPart if copies => Ok(S3Operation::UploadPartCopy),
         _ if copies => Err(Error::with(
             Code::InvalidRequest,
             "x-amz-copy-source belongs to CopyObject and UploadPartCopy alone.",
@@ -275,7 +275,7 @@ mod tests {
     #[test]
     fn what_has_no_effect_may_be_repeated() {
         let parsed = ask(Method::GET, "/photos/k?tag=a&tag=b", &[]).unwrap();
-        assert_eq!(parsed.operation, Operation::GetObject);
+        assert_eq!(parsed.operation, S3Operation::GetObject);
     }
 
     #[test]
@@ -283,9 +283,9 @@ mod tests {
         let source = [("x-amz-copy-source", "a/b")];
         assert_eq!(
             ask(Method::PUT, "/photos/k", &source).unwrap().operation,
-            Operation::CopyObject
+            S3Operation::CopyObject
         );
         let part = ask(Method::PUT, "/photos/k?uploadId=u&partNumber=1", &source).unwrap();
-        assert_eq!(part.operation, Operation::UploadPartCopy);
+        assert_eq!(part.operation, S3Operation::UploadPartCopy);
     }
 }

@@ -27,7 +27,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::host::{ClientAddress, ClientConnection};
 use crate::key_usage::KeyUsage;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::query::{self, Query};
 use crate::reply::Reply;
 use crate::service::S3Service;
@@ -105,8 +105,8 @@ impl LocalClient {
         Self { identity, confirmed: Arc::default(), ..self }
     }
 
-    /// With the rights that a user has now.
-    pub async fn with_rights_of(self, user: UserId) -> Result<Self, CatalogError> {
+    /// With the permissions that a user has now.
+    pub async fn with_permissions_of(self, user: UserId) -> Result<Self, CatalogError> {
         let identity = Identity::of_user(self.service.context(), user).await?;
         Ok(self.acting_as(identity))
     }
@@ -364,7 +364,7 @@ impl LocalClient {
     #[inline(never)]
     pub fn listing_refusal<'a>(
         &'a self,
-        operation: Operation,
+        operation: S3Operation,
         bucket: &'a Bucket,
         parameters: &[(&str, &str)],
     ) -> BoxFuture<'a, Result<Option<Refusal>, Error>> {
@@ -389,14 +389,14 @@ impl LocalClient {
     #[inline(never)]
     pub fn refusal<'a>(
         &'a self,
-        operation: Operation,
+        operation: S3Operation,
         bucket: &'a Bucket,
         key: Option<ObjectKey>,
     ) -> BoxFuture<'a, Result<Option<Refusal>, Error>> {
         Box::pin(async move {
             let call = Call { operation, key, ..self.confirmed_call().await? };
             let wanted = match operation {
-                Operation::ListObjectsV2 => {
+                S3Operation::ListObjectsV2 => {
                     Wanted::listing(&call, Some(call.key.as_ref().map_or("", ObjectKey::as_str)))
                 }
                 _ => Wanted::of(&call),
@@ -421,7 +421,7 @@ pub(crate) const OF_CLUSTER: ClientConnection =
 pub(crate) fn bare_call(identity: Identity, connection: ClientConnection) -> Call {
     Call {
         id: String::new(),
-        operation: Operation::ListBuckets,
+        operation: S3Operation::ListBuckets,
         bucket: None,
         key: None,
         query: Query::default(),

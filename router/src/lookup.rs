@@ -61,7 +61,7 @@ pub fn object_of(
     match (found?.map(|entry| *entry), selector) {
         // It has gone home since `adopted` looked at it.
         (Some(VersionEntry::Object(version)), _) if version.is_original() => {
-            Err(adopted::rights::changing())
+            Err(adopted::permissions::changing())
         }
         (Some(VersionEntry::Object(version)), _) => Ok(version),
         (None, None) => Err(Error::new(Code::NoSuchKey).detail("Key", key.as_str())),

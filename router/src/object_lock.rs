@@ -13,7 +13,7 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::http_date;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::reply::Reply;
 
 pub const MODE: &str = "x-amz-object-lock-mode";
@@ -66,7 +66,7 @@ pub fn lock_new(
 /// The cluster's time may be behind, while it waits for somebody to confirm the clocks. A retention must not
 /// be shorter for that, and a signature is only accepted if its sender agrees with this machine's clock.
 fn sent_at(ctx: &Context, call: &Call) -> TimeMs {
-    let is_dated = call.identity.user.is_some() && call.operation != Operation::PostObject;
+    let is_dated = call.identity.user.is_some() && call.operation != S3Operation::PostObject;
     match is_dated {
         true => ctx.clock.now().max(ctx.clock.wall()),
         false => ctx.clock.now(),

@@ -3,11 +3,11 @@
 macro_rules! operations {
     ($($name:ident,)*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-        pub enum Operation {
+        pub enum S3Operation {
             $($name,)*
         }
 
-        impl Operation {
+        impl S3Operation {
             pub const ALL: &[Self] = &[$(Self::$name,)*];
 
             pub fn name(self) -> &'static str {
@@ -44,7 +44,7 @@ operations! {
     CompleteMultipartUpload, AbortMultipartUpload, Sts,
 }
 
-impl Operation {
+impl S3Operation {
     pub fn is_read(self) -> bool {
         ["Get", "Head", "List"].iter().any(|verb| self.name().starts_with(verb))
     }

@@ -19,7 +19,7 @@ use crate::error::code::Code;
 use crate::headers;
 use crate::lookup::{self, Manifest};
 use crate::regions::mending;
-use crate::regions::owner_rights::{self, RuleChange};
+use crate::regions::owner_permissions::{self, RuleChange};
 
 #[derive(Clone, Debug)]
 pub struct ObjectReader(Arc<Context>);
@@ -49,7 +49,7 @@ impl ObjectReader {
         source: &Bucket,
         change: RuleChange<'_>,
     ) -> Result<Option<String>, Error> {
-        Box::pin(owner_rights::obstacle(&self.0, source, change)).await
+        Box::pin(owner_permissions::obstacle(&self.0, source, change)).await
     }
 
     /// Opens an object. Nothing in an archive is restored for that.

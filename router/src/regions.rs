@@ -3,7 +3,7 @@
 //! `ops/replicate.rs`; the node sends to them.
 
 pub mod mending;
-pub mod owner_rights;
+pub mod owner_permissions;
 
 use std::fmt::Debug;
 
@@ -20,7 +20,7 @@ use vaultaire_proto::{BucketId, Catalog, CatalogError, Consistency, LinkId, shar
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::http_date;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 
 const STATUS: HeaderName = HeaderName::from_static("x-amz-replication-status");
 const MARK: HeaderName = HeaderName::from_static("x-vaultaire-replicated-until");
@@ -93,19 +93,19 @@ pub async fn describe_mark(
 
 /// Whether a request would show a client an outdated object. Writes and settings stay available, and so does
 /// the list of versions: they may be needed to remove the cause of the lag.
-pub fn reads_objects(operation: Operation) -> bool {
+pub fn reads_objects(operation: S3Operation) -> bool {
     matches!(
         operation,
-        Operation::GetObject
-            | Operation::HeadObject
-            | Operation::GetObjectAttributes
-            | Operation::GetObjectTagging
-            | Operation::GetObjectLegalHold
-            | Operation::GetObjectRetention
-            | Operation::ListObjects
-            | Operation::ListObjectsV2
-            | Operation::CopyObject
-            | Operation::UploadPartCopy
+        S3Operation::GetObject
+            | S3Operation::HeadObject
+            | S3Operation::GetObjectAttributes
+            | S3Operation::GetObjectTagging
+            | S3Operation::GetObjectLegalHold
+            | S3Operation::GetObjectRetention
+            | S3Operation::ListObjects
+            | S3Operation::ListObjectsV2
+            | S3Operation::CopyObject
+            | S3Operation::UploadPartCopy
     )
 }
 
@@ -115,7 +115,7 @@ pub fn check_not_handed_over(ctx: &Context, bucket: &Bucket, call: &Call) -> Res
     // ACLs and open uploads do not replicate, so no other region can revoke or abort them.
     let is_exempt = matches!(
         call.operation,
-        Operation::Replicate | Operation::PutObjectAcl | Operation::AbortMultipartUpload
+        S3Operation::Replicate | S3Operation::PutObjectAcl | S3Operation::AbortMultipartUpload
     );
 
     match bucket.rules.writes_blocked_until() {

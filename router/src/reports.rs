@@ -11,7 +11,7 @@ use vaultaire_proto::row::events::Origin;
 
 use crate::access::{Wanted, facts};
 use crate::call::Context;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 
 /// Reaches the webhooks of the cluster.
 #[async_trait]
@@ -42,10 +42,10 @@ pub fn with_origin(
     }
     let call = wanted.call;
     let how = match call.operation {
-        Operation::PostObject => "Post",
-        Operation::CopyObject => "Copy",
-        Operation::CompleteMultipartUpload => "CompleteMultipartUpload",
-        Operation::DeleteObjectTagging => "Delete",
+        S3Operation::PostObject => "Post",
+        S3Operation::CopyObject => "Copy",
+        S3Operation::CompleteMultipartUpload => "CompleteMultipartUpload",
+        S3Operation::DeleteObjectTagging => "Delete",
         _ => "Put",
     };
     let origin = Origin {

@@ -12,7 +12,7 @@ use vaultaire_proto::planted::{self, PlantedFault};
 use crate::access::facts;
 use crate::call::Call;
 use crate::field_hasher::FieldHasher;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 
 const INVOCATION_ID: &str = "amz-sdk-invocation-id";
 
@@ -74,8 +74,8 @@ fn call_digest(call: &Call) -> Option<[u8; 16]> {
 
     // A copy from or to an adopted bucket may continue as an upload.
     let operation = match call.operation {
-        Operation::CopyObject => Operation::PutObject,
-        Operation::UploadPartCopy => Operation::UploadPart,
+        S3Operation::CopyObject => S3Operation::PutObject,
+        S3Operation::UploadPartCopy => S3Operation::UploadPart,
         other => other,
     };
 

@@ -23,7 +23,7 @@ use crate::early_answer::{self, RequestLabels};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::gate::{self, ParsedRequest};
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::reply::Reply;
 use crate::{adopted, body_facts, condition, ops, retries, short_way};
 
@@ -54,7 +54,7 @@ impl S3Handler {
         let parsed: ParsedRequest =
             extensions.remove().ok_or_else(|| Error::new(Code::NotImplemented))?;
         // SigV2 names no service.
-        let expected = if parsed.operation == Operation::Sts { "sts" } else { "s3" };
+        let expected = if parsed.operation == S3Operation::Sts { "sts" } else { "s3" };
         if credentials.is_some() && service.as_deref().unwrap_or("s3") != expected {
             let message = format!("Access Denied: sign for the service {expected}.");
             return Err(Error::with(Code::AccessDenied, message));
@@ -181,101 +181,111 @@ pub(crate) fn route(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Repl
 /// small GET would allocate and copy that much.
 pub(crate) fn serve_own(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
     match call.operation {
-        Operation::ListBuckets => ops::list_buckets::handle(ctx, call).boxed(),
-        Operation::CreateBucket => ops::create_bucket::handle(ctx, call).boxed(),
-        Operation::DeleteBucket => ops::delete_bucket::handle(ctx, call).boxed(),
-        Operation::HeadBucket => ops::head_bucket::handle(ctx, call).boxed(),
-        Operation::GetBucketLocation => ops::get_bucket_location::handle(ctx, call).boxed(),
-        Operation::GetBucketVersioning => ops::get_bucket_versioning::handle(ctx, call).boxed(),
-        Operation::PutBucketVersioning => ops::put_bucket_versioning::handle(ctx, call).boxed(),
-        Operation::GetBucketAcl | Operation::GetObjectAcl => {
+        S3Operation::ListBuckets => ops::list_buckets::handle(ctx, call).boxed(),
+        S3Operation::CreateBucket => ops::create_bucket::handle(ctx, call).boxed(),
+        S3Operation::DeleteBucket => ops::delete_bucket::handle(ctx, call).boxed(),
+        S3Operation::HeadBucket => ops::head_bucket::handle(ctx, call).boxed(),
+        S3Operation::GetBucketLocation => ops::get_bucket_location::handle(ctx, call).boxed(),
+        S3Operation::GetBucketVersioning => ops::get_bucket_versioning::handle(ctx, call).boxed(),
+        S3Operation::PutBucketVersioning => ops::put_bucket_versioning::handle(ctx, call).boxed(),
+        S3Operation::GetBucketAcl | S3Operation::GetObjectAcl => {
             ops::get_acl::handle(ctx, call).boxed()
         }
-        Operation::PutBucketAcl | Operation::PutObjectAcl => {
+        S3Operation::PutBucketAcl | S3Operation::PutObjectAcl => {
             ops::put_acl::handle(ctx, call).boxed()
         }
-        Operation::GetBucketLifecycleConfiguration
-        | Operation::PutBucketLifecycleConfiguration
-        | Operation::DeleteBucketLifecycle => ops::bucket_lifecycle::handle(ctx, call).boxed(),
-        Operation::GetBucketLogging
-        | Operation::GetBucketRequestPayment
-        | Operation::GetBucketAccelerateConfiguration => {
+        S3Operation::GetBucketLifecycleConfiguration
+        | S3Operation::PutBucketLifecycleConfiguration
+        | S3Operation::DeleteBucketLifecycle => ops::bucket_lifecycle::handle(ctx, call).boxed(),
+        S3Operation::GetBucketLogging
+        | S3Operation::GetBucketRequestPayment
+        | S3Operation::GetBucketAccelerateConfiguration => {
             ops::absent_configuration::handle(ctx, call).boxed()
         }
-        Operation::GetBucketInventoryConfiguration
-        | Operation::ListBucketInventoryConfigurations
-        | Operation::PutBucketInventoryConfiguration
-        | Operation::DeleteBucketInventoryConfiguration => {
+        S3Operation::GetBucketInventoryConfiguration
+        | S3Operation::ListBucketInventoryConfigurations
+        | S3Operation::PutBucketInventoryConfiguration
+        | S3Operation::DeleteBucketInventoryConfiguration => {
             ops::bucket_inventory::handle(ctx, call).boxed()
         }
-        Operation::GetBucketWebsite
-        | Operation::PutBucketWebsite
-        | Operation::DeleteBucketWebsite => ops::bucket_website::handle(ctx, call).boxed(),
-        Operation::Sts => ops::sts::handle(ctx, call).boxed(),
-        Operation::GetBucketReplication
-        | Operation::PutBucketReplication
-        | Operation::DeleteBucketReplication => ops::bucket_replication::handle(ctx, call).boxed(),
-        Operation::Replicate => ops::replicate::handle(ctx, call).boxed(),
-        Operation::GetBucketPolicy
-        | Operation::GetBucketPolicyStatus
-        | Operation::PutBucketPolicy
-        | Operation::DeleteBucketPolicy => ops::bucket_policy::handle(ctx, call).boxed(),
-        Operation::GetPublicAccessBlock
-        | Operation::PutPublicAccessBlock
-        | Operation::DeletePublicAccessBlock => ops::public_access_block::handle(ctx, call).boxed(),
-        Operation::GetBucketCors | Operation::PutBucketCors | Operation::DeleteBucketCors => {
+        S3Operation::GetBucketWebsite
+        | S3Operation::PutBucketWebsite
+        | S3Operation::DeleteBucketWebsite => ops::bucket_website::handle(ctx, call).boxed(),
+        S3Operation::Sts => ops::sts::handle(ctx, call).boxed(),
+        S3Operation::GetBucketReplication
+        | S3Operation::PutBucketReplication
+        | S3Operation::DeleteBucketReplication => {
+            ops::bucket_replication::handle(ctx, call).boxed()
+        }
+        S3Operation::Replicate => ops::replicate::handle(ctx, call).boxed(),
+        S3Operation::GetBucketPolicy
+        | S3Operation::GetBucketPolicyStatus
+        | S3Operation::PutBucketPolicy
+        | S3Operation::DeleteBucketPolicy => ops::bucket_policy::handle(ctx, call).boxed(),
+        S3Operation::GetPublicAccessBlock
+        | S3Operation::PutPublicAccessBlock
+        | S3Operation::DeletePublicAccessBlock => {
+            ops::public_access_block::handle(ctx, call).boxed()
+        }
+        S3Operation::GetBucketCors | S3Operation::PutBucketCors | S3Operation::DeleteBucketCors => {
             ops::bucket_cors::handle(ctx, call).boxed()
         }
-        Operation::GetBucketEncryption
-        | Operation::PutBucketEncryption
-        | Operation::DeleteBucketEncryption => ops::bucket_encryption::handle(ctx, call).boxed(),
-        Operation::GetBucketTagging
-        | Operation::PutBucketTagging
-        | Operation::DeleteBucketTagging => ops::bucket_tagging::handle(ctx, call).boxed(),
-        Operation::PutBucketRequestPayment
-        | Operation::PutBucketAccelerateConfiguration
-        | Operation::PutBucketLogging => ops::fixed_configuration::handle(ctx, call).boxed(),
-        Operation::GetBucketNotificationConfiguration
-        | Operation::PutBucketNotificationConfiguration => {
+        S3Operation::GetBucketEncryption
+        | S3Operation::PutBucketEncryption
+        | S3Operation::DeleteBucketEncryption => ops::bucket_encryption::handle(ctx, call).boxed(),
+        S3Operation::GetBucketTagging
+        | S3Operation::PutBucketTagging
+        | S3Operation::DeleteBucketTagging => ops::bucket_tagging::handle(ctx, call).boxed(),
+        S3Operation::PutBucketRequestPayment
+        | S3Operation::PutBucketAccelerateConfiguration
+        | S3Operation::PutBucketLogging => ops::fixed_configuration::handle(ctx, call).boxed(),
+        S3Operation::GetBucketNotificationConfiguration
+        | S3Operation::PutBucketNotificationConfiguration => {
             ops::bucket_notification::handle(ctx, call).boxed()
         }
-        Operation::GetBucketOwnershipControls
-        | Operation::PutBucketOwnershipControls
-        | Operation::DeleteBucketOwnershipControls => {
+        S3Operation::GetBucketOwnershipControls
+        | S3Operation::PutBucketOwnershipControls
+        | S3Operation::DeleteBucketOwnershipControls => {
             ops::ownership_controls::handle(ctx, call).boxed()
         }
-        Operation::GetObjectLockConfiguration | Operation::PutObjectLockConfiguration => {
+        S3Operation::GetObjectLockConfiguration | S3Operation::PutObjectLockConfiguration => {
             ops::object_lock_configuration::handle(ctx, call).boxed()
         }
-        Operation::GetObjectLegalHold
-        | Operation::GetObjectRetention
-        | Operation::PutObjectLegalHold
-        | Operation::PutObjectRetention => ops::object_lock::handle(ctx, call).boxed(),
-        Operation::ListObjects => ops::list_objects::handle(ctx, call).boxed(),
-        Operation::ListObjectsV2 => ops::list_objects_v2::handle(ctx, call).boxed(),
-        Operation::ListObjectVersions => ops::list_object_versions::handle(ctx, call).boxed(),
-        Operation::ListMultipartUploads => ops::list_multipart_uploads::handle(ctx, call).boxed(),
-        Operation::DeleteObjects => ops::delete_objects::handle(ctx, call).boxed(),
-        Operation::GetObject | Operation::HeadObject => ops::get_object::handle(ctx, call).boxed(),
-        Operation::PutObject => ops::put_object::handle(ctx, call).boxed(),
+        S3Operation::GetObjectLegalHold
+        | S3Operation::GetObjectRetention
+        | S3Operation::PutObjectLegalHold
+        | S3Operation::PutObjectRetention => ops::object_lock::handle(ctx, call).boxed(),
+        S3Operation::ListObjects => ops::list_objects::handle(ctx, call).boxed(),
+        S3Operation::ListObjectsV2 => ops::list_objects_v2::handle(ctx, call).boxed(),
+        S3Operation::ListObjectVersions => ops::list_object_versions::handle(ctx, call).boxed(),
+        S3Operation::ListMultipartUploads => ops::list_multipart_uploads::handle(ctx, call).boxed(),
+        S3Operation::DeleteObjects => ops::delete_objects::handle(ctx, call).boxed(),
+        S3Operation::GetObject | S3Operation::HeadObject => {
+            ops::get_object::handle(ctx, call).boxed()
+        }
+        S3Operation::PutObject => ops::put_object::handle(ctx, call).boxed(),
         // Handled by `service`, since s3s would buffer the form.
-        Operation::PostObject => future::err(Error::new(Code::NotImplemented)).boxed(),
-        Operation::CopyObject => ops::copy_object::handle(ctx, call).boxed(),
-        Operation::DeleteObject => ops::delete_object::handle(ctx, call).boxed(),
-        Operation::GetObjectAttributes => ops::get_object_attributes::handle(ctx, call).boxed(),
-        Operation::GetObjectTagging => ops::get_object_tagging::handle(ctx, call).boxed(),
-        Operation::PutObjectTagging => ops::put_object_tagging::handle(ctx, call).boxed(),
-        Operation::DeleteObjectTagging => ops::delete_object_tagging::handle(ctx, call).boxed(),
-        Operation::ListObjectAnnotations => ops::list_object_annotations::handle(ctx, call).boxed(),
-        Operation::RestoreObject => ops::restore_object::handle(ctx, call).boxed(),
-        Operation::CreateMultipartUpload => ops::create_multipart_upload::handle(ctx, call).boxed(),
-        Operation::UploadPart => ops::upload_part::handle(ctx, call).boxed(),
-        Operation::UploadPartCopy => ops::upload_part_copy::handle(ctx, call).boxed(),
-        Operation::ListParts => ops::list_parts::handle(ctx, call).boxed(),
-        Operation::CompleteMultipartUpload => {
+        S3Operation::PostObject => future::err(Error::new(Code::NotImplemented)).boxed(),
+        S3Operation::CopyObject => ops::copy_object::handle(ctx, call).boxed(),
+        S3Operation::DeleteObject => ops::delete_object::handle(ctx, call).boxed(),
+        S3Operation::GetObjectAttributes => ops::get_object_attributes::handle(ctx, call).boxed(),
+        S3Operation::GetObjectTagging => ops::get_object_tagging::handle(ctx, call).boxed(),
+        S3Operation::PutObjectTagging => ops::put_object_tagging::handle(ctx, call).boxed(),
+        S3Operation::DeleteObjectTagging => ops::delete_object_tagging::handle(ctx, call).boxed(),
+        S3Operation::ListObjectAnnotations => {
+            ops::list_object_annotations::handle(ctx, call).boxed()
+        }
+        S3Operation::RestoreObject => ops::restore_object::handle(ctx, call).boxed(),
+        S3Operation::CreateMultipartUpload => {
+            ops::create_multipart_upload::handle(ctx, call).boxed()
+        }
+        S3Operation::UploadPart => ops::upload_part::handle(ctx, call).boxed(),
+        S3Operation::UploadPartCopy => ops::upload_part_copy::handle(ctx, call).boxed(),
+        S3Operation::ListParts => ops::list_parts::handle(ctx, call).boxed(),
+        S3Operation::CompleteMultipartUpload => {
             ops::complete_multipart_upload::handle(ctx, call).boxed()
         }
-        Operation::AbortMultipartUpload => ops::abort_multipart_upload::handle(ctx, call).boxed(),
+        S3Operation::AbortMultipartUpload => ops::abort_multipart_upload::handle(ctx, call).boxed(),
     }
 }
 

@@ -37,7 +37,7 @@ use crate::http_date;
 use crate::key_usage::KeyUsage;
 use crate::limits;
 use crate::metrics::Metrics;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::{get_object, post_object, sts};
 use crate::reader::ObjectReader;
 use crate::reply::{self, Reply};
@@ -224,7 +224,7 @@ impl S3Service {
         let mut reply = match outcome {
             Ok(reply) => reply,
             Err(error) if website.is_some() => website::error_page(&error, &method, &id),
-            Err(error) if is_of_control || operation == Operation::Sts.name() => {
+            Err(error) if is_of_control || operation == S3Operation::Sts.name() => {
                 sts::answer::of_error(&error, &id)
             }
             Err(error) => error.into_reply(&method, uri.path(), &id, now),
@@ -283,7 +283,7 @@ impl Inner {
         parsed.id = id.to_owned();
         parsed.address.connection = head.extensions.get().copied().unwrap_or_default();
         self.metrics.ignored(parsed.ignored_headers);
-        if matches!(parsed.operation, Operation::CopyObject | Operation::UploadPartCopy) {
+        if matches!(parsed.operation, S3Operation::CopyObject | S3Operation::UploadPartCopy) {
             let labels = RequestLabels { id: parsed.id.clone(), path: head.uri.path().to_owned() };
             head.extensions.insert(labels);
         }
@@ -335,7 +335,7 @@ impl Inner {
         let absent = parsed.absent.clone();
         let advice = functions::request::signature_advice(&parsed.query);
         let lookup = Arc::new(AuthLookup::new(parsed.bucket.clone()));
-        let outcome = if parsed.operation == Operation::PostObject {
+        let outcome = if parsed.operation == S3Operation::PostObject {
             // Boxed, so that other requests do not carry its size.
             let form = Box::pin(post_object::handle(&self.ctx, &self.forms, parsed, &head, body));
             AUTH_LOOKUP.scope(lookup.clone(), form).await

@@ -24,7 +24,7 @@ use crate::call::Context;
 use crate::error::Error;
 use crate::gate::{ParsedRequest, chunked};
 use crate::lookup::{self, FoundEntry};
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::get_object;
 use crate::{limits, traffic};
 use signature::{Claim, SigningKey};
@@ -77,7 +77,7 @@ impl ShortWay {
         let expected = name.as_ref().and_then(|name| self.buckets.get(name));
         // No version is read for a stranger: it may have 10,000 parts.
         let reads_ahead = known.is_some()
-            && matches!(operation, Operation::GetObject | Operation::HeadObject)
+            && matches!(operation, S3Operation::GetObject | S3Operation::HeadObject)
             && !query.has("versionId");
         let entry = async {
             let Some(((id, _), key)) = expected.zip(key.as_ref()).filter(|_| reads_ahead) else {
@@ -129,10 +129,10 @@ impl ShortWay {
 }
 
 /// The length of the body, if the request is of a kind that can take the short way.
-fn plain_size(operation: Operation, head: &Parts, body: &Body) -> Option<u64> {
+fn plain_size(operation: S3Operation, head: &Parts, body: &Body) -> Option<u64> {
     match operation {
-        Operation::GetObject | Operation::HeadObject => body.is_end_stream().then_some(0),
-        Operation::Sts | Operation::PostObject => None,
+        S3Operation::GetObject | S3Operation::HeadObject => body.is_end_stream().then_some(0),
+        S3Operation::Sts | S3Operation::PostObject => None,
         _ if chunked::is_announced(&head.headers) => None,
         _ => body.size_hint().exact().filter(|size| *size == traffic::length(&head.headers)),
     }

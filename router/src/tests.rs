@@ -1,7 +1,7 @@
 //! End-to-end tests in one process: real signatures, real state machine, bytes in memory.
 
 mod acls;
-mod borrowed_rights;
+mod borrowed_permissions;
 mod bad_input;
 mod browsers;
 mod buckets;

@@ -21,7 +21,7 @@ use crate::error::code::Code;
 use crate::gate;
 use crate::host::ClientAddress;
 use crate::markup::Markup;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::query::Query;
 use crate::reply::{self, Reply};
 use crate::s3;
@@ -118,9 +118,9 @@ impl Visit<'_> {
         let call = Call {
             id: String::new(),
             operation: if *method == Method::GET {
-                Operation::GetObject
+                S3Operation::GetObject
             } else {
-                Operation::HeadObject
+                S3Operation::HeadObject
             },
             bucket: Some(self.bucket.name.clone()),
             key: Some(gate::object_key(key)?),

@@ -65,7 +65,7 @@ pub enum Error {
         "{path} was removed, replaced or mounted again while the node was running; restart the node"
     )]
     Replaced { path: PathBuf },
-    /// The backend refused our credentials, or we lack the rights.
+    /// The backend refused our credentials, or we lack the permissions.
     #[error(
         "backend {backend} denied {operation} of {subject} ({answer}); check its credentials and permissions, and restart the node if you change its configured key"
     )]
@@ -157,7 +157,7 @@ pub enum Class {
     Transient,
     /// A write may or may not have happened.
     Unknown,
-    /// An operator must act: space, rights, identity, configuration.
+    /// An operator must act: space, permissions, identity, configuration.
     Operator,
     /// The stored bytes are wrong.
     Corrupt,

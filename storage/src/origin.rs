@@ -12,7 +12,7 @@ pub mod protection;
 pub mod lifecycle;
 pub mod tags;
 pub mod writes;
-pub mod deed;
+pub mod ownership_marker;
 pub mod key_probe;
 pub mod azure;
 pub mod documents;

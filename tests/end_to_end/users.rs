@@ -83,7 +83,7 @@ async fn a_chosen_key_works_and_is_never_given_to_another() {
 }
 
 /// Ann reads all but one object, Bob may write, and another region has a key.
-async fn give_rights(home: &Server, folder: &Path) {
+async fn give_permissions(home: &Server, folder: &Path) {
     let secret = file(folder, "secret", SECRET);
     for (user, access_key) in [("ann", "ANN"), ("bob", "BOB"), ("remote@us", "OF-US")] {
         add_key(home, user, access_key, &secret).done();
@@ -102,11 +102,11 @@ async fn give_rights(home: &Server, folder: &Path) {
 }
 
 #[tokio::test]
-async fn users_have_the_same_rights_after_an_import() {
+async fn users_have_the_same_permissions_after_an_import() {
     let folder = tempfile::tempdir().expect("a temporary directory can be made");
     let folder = folder.path();
     let (home, away) = (Server::start(Options::default()), Server::start(Options::default()));
-    give_rights(&home, folder).await;
+    give_permissions(&home, folder).await;
     let passphrase = file(folder, "passphrase", PASSPHRASE);
     let export = || on(&home, &["user", "export", "-", "--passphrase-file", &passphrase]).done();
     let exported = export().stdout;

@@ -1,6 +1,6 @@
 //! A cluster takes over the bucket of a store, moves its objects and sends them home, again and again, in virtual time.
 //!
-//! **What is real:** the S3 fronts of both, the requests between them, stewards, movers and the state machine.
+//! **What is real:** the S3 fronts of both, the requests between them, controllers, movers and the state machine.
 //! **What is simulated:** the `line` to the store, and the time that commits take. Raft is left out. `clients` write
 //! and read all the while and know what they may get; the `operator` gives orders, and workers die and have twins.
 //!
@@ -22,7 +22,7 @@ use vaultaire_data::data::DataContext;
 use vaultaire_data::data::limits::MoveLimits;
 use vaultaire_data::garbage::collector::Collector;
 use vaultaire_data::tiers::mover::Mover;
-use vaultaire_migration::custody::{self, Stewards};
+use vaultaire_migration::custody::{self, MigrationControllers};
 use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::local_catalog::LocalCatalog;
 use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
@@ -115,13 +115,14 @@ async fn work(world: Arc<World>, dice: Dice, until: Instant) {
         (&world.context, Arc::new(MoveLimits::new(&TieringSettings::default())));
     let worker = context.worker();
     loop {
-        let mut stewards = Stewards::new(world.cluster.custodian(), Arc::clone(&limits));
+        let mut controllers =
+            MigrationControllers::new(world.cluster.custodian(), Arc::clone(&limits));
         let mut mover = Mover::new(Arc::clone(&limits)).with_origins(world.cluster.custodian());
         let mut collector = Collector::new(u32::MAX);
         let life = async {
             loop {
                 futures::join!(
-                    stewards.step(&worker),
+                    controllers.step(&worker),
                     mover.step(context),
                     collector.step(context)
                 );

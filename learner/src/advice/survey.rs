@@ -18,7 +18,7 @@ use crate::bill::ledger::Ledger;
 use crate::bill::present::{Course, Present};
 use crate::error::Error;
 use crate::lifecycle::Lifecycle;
-use crate::logs::access::Operation;
+use crate::logs::access::LoggedOperation;
 use crate::logs::{Log, ObjectFacts};
 use crate::objects::history::{self, Life, TierStep, Window};
 use crate::options::Options;
@@ -268,7 +268,11 @@ impl<'a> Survey<'a> {
             let mut objects = logged.objects();
             while let Some(accesses) = objects.next_object()? {
                 let (first, mut lives) = (accesses[0], history::lives(log, until_s, accesses)?);
-                show(log.facts(first.object), &mut lives, first.operation == Operation::Listed);
+                show(
+                    log.facts(first.object),
+                    &mut lives,
+                    first.operation == LoggedOperation::Listed,
+                );
             }
             for object in unlogged.objects() {
                 let object = object?;

@@ -10,7 +10,7 @@ use crate::digest::events::{Event, Note, Tagging};
 use crate::digest::joined::{Interpretation, Interpreter, JoinedObject};
 use crate::lifecycle;
 use crate::lifecycle::tags::{AGE_DAYS_MIN, StoreRules};
-use crate::logs::access::{Access, Operation};
+use crate::logs::access::{Access, LoggedOperation};
 use crate::logs::read_options::LogDialect;
 use crate::logs::read_stats::ReadStats;
 use crate::logs::sizes;
@@ -211,12 +211,12 @@ impl Version {
         let near =
             self.written_s.saturating_sub(PUT_EARLIER_S_MAX)..self.written_s + PUT_LATER_S_MAX;
         let is_put = |access: &Access| {
-            access.operation == Operation::Put
+            access.operation == LoggedOperation::Put
                 && near.contains(&access.at_s())
                 && access.size_bytes().is_none_or(|size_bytes| size_bytes == self.size_bytes)
         };
         if !accesses.iter().any(is_put) {
-            let listed = Access::new(self.written_s, object, Operation::Listed, 0);
+            let listed = Access::new(self.written_s, object, LoggedOperation::Listed, 0);
             let place = accesses.partition_point(|access| access.at_s() < self.written_s);
             accesses.insert(place, listed.with_bytes(Some(self.size_bytes), None));
         }

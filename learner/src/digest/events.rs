@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
-use crate::logs::access::{Access, Operation};
+use crate::logs::access::{Access, LoggedOperation};
 use crate::spill::fields::{
     invalid, read_bytes, read_number, read_optional, read_signed, read_text, write_bytes,
     write_number, write_optional, write_signed,
@@ -14,7 +14,8 @@ use crate::spill::fields::{
 use crate::spill::{Record, read_array, temporary_file_error};
 
 /// The low bits of an event's first byte are its kind. The others spare fields that are as usual.
-const KINDS: [Operation; 3] = [Operation::Put, Operation::Get, Operation::Delete];
+const KINDS: [LoggedOperation; 3] =
+    [LoggedOperation::Put, LoggedOperation::Get, LoggedOperation::Delete];
 const NOTE: u8 = 3;
 const SIZE_AS_BEFORE: u8 = 4;
 const SENT_ALL: u8 = 8;
@@ -36,7 +37,7 @@ pub enum EventKind {
 /// One access, or many reads of one day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Requests {
-    pub operation: Operation,
+    pub operation: LoggedOperation,
     pub count: u64,
     pub size_bytes: Option<u64>,
     /// By all of them. None: the whole object, once.
@@ -124,7 +125,7 @@ impl Event {
 
     fn read(&self) -> Option<Requests> {
         match self.kind {
-            EventKind::Requests(read) if read.operation == Operation::Get => {
+            EventKind::Requests(read) if read.operation == LoggedOperation::Get => {
                 read.sent().map(|_| read)
             }
             EventKind::Requests(_) | EventKind::Note(_) => None,
@@ -222,9 +223,9 @@ impl Requests {
     /// Returns the first byte of its event.
     fn write(&self, size_before: &mut Option<u64>, out: &mut Vec<u8>) -> u8 {
         let mut flags = match self.operation {
-            Operation::Put | Operation::Listed => 0,
-            Operation::Get => 1,
-            Operation::Delete => 2,
+            LoggedOperation::Put | LoggedOperation::Listed => 0,
+            LoggedOperation::Get => 1,
+            LoggedOperation::Delete => 2,
         };
         let mut field = |flag, is_usual, value| {
             if is_usual { flags |= flag } else { write_optional(out, value) }
@@ -237,7 +238,7 @@ impl Requests {
     }
 
     fn read(
-        operation: Operation,
+        operation: LoggedOperation,
         flags: u8,
         size_before: &mut Option<u64>,
         from: &mut &[u8],

@@ -20,7 +20,7 @@ use crate::objects::history::{Life, Read, Window};
 use crate::options::Options;
 use crate::report::Report;
 use crate::simulator::decision_files::write_decisions;
-use crate::simulator::simulate::Outcome;
+use crate::simulator::simulate::SimulationResult;
 use crate::tests::{assert_priced_again, decisions, forecast, read, read_text};
 use crate::traces;
 use crate::traces::options::{START_S, Scenario};
@@ -72,7 +72,12 @@ impl WrongForecaster {
     }
 }
 
-fn simulated(log: &Log, book: &Book, charge_from_s: u64, wrong: WrongForecaster) -> Outcome {
+fn simulated(
+    log: &Log,
+    book: &Book,
+    charge_from_s: u64,
+    wrong: WrongForecaster,
+) -> SimulationResult {
     let options = Options {
         charge_from_s: Some(charge_from_s),
         egress: Some(NanoUsd(90_000_000)),

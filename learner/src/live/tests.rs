@@ -21,7 +21,7 @@ use crate::live::proposals::{Proposal, Proposals};
 use crate::live::quote::quotes;
 use crate::live::savings::Savings;
 use crate::live::terms::{TO_CLIENTS, TO_NODES, Terms};
-use crate::logs::access::Operation;
+use crate::logs::access::LoggedOperation;
 use crate::logs::{Log, Renewal, csv, files};
 use crate::model::features::COUNT;
 use crate::model::grid::STEP_S;
@@ -132,7 +132,7 @@ fn simulated(
     policies: &[&str],
     charge_from_s: Option<u64>,
     records: &Mutex<Vec<u8>>,
-) -> (simulate::Outcome, Vec<Decision>) {
+) -> (simulate::SimulationResult, Vec<Decision>) {
     let options = Options {
         charge_from_s,
         policies: policies.iter().map(|name| (*name).to_owned()).collect(),
@@ -197,7 +197,7 @@ fn compare(text: &str, (book, allowed): (&Book, &[usize]), from_s: u64) -> Vec<D
         .filter(|(_, moved)| moved.from.is_none() && moved.step.tier != book.hot);
     let accesses = whole.accesses.to_vec();
     let firsts = accesses.chunk_by(|one, next| one.object == next.object).map(|of_one| of_one[0]);
-    let unwritten = firsts.filter(|first| first.operation != Operation::Put);
+    let unwritten = firsts.filter(|first| first.operation != LoggedOperation::Put);
     let left_out =
         put_elsewhere.map(|(object, _)| object).chain(unwritten.map(|first| first.object));
     let left_out: BTreeSet<u32> = left_out.collect();

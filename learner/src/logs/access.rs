@@ -1,7 +1,7 @@
 //! One access of a log.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Operation {
+pub enum LoggedOperation {
     Put,
     Get,
     Delete,
@@ -9,7 +9,7 @@ pub enum Operation {
     Listed,
 }
 
-impl Operation {
+impl LoggedOperation {
     /// The name for messages.
     pub fn name(self) -> &'static str {
         match self {
@@ -49,7 +49,7 @@ pub struct Access {
     /// The line number, counted through all files of the log.
     pub line: u32,
     pub(super) requests: u16,
-    pub operation: Operation,
+    pub operation: LoggedOperation,
     pub(super) is_part: bool,
     pub(super) size: ByteCount,
     pub(super) sent: ByteCount,
@@ -57,7 +57,7 @@ pub struct Access {
 
 impl Access {
     /// A single request. `at_s` is at most `TIME_MAX_S`.
-    pub fn new(at_s: u64, object: u32, operation: Operation, line: u32) -> Self {
+    pub fn new(at_s: u64, object: u32, operation: LoggedOperation, line: u32) -> Self {
         Self {
             at_s: u32::try_from(at_s).unwrap_or(u32::MAX),
             object,

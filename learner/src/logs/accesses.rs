@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::error::Error;
-use crate::logs::access::{Access, ByteCount, Operation};
+use crate::logs::access::{Access, ByteCount, LoggedOperation};
 use crate::spill::file::{Reader, SealedFile, Writer};
 use crate::spill::{Record, read_array};
 
@@ -222,10 +222,10 @@ impl Record for Access {
     fn write(&self, out: &mut Vec<u8>) {
         let Self { at_s, object, line, requests, operation, is_part, size, sent } = self;
         let operation = match operation {
-            Operation::Put => 0,
-            Operation::Get => 1,
-            Operation::Delete => 2,
-            Operation::Listed => 3,
+            LoggedOperation::Put => 0,
+            LoggedOperation::Get => 1,
+            LoggedOperation::Delete => 2,
+            LoggedOperation::Listed => 3,
         };
         [at_s, object, line].into_iter().for_each(|number| out.extend(number.to_le_bytes()));
         out.extend(requests.to_le_bytes());
@@ -243,10 +243,10 @@ impl Record for Access {
         let (size, sent) = (bytes()?, bytes()?);
         let is_part = operation & IS_PART != 0;
         let operation = match operation & !IS_PART {
-            0 => Operation::Put,
-            1 => Operation::Get,
-            2 => Operation::Delete,
-            3 => Operation::Listed,
+            0 => LoggedOperation::Put,
+            1 => LoggedOperation::Get,
+            2 => LoggedOperation::Delete,
+            3 => LoggedOperation::Listed,
             _ => return Err(io::ErrorKind::InvalidData.into()),
         };
         Ok(Self { at_s, object, line, requests, operation, is_part, size, sent })

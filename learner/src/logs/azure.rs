@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 
 use serde::Deserialize;
 
-use crate::logs::access::Operation;
+use crate::logs::access::LoggedOperation;
 use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::duplicates::RequestId;
 use crate::logs::json::LogRecord;
@@ -62,10 +62,10 @@ impl LogRecord for ResourceRecord {
     fn add_to(&self, log: &mut LogBuilder, line: u64) -> Result<(), &'static str> {
         let name = self.operation.as_deref().ok_or("it has no operationName")?;
         let (operation, size_bytes, sent_bytes) = match name {
-            "GetBlob" => (Operation::Get, None, self.properties.sent.0),
-            "PutBlob" => (Operation::Put, self.properties.received.0, None),
-            "PutBlockList" | "CopyBlob" => (Operation::Put, None, None),
-            "DeleteBlob" => (Operation::Delete, None, None),
+            "GetBlob" => (LoggedOperation::Get, None, self.properties.sent.0),
+            "PutBlob" => (LoggedOperation::Put, self.properties.received.0, None),
+            "PutBlockList" | "CopyBlob" => (LoggedOperation::Put, None, None),
+            "DeleteBlob" => (LoggedOperation::Delete, None, None),
             name if OPERATIONS_WITHOUT_EFFECT.split(' ').any(|known| known == name) => {
                 let request =
                     ParsedRequest::named(name, self.time.as_deref(), self.request.as_deref());

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::error::Error;
-use crate::logs::access::{Access, Operation};
+use crate::logs::access::{Access, LoggedOperation};
 use crate::logs::accesses::AccessesBuilder;
 use crate::logs::classes::StorageClasses;
 use crate::logs::duplicates::{CopyFinder, IdentifiedAccess, RequestId};
@@ -32,7 +32,7 @@ pub struct ParsedAccess<'a> {
     pub at_s: u64,
     pub bucket: &'a str,
     pub key: &'a str,
-    pub operation: Operation,
+    pub operation: LoggedOperation,
     pub size_bytes: Option<u64>,
     pub sent_bytes: Option<u64>,
     /// A part of unknown length was read.
@@ -280,7 +280,7 @@ impl LogBuilder {
             classes.add_object(object, (names.bucket(object), names.key(object)));
             stored.add(object, &mut accesses);
             let is_unsized = |first: &Access| {
-                first.operation == Operation::Delete && first.size_bytes().is_none()
+                first.operation == LoggedOperation::Delete && first.size_bytes().is_none()
             };
             vanished.extend(accesses.first().is_some_and(is_unsized).then_some(object));
             sizes::fill_in(&mut accesses, stored.size_bytes(object), dialect, &mut stats);

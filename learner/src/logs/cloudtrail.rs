@@ -11,7 +11,7 @@ pub mod record;
 #[cfg(test)]
 mod tests;
 
-use crate::logs::access::Operation;
+use crate::logs::access::LoggedOperation;
 use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::cloudtrail::record::EventRecord;
 use crate::logs::duplicates::RequestId;
@@ -111,19 +111,19 @@ fn take_event(record: &EventRecord, line: u64, log: &mut LogBuilder) -> Result<(
         _ if record.error.is_some() || is_old_version => log.count_ignored(),
         EventEffect::DeleteMany => log.count_keyless(),
         EventEffect::Read => {
-            log.add_access(ParsedAccess { sent_bytes, ..found(Operation::Get)? })?;
+            log.add_access(ParsedAccess { sent_bytes, ..found(LoggedOperation::Get)? })?;
         }
-        EventEffect::ReadAll => log.add_access(found(Operation::Get)?)?,
+        EventEffect::ReadAll => log.add_access(found(LoggedOperation::Get)?)?,
         EventEffect::Write => {
-            log.add_access(ParsedAccess { size_bytes, ..found(Operation::Put)? })?;
+            log.add_access(ParsedAccess { size_bytes, ..found(LoggedOperation::Put)? })?;
         }
-        EventEffect::Assemble => log.add_access(found(Operation::Put)?)?,
-        EventEffect::Delete => log.add_access(found(Operation::Delete)?)?,
+        EventEffect::Assemble => log.add_access(found(LoggedOperation::Put)?)?,
+        EventEffect::Delete => log.add_access(found(LoggedOperation::Delete)?)?,
         EventEffect::Copy => {
-            add_copied(record, found(Operation::Get)?, log)?;
-            log.add_access(found(Operation::Put)?)?;
+            add_copied(record, found(LoggedOperation::Get)?, log)?;
+            log.add_access(found(LoggedOperation::Put)?)?;
         }
-        EventEffect::CopyPart => add_copied(record, found(Operation::Get)?, log)?,
+        EventEffect::CopyPart => add_copied(record, found(LoggedOperation::Get)?, log)?,
     }
     Ok(())
 }

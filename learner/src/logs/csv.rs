@@ -9,7 +9,7 @@ use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
 
 use crate::error::Error;
-use crate::logs::access::Operation;
+use crate::logs::access::LoggedOperation;
 use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::duplicates::RequestId;
 use crate::logs::input::Input;
@@ -121,9 +121,9 @@ fn parsed<'a>(
 ) -> Result<ParsedAccess<'a>, &'static str> {
     let at_s = times.read(&row[columns.at])?;
     let operation = match row[columns.operation].trim() {
-        name if name.eq_ignore_ascii_case("PUT") => Operation::Put,
-        name if name.eq_ignore_ascii_case("GET") => Operation::Get,
-        name if name.eq_ignore_ascii_case("DELETE") => Operation::Delete,
+        name if name.eq_ignore_ascii_case("PUT") => LoggedOperation::Put,
+        name if name.eq_ignore_ascii_case("GET") => LoggedOperation::Get,
+        name if name.eq_ignore_ascii_case("DELETE") => LoggedOperation::Delete,
         _ => return Err("its operation is not PUT, GET or DELETE"),
     };
     let field = |column: Option<usize>| column.map_or("", |column| &row[column]);

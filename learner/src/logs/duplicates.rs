@@ -7,7 +7,7 @@ use std::mem;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::logs::access::{Access, Operation};
+use crate::logs::access::{Access, LoggedOperation};
 use crate::spill::{Record, read_array};
 
 /// The shortest text that can tell a request from millions of others. AWS has 16 characters; what is
@@ -70,7 +70,7 @@ pub struct CopyFinder {
 
 /// Where each request is among the accesses. A copy of an object onto itself makes two accesses with
 /// one id, so that the operation belongs to it.
-type Places = HashMap<(u64, Operation), usize>;
+type Places = HashMap<(u64, LoggedOperation), usize>;
 
 impl CopyFinder {
     pub fn begin_object(&mut self) {
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn a_request_is_told_from_its_copies() {
-        use Operation::{Get, Put};
+        use LoggedOperation::{Get, Put};
         let (mut copies, mut left) = (CopyFinder::default(), Vec::new());
         for (at_s, operation, size_bytes, id) in [
             (10, Get, None, "3E57427F3EXAMPLE"),

@@ -8,7 +8,7 @@
 use csv::StringRecord;
 
 use crate::error::Error;
-use crate::logs::access::Operation;
+use crate::logs::access::LoggedOperation;
 use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::duplicates::RequestId;
 use crate::logs::input::Input;
@@ -82,10 +82,12 @@ fn take_row(
         effect => effect,
     };
     let (operation, size_bytes, sent_bytes) = match effect {
-        RequestEffect::Read => (Operation::Get, None, byte_count(sent_format, sent)?),
-        RequestEffect::Write => (Operation::Put, byte_count(received_format, received)?, None),
-        RequestEffect::Assemble => (Operation::Put, None, None),
-        RequestEffect::Delete => (Operation::Delete, None, None),
+        RequestEffect::Read => (LoggedOperation::Get, None, byte_count(sent_format, sent)?),
+        RequestEffect::Write => {
+            (LoggedOperation::Put, byte_count(received_format, received)?, None)
+        }
+        RequestEffect::Assemble => (LoggedOperation::Put, None, None),
+        RequestEffect::Delete => (LoggedOperation::Delete, None, None),
         RequestEffect::Nothing => {
             let kind = other_kind(method, uri, object).filter(|_| is_done && agent != RULES_AGENT);
             if let Some((kind, at_us)) = kind.zip(number(time).ok().flatten()) {

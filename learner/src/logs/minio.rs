@@ -7,7 +7,7 @@
 
 use serde::Deserialize;
 
-use crate::logs::access::Operation;
+use crate::logs::access::LoggedOperation;
 use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::duplicates::RequestId;
 use crate::logs::json::LogRecord;
@@ -74,7 +74,7 @@ impl AuditRecord {
     /// The access of an object without any number of bytes.
     fn access<'a>(
         &'a self,
-        operation: Operation,
+        operation: LoggedOperation,
         key: &'a Option<String>,
         line: u64,
     ) -> Result<ParsedAccess<'a>, &'static str> {
@@ -119,18 +119,20 @@ impl LogRecord for AuditRecord {
             }
             "GetObject" => {
                 let sent_bytes = self.api.sent.0;
-                log.add_access(ParsedAccess { sent_bytes, ..access(Operation::Get)? })?;
+                log.add_access(ParsedAccess { sent_bytes, ..access(LoggedOperation::Get)? })?;
             }
             "PutObject" => {
                 let size_bytes = self.header.content_length.0.or(self.api.received.0);
-                log.add_access(ParsedAccess { size_bytes, ..access(Operation::Put)? })?;
+                log.add_access(ParsedAccess { size_bytes, ..access(LoggedOperation::Put)? })?;
             }
-            "CopyObject" | "CompleteMultipartUpload" => log.add_access(access(Operation::Put)?)?,
-            "DeleteObject" => log.add_access(access(Operation::Delete)?)?,
+            "CopyObject" | "CompleteMultipartUpload" => {
+                log.add_access(access(LoggedOperation::Put)?)?
+            }
+            "DeleteObject" => log.add_access(access(LoggedOperation::Delete)?)?,
             "DeleteMultipleObjects" if self.api.objects.is_empty() => log.count_keyless(),
             "DeleteMultipleObjects" => {
                 for object in &self.api.objects {
-                    log.add_access(self.access(Operation::Delete, &object.name, line)?)?;
+                    log.add_access(self.access(LoggedOperation::Delete, &object.name, line)?)?;
                 }
             }
             _ => log.count_unknown(name),

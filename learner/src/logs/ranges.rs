@@ -6,7 +6,7 @@
 
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::logs::access::{Access, ByteCount, Operation};
+use crate::logs::access::{Access, ByteCount, LoggedOperation};
 
 /// How long after the first request others can belong to the same read.
 pub const MERGED_WITHIN_S: u64 = 600;
@@ -20,14 +20,14 @@ pub fn fold(accesses: &mut Vec<Access>) {
     let mut size_bytes = None;
     for index in 0..accesses.len() {
         let access = accesses[index];
-        if access.operation != Operation::Get {
+        if access.operation != LoggedOperation::Get {
             (open, size_bytes) = (None, None);
         }
         size_bytes = size_bytes.or(access.size_bytes());
-        if access.operation == Operation::Delete {
+        if access.operation == LoggedOperation::Delete {
             size_bytes = None;
         }
-        if access.operation == Operation::Get && is_ranged(&access, size_bytes) {
+        if access.operation == LoggedOperation::Get && is_ranged(&access, size_bytes) {
             let both = open.and_then(|open| merged(&accesses[open], &access, size_bytes));
             if let (Some(both), Some(open)) = (both, open) {
                 accesses[open] = both;

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::logs::access::{Access, Operation};
+use crate::logs::access::{Access, LoggedOperation};
 use crate::logs::inventory_stats::InventoryStats;
 use crate::logs::reasons::SkipReasons;
 
@@ -62,7 +62,7 @@ impl ReadStats {
             if access.operation.begins() || size_bytes.is_none() {
                 size_bytes = access.size_bytes();
             }
-            if access.operation == Operation::Get {
+            if access.operation == LoggedOperation::Get {
                 self.reads += 1;
                 self.empty_reads +=
                     u64::from(access.sent_bytes() == Some(0) && size_bytes > Some(0));
@@ -70,7 +70,7 @@ impl ReadStats {
                 self.oversent +=
                     u64::from(size_bytes.is_some() && access.sent_bytes() > size_bytes);
             }
-            is_gone = access.operation == Operation::Delete;
+            is_gone = access.operation == LoggedOperation::Delete;
         }
     }
 
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn what_can_hardly_be_is_told() {
-        use Operation::{Delete, Get, Put};
+        use LoggedOperation::{Delete, Get, Put};
         let access = |(operation, size_bytes, sent_bytes)| {
             Access::new(9, 0, operation, 1).with_bytes(size_bytes, sent_bytes)
         };

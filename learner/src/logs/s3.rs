@@ -19,7 +19,7 @@ use std::net::IpAddr;
 use std::str;
 
 use crate::error::Error;
-use crate::logs::access::Operation;
+use crate::logs::access::LoggedOperation;
 use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::duplicates::RequestId;
 use crate::logs::input::{Input, PROGRESS_LINES};
@@ -114,14 +114,18 @@ pub fn take_request(
         RequestEffect::Nothing => log.count_ignored(),
         RequestEffect::Unknown => log.count_unknown(request.operation),
         _ if is_old_version || !succeeded(&request) => log.count_ignored(),
-        RequestEffect::Read => log.add_access(found(Operation::Get, size, sent.or(Some(0)))?)?,
-        RequestEffect::ReadUntold => log.add_access(found(Operation::Get, size, sent)?)?,
-        RequestEffect::ReadAll | RequestEffect::ReadPart => {
-            log.add_access(found(Operation::Get, size, None)?)?;
+        RequestEffect::Read => {
+            log.add_access(found(LoggedOperation::Get, size, sent.or(Some(0)))?)?
         }
-        RequestEffect::Write => log.add_access(found(Operation::Put, size.or(Some(0)), None)?)?,
-        RequestEffect::Assemble => log.add_access(found(Operation::Put, size, None)?)?,
-        RequestEffect::Delete => log.add_access(found(Operation::Delete, size, None)?)?,
+        RequestEffect::ReadUntold => log.add_access(found(LoggedOperation::Get, size, sent)?)?,
+        RequestEffect::ReadAll | RequestEffect::ReadPart => {
+            log.add_access(found(LoggedOperation::Get, size, None)?)?;
+        }
+        RequestEffect::Write => {
+            log.add_access(found(LoggedOperation::Put, size.or(Some(0)), None)?)?
+        }
+        RequestEffect::Assemble => log.add_access(found(LoggedOperation::Put, size, None)?)?,
+        RequestEffect::Delete => log.add_access(found(LoggedOperation::Delete, size, None)?)?,
     }
     Ok(())
 }

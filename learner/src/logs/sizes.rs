@@ -1,7 +1,7 @@
 //! Fills in missing object sizes. All accesses to a version share one size, which any of them may
 //! contain. Otherwise it comes from an inventory, or else the largest read is taken.
 
-use crate::logs::access::{Access, ByteCount, Operation};
+use crate::logs::access::{Access, ByteCount, LoggedOperation};
 use crate::logs::read_options::LogDialect;
 use crate::logs::read_stats::ReadStats;
 
@@ -15,7 +15,7 @@ pub fn fill_in(
 ) {
     // A version ends with a DELETE or before the next version.
     let goes_on = |one: &Access, next: &Access| {
-        one.operation != Operation::Delete && !next.operation.begins()
+        one.operation != LoggedOperation::Delete && !next.operation.begins()
     };
     let mut versions = accesses.chunk_by_mut(goes_on).peekable();
     let mut is_first = true;
@@ -45,13 +45,14 @@ fn complete_version(
     (dialect, stats): (LogDialect, &mut ReadStats),
 ) {
     // S3 accepts a DELETE of a missing object, which needs no size.
-    let is_needed = is_first || version[0].operation != Operation::Delete;
+    let is_needed = is_first || version[0].operation != LoggedOperation::Delete;
     let size_bytes = match (known, dialect) {
         (Some(known), _) => known,
         // An object that is gone is in no inventory, and one such line must not refuse a whole table.
         (None, LogDialect::Contract) => match version[0].sent_bytes() {
             Some(sent)
-                if version[0].operation == Operation::Get && version[0].size_bytes().is_none() =>
+                if version[0].operation == LoggedOperation::Get
+                    && version[0].size_bytes().is_none() =>
             {
                 let told = size_bytes(version);
                 stats.guessed += u64::from(told.is_none());

@@ -2,7 +2,7 @@
 //! Most of the possible savings are in these objects.
 
 use crate::logs::Names;
-use crate::logs::access::{Access, Operation};
+use crate::logs::access::{Access, LoggedOperation};
 use crate::logs::classes::ClassNumber;
 use crate::logs::inventory_stats::InventoryStats;
 
@@ -79,12 +79,12 @@ pub fn add_listed(
     first_s: u64,
     accesses: &mut Vec<Access>,
 ) -> bool {
-    if accesses.iter().any(|access| access.operation == Operation::Put) {
+    if accesses.iter().any(|access| access.operation == LoggedOperation::Put) {
         return false;
     }
     let first_access_s = accesses.first().map_or(u64::MAX, Access::at_s);
     let written_s = written_s.filter(|written_s| *written_s <= first_access_s);
-    let seen = Access::new(written_s.unwrap_or(first_s), object, Operation::Listed, 0);
+    let seen = Access::new(written_s.unwrap_or(first_s), object, LoggedOperation::Listed, 0);
     accesses.insert(0, seen.with_bytes(Some(size_bytes), None));
     true
 }

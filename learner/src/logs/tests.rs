@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::error::Error;
-use crate::logs::access::{Access, Operation};
+use crate::logs::access::{Access, LoggedOperation};
 
 /// A temporary folder, deleted when it is dropped.
 struct Folder(TempDir);
@@ -67,7 +67,7 @@ fn told(path: &Path) -> String {
 }
 
 /// Bucket, key, time, operation, size and bytes sent.
-type Content<'a> = (&'a str, &'a str, u64, Operation, Option<u64>, Option<u64>);
+type Content<'a> = (&'a str, &'a str, u64, LoggedOperation, Option<u64>, Option<u64>);
 
 /// The accesses without their lines, which depend on the files.
 fn content(log: &Log) -> Vec<Content<'_>> {

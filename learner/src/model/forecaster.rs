@@ -275,7 +275,7 @@ mod tests {
     use crate::objects::source::LoggedObjects;
     use crate::options::Options;
     use crate::policies::learned;
-    use crate::simulator::simulate::Outcome;
+    use crate::simulator::simulate::SimulationResult;
     use crate::tests::{forecast, read_text, run};
     use crate::traces;
     use crate::traces::classes::Class;
@@ -341,7 +341,7 @@ mod tests {
     }
 
     /// The decisions of the policy, without those of the optimum.
-    fn learned(outcome: Outcome) -> Vec<Decision> {
+    fn learned(outcome: SimulationResult) -> Vec<Decision> {
         let is_learned = |one: &Decision| outcome.names[one.policy] == learned::NAME;
         outcome.decisions.map(Result::unwrap).filter(is_learned).collect()
     }

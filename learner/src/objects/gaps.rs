@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::error::Error;
-use crate::logs::access::Operation;
+use crate::logs::access::LoggedOperation;
 use crate::objects::history::Window;
 use crate::objects::points::IDLE_DAYS;
 use crate::objects::prefixes::PrefixGroups;
@@ -125,12 +125,12 @@ impl Gaps {
         let mut open: Option<Gap> = None;
         for access in object.accesses {
             let former = open.take();
-            let is_read = access.operation == Operation::Get;
+            let is_read = access.operation == LoggedOperation::Get;
             if let Some(gap) = former {
                 self.count(window, prefixes, gap, (access.at_s(), is_read));
             }
             let size_bytes = access.size_bytes().or(former.map(|gap| gap.size_bytes)).unwrap_or(0);
-            if access.operation != Operation::Delete {
+            if access.operation != LoggedOperation::Delete {
                 open = Some(Gap { prefix, size_bytes, from_s: access.at_s(), after_read: is_read });
             }
         }

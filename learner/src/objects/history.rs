@@ -5,7 +5,7 @@ use vaultaire_proto::prices::calendar::{DAY_S, Ticks};
 
 use crate::error::Error;
 use crate::logs::Log;
-use crate::logs::access::{Access, Operation};
+use crate::logs::access::{Access, LoggedOperation};
 use crate::logs::unlogged::UnloggedObject;
 
 /// The longest time that is simulated.
@@ -194,16 +194,16 @@ pub fn lives_within(
     for access in accesses {
         let at_s = access.at_s();
         match access.operation {
-            Operation::Put | Operation::Listed => {
+            LoggedOperation::Put | LoggedOperation::Listed => {
                 lives.extend(open.take().map(|life| life.ending(at_s)));
                 open = Some(Life {
                     // An object that is listed at the beginning of the log existed before it.
-                    is_new: access.operation == Operation::Put || at_s > first_s,
+                    is_new: access.operation == LoggedOperation::Put || at_s > first_s,
                     seen_s: at_s.max(first_s),
                     ..existing(access, (at_s, until_s))?
                 });
             }
-            Operation::Get => {
+            LoggedOperation::Get => {
                 let life = match &mut open {
                     Some(life) => life,
                     None => open.insert(unseen(access)?),
@@ -211,7 +211,7 @@ pub fn lives_within(
                 let bytes = access.sent_bytes().unwrap_or(life.size_bytes);
                 life.reads.push(Read { at_s, bytes, requests: access.requests() });
             }
-            Operation::Delete => {
+            LoggedOperation::Delete => {
                 let life = match open.take() {
                     Some(life) => life,
                     None if accesses.first() == Some(access) && access.size_bytes().is_some() => {
@@ -226,7 +226,7 @@ pub fn lives_within(
         }
     }
     lives.extend(open);
-    let unwritten = accesses.first().filter(|first| first.operation != Operation::Put);
+    let unwritten = accesses.first().filter(|first| first.operation != LoggedOperation::Put);
     if let Some(at_s) = unwritten.and(arrived_s)
         && let Some(first) = lives.first_mut()
     {

@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::logs::Log;
 use crate::logs::lines::{self, Line};
 use crate::planner::record::Record;
-use crate::simulator::simulate::Outcome;
+use crate::simulator::simulate::SimulationResult;
 
 /// Plans every decision of a file again and passes its record to `same`. Fails if one differs.
 pub fn check_records(path: &Path, book: &Book, mut same: impl FnMut(Record)) -> Result<(), Error> {
@@ -42,7 +42,7 @@ pub fn write_decisions(
     out: impl Write,
     log: &Log,
     book: &Book,
-    outcome: &mut Outcome,
+    outcome: &mut SimulationResult,
 ) -> Result<(), Error> {
     let unwritten = |source: csv::Error| Error::Unwritten { source: source.into() };
     let mut writer = csv::Writer::from_writer(out);

@@ -28,7 +28,7 @@ use crate::spill::sorter::Sorted;
 pub const OPTIMUM: &str = "optimum";
 
 #[derive(Debug)]
-pub struct Outcome {
+pub struct SimulationResult {
     pub report: Report,
     /// In time order; empty unless they were asked for.
     pub decisions: Sorted<Decision>,
@@ -45,7 +45,7 @@ pub fn run(
     options: &Options,
     keep: RecordingOptions<'_>,
     progress: &Progress,
-) -> Result<Outcome, Error> {
+) -> Result<SimulationResult, Error> {
     // Unknown names are reported before the training, which takes long.
     let names = selected_policies(&options.policies)?;
     let window = Window::of(log, options.charge_from_s)?;
@@ -72,7 +72,7 @@ pub fn run_with_forecaster(
     keep: RecordingOptions<'_>,
     forecaster: Option<&dyn Forecaster>,
     progress: &Progress,
-) -> Result<Outcome, Error> {
+) -> Result<SimulationResult, Error> {
     let window = Window::of(log, options.charge_from_s)?;
     let allowed = options.allowed(book);
     let objects = LoggedObjects::new(log, 1);
@@ -135,7 +135,7 @@ pub fn run_with_forecaster(
     report.savings = report.savings_by_name();
     let names = simulation.names().chain(is_guarded.then_some(guard::NAME)).chain([OPTIMUM]);
     let names = names.collect();
-    Ok(Outcome { report, decisions: decision_log.finish()?, names, model: None })
+    Ok(SimulationResult { report, decisions: decision_log.finish()?, names, model: None })
 }
 
 /// The policies asked for, in the order of `policies::NAMES`.

@@ -6,7 +6,7 @@ use std::num::NonZeroU64;
 use serde::Serialize;
 
 use crate::error::Error;
-use crate::logs::access::Operation;
+use crate::logs::access::LoggedOperation;
 use crate::logs::csv::HEADER;
 use crate::logs::input::PROGRESS_LINES;
 use crate::traces::classes::Workload;
@@ -40,7 +40,7 @@ struct Event {
     size_bytes: Option<NonZeroU64>,
     /// None: the whole object was sent.
     sent_bytes: Option<NonZeroU64>,
-    operation: Operation,
+    operation: LoggedOperation,
 }
 
 const _: () = assert!(size_of::<Event>() <= 32, "ten million of them have to fit into memory");
@@ -50,9 +50,9 @@ impl Event {
     /// of one version, which differ only in the bytes sent.
     fn order(&self) -> (u32, u32, u8, Option<NonZeroU64>) {
         let operation = match self.operation {
-            Operation::Put | Operation::Listed => 0,
-            Operation::Get => 1,
-            Operation::Delete => 2,
+            LoggedOperation::Put | LoggedOperation::Listed => 0,
+            LoggedOperation::Get => 1,
+            LoggedOperation::Delete => 2,
         };
         (self.at_s, self.object, operation, self.sent_bytes)
     }
@@ -95,21 +95,21 @@ impl Events {
         for life in &draft.lives {
             let size_bytes = NonZeroU64::new(life.size_bytes);
             if (0..length_s).contains(&life.born_s) {
-                add_line(life, life.born_s, Operation::Put, size_bytes, None);
+                add_line(life, life.born_s, LoggedOperation::Put, size_bytes, None);
                 counted.puts += 1;
                 has_lines[life.object as usize] = true;
             }
             if life.is_deleted && life.end_s < length_s && life.end_s >= 0 {
                 // The size of an object without other lines would come from an inventory.
                 let size_bytes = size_bytes.filter(|_| !has_lines[life.object as usize]);
-                add_line(life, life.end_s, Operation::Delete, size_bytes, None);
+                add_line(life, life.end_s, LoggedOperation::Delete, size_bytes, None);
                 counted.deletes += 1;
             }
         }
         for read in &draft.reads {
             let life = &draft.lives[read.life as usize];
             let size_bytes = NonZeroU64::new(life.size_bytes);
-            add_line(life, read.at_s, Operation::Get, size_bytes, read.sent_bytes);
+            add_line(life, read.at_s, LoggedOperation::Get, size_bytes, read.sent_bytes);
         }
         counted.gets = draft.reads.len() as u64;
         counted.events = counted.puts + counted.gets + counted.deletes;

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -57,7 +57,11 @@ impl Limit {
         Self { slots: Arc::new(Semaphore::new(slots)), duration_max }
     }
 
-    pub async fn run<T>(&self, slot: &Slot, work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
+    pub async fn run<T>(
+        &self,
+        slot: &Slot,
+        work: impl Future<Output = PageResult<T>>,
+    ) -> PageResult<T> {
         let Ok(Ok(permit)) = timeout(WAIT_MAX, Arc::clone(&self.slots).acquire_owned()).await
         else {
             return Err(Problem::new(

@@ -19,7 +19,7 @@ use zip::write::StreamWriter;
 
 use crate::html::words::folder_of;
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::{PageRequest, header};
 use crate::s3::S3;
 use crate::s3::lists::Listed;
@@ -66,7 +66,7 @@ pub async fn object(
     s3: &S3,
     request: &PageRequest,
     (bucket, key, version): (&str, &str, &str),
-) -> Outcome {
+) -> PageResult {
     // The original must not pass for the output of a redaction.
     if request.has_parameter(FUNCTION) {
         return Err(Problem::input(
@@ -98,7 +98,7 @@ pub async fn zip(
     bucket: &str,
     prefix: &str,
     mut objects: Vec<Listed>,
-) -> Outcome {
+) -> PageResult {
     if objects.len() > ZIPPED_MAX {
         return Err(Problem::input(
             "A ZIP file can contain at most 10,000 objects. Select fewer, or use `aws s3 sync`.",
@@ -141,7 +141,7 @@ pub async fn zip(
 }
 
 /// An archived object would abort the download, and browsers show no reason for that.
-async fn require_restored(s3: &S3, bucket: &str, objects: &[Listed]) -> Outcome<()> {
+async fn require_restored(s3: &S3, bucket: &str, objects: &[Listed]) -> PageResult<()> {
     let is_archived = |object: &&Listed| ARCHIVE_CLASSES.contains(&object.class.as_str());
 
     for object in objects.iter().filter(is_archived) {

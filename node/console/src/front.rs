@@ -10,7 +10,7 @@ use vaultaire_router::server::Responder;
 
 use crate::html::frame;
 use crate::person::ClusterRight;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::{PageRequest, header};
 use crate::routes::{self, Page, Route};
 use crate::{Console, session};
@@ -42,7 +42,7 @@ fn referring_page(request: &PageRequest) -> Option<String> {
     Some(from.path_and_query()?.to_string())
 }
 
-async fn answer(request: &mut PageRequest) -> Outcome {
+async fn answer(request: &mut PageRequest) -> PageResult {
     if let Some(asset) = frame::asset(request.path().trim_start_matches('/')) {
         return Ok(asset);
     }
@@ -77,7 +77,7 @@ async fn answer(request: &mut PageRequest) -> Outcome {
     limit.run(&request.slot, signed_in(request, page, right)).await
 }
 
-async fn signed_in(request: &PageRequest, page: Page, right: ClusterRight) -> Outcome {
+async fn signed_in(request: &PageRequest, page: Page, right: ClusterRight) -> PageResult {
     let Some(visit) = session::resume(request).await? else {
         return Ok(session::ask_to_sign_in(request));
     };

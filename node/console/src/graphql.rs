@@ -1,4 +1,4 @@
-//! Questions in GraphQL, by `schema.graphql`. They only read, and with the rights of a visit.
+//! Questions in GraphQL, by `schema.graphql`. They only read, and with the permissions of a visit.
 //!
 //! A node answers one at a time, on a thread that yields to all others. `limits` weighs a question before it
 //! runs, `cluster` and `buckets` have the types, and `context` is what they work with.
@@ -25,7 +25,7 @@ use tokio::sync::oneshot;
 use vaultaire_router::reply::Payload;
 
 use crate::graphql::context::QueryContext;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::query_types::{Answer, AnswerKind, Question, SCHEMA_TEXT};
 use crate::request::PageRequest;
 use crate::visit::Visit;
@@ -36,7 +36,7 @@ static SCHEMA: LazyLock<Valid<Schema>> =
 const ERRORS_MAX: usize = 20;
 const STACK_BYTES: usize = 16 << 20;
 
-pub async fn answer(visit: &Visit<'_>, question: Question) -> Outcome<Answer> {
+pub async fn answer(visit: &Visit<'_>, question: Question) -> PageResult<Answer> {
     let turn = visit.turn_to_scan().await?;
     let request = PageRequest::new(
         Arc::clone(&visit.console),

@@ -1,4 +1,4 @@
-//! The visitors of shared links, on the S3 port. They read with the rights that the link's user has now.
+//! The visitors of shared links, on the S3 port. They read with the permissions that the link's user has now.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::html::parts::{next_page, prose, table};
 use crate::html::words::{size, time};
 use crate::pages::selection::Selection;
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::PageRequest;
 use crate::s3::S3;
 use crate::s3::lists::{ListScope, Listing};
@@ -44,7 +44,7 @@ impl Responder for Guests {
     }
 }
 
-async fn answer(request: &PageRequest) -> Outcome {
+async fn answer(request: &PageRequest) -> PageResult {
     let token = request.path().strip_prefix(PATH).unwrap_or_default();
     if let Some(asset) = frame::asset(token) {
         return Ok(asset);
@@ -106,7 +106,7 @@ async fn shared_listing(
     s3: &S3,
     bucket: &str,
     prefix: &str,
-) -> Outcome<Listing> {
+) -> PageResult<Listing> {
     let permissions = Permissions::on(request, s3, bucket).await?;
     let mut after = request.field("after").to_owned();
 
@@ -138,7 +138,7 @@ async fn shared_listing(
 }
 
 /// The store of an adopted bucket may take `..` for the folder above.
-fn below(request: &PageRequest) -> Outcome<&str> {
+fn below(request: &PageRequest) -> PageResult<&str> {
     let path = request.field(if request.has("file") { "file" } else { "folder" });
     match path.split(['/', '\\']).any(|part| part == "..") {
         true => Err(Problem::forbidden("A link to a folder opens no name with `..` in it.")),

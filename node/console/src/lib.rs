@@ -1,7 +1,7 @@
 //! The console: pages for people, on the HTTP port of every node.
 //!
 //! It is one more client. Objects go through the S3 service and all else through the handlers of the admin
-//! API, so rights, quotas, events and audit records hold without code here.
+//! API, so permissions, quotas, events and audit records hold without code here.
 //!
 //! A request passes `front` (other websites, headers) and `session` (who asks), and reaches one of `pages`
 //! as a `visit`.
@@ -12,7 +12,7 @@ mod front;
 mod admission;
 mod request;
 mod session;
-mod company;
+mod sso;
 mod visit;
 mod routes;
 mod pages;

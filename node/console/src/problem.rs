@@ -9,7 +9,7 @@ use vaultaire_router::reply::Reply;
 
 const STALE: &str = "RevisionMismatch";
 
-pub type Outcome<T = Reply> = Result<T, Problem>;
+pub type PageResult<T = Reply> = Result<T, Problem>;
 
 #[derive(Clone, Debug)]
 pub struct Problem {
@@ -67,7 +67,7 @@ impl Problem {
 }
 
 /// For what need not exist.
-pub fn optional<T>(outcome: Outcome<T>) -> Outcome<Option<T>> {
+pub fn optional<T>(outcome: PageResult<T>) -> PageResult<Option<T>> {
     match outcome {
         Err(problem)
             if problem.status == StatusCode::NOT_FOUND && problem.code != "NoSuchBucket" =>

@@ -17,7 +17,7 @@ use vaultaire_router::reply::{Payload, Reply};
 use crate::Console;
 use crate::address::link;
 use crate::admission::Slot;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 
 const FORM_BYTES_MAX: usize = 1024 * 1024;
 const FORM_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -49,7 +49,7 @@ impl PageRequest {
         }
     }
 
-    pub async fn read_form(&mut self) -> Outcome<()> {
+    pub async fn read_form(&mut self) -> PageResult<()> {
         if self.head.method == Method::POST
             && self.header("content-type").starts_with("application/x-www-form-urlencoded")
         {
@@ -115,7 +115,7 @@ impl PageRequest {
     }
 
     /// None: the field is empty.
-    pub fn number<T: FromStr>(&self, name: &str) -> Outcome<Option<T>> {
+    pub fn number<T: FromStr>(&self, name: &str) -> PageResult<Option<T>> {
         let text = self.text(name);
         let wrong = |_| Problem::input(format!("{text:?} is not a valid value for \"{name}\"."));
         (!text.is_empty()).then(|| text.parse().map_err(wrong)).transpose()

@@ -9,10 +9,10 @@ use crate::pages::{
     past, people, properties, protection, regions, replication, search, selection, settings, share,
     storage, switchovers, tiers, traffic, transfer, upload, urls, user, why,
 };
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::request::PageRequest;
 use crate::visit::Visit;
-use crate::{company, session};
+use crate::{session, sso};
 
 /// Changes whose duration depends on the amount of data.
 pub const BULK: [&str; 12] = [
@@ -30,12 +30,12 @@ pub const BULK: [&str; 12] = [
     "/costs/plan",
 ];
 
-pub type Page = for<'a> fn(&'a Visit<'a>) -> BoxFuture<'a, Outcome>;
+pub type Page = for<'a> fn(&'a Visit<'a>) -> BoxFuture<'a, PageResult>;
 
 pub enum Route {
     /// It ignores cookies, so it may be called from anywhere.
-    Program(for<'a> fn(&'a PageRequest) -> BoxFuture<'a, Outcome>),
-    Open(for<'a> fn(&'a PageRequest) -> BoxFuture<'a, Outcome>),
+    Program(for<'a> fn(&'a PageRequest) -> BoxFuture<'a, PageResult>),
+    Open(for<'a> fn(&'a PageRequest) -> BoxFuture<'a, PageResult>),
     SignedIn(Page),
     /// It needs `vaultaire:Operate`, even to show its confirmation.
     Operator(Page),
@@ -64,8 +64,8 @@ routes! {
     Open {
         GET  "/sign-in" session::show;
         POST "/sign-in" session::sign_in;
-        GET  "/sign-in/company" company::leave;
-        GET  "/sign-in/back" company::come_back;
+        GET  "/sign-in/company" sso::leave;
+        GET  "/sign-in/back" sso::come_back;
     }
     SignedIn {
         POST "/sign-out" session::sign_out;

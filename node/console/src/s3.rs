@@ -15,7 +15,7 @@ use vaultaire_router::local::{IF_REVISION, LocalClient};
 use vaultaire_router::reply::{Payload, Reply};
 
 use crate::address::link;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::PageRequest;
 use crate::s3::xml::Element;
 
@@ -31,7 +31,7 @@ pub struct S3(pub LocalClient);
 pub struct S3Request<'a> {
     client: &'a LocalClient,
     method: Method,
-    target: Outcome<String>,
+    target: PageResult<String>,
     headers: Vec<(&'static str, String)>,
     body: Payload,
 }
@@ -53,11 +53,11 @@ impl S3 {
     }
 
     /// `Enabled`, `Suspended`, or empty.
-    pub async fn versioning(&self, bucket: &str) -> Outcome<String> {
+    pub async fn versioning(&self, bucket: &str) -> PageResult<String> {
         Ok(self.bucket(Method::GET, bucket, "versioning").xml().await?.text("Status").to_owned())
     }
 
-    fn request(&self, method: Method, target: Outcome<String>) -> S3Request<'_> {
+    fn request(&self, method: Method, target: PageResult<String>) -> S3Request<'_> {
         S3Request { client: &self.0, method, target, headers: Vec::new(), body: Payload::empty() }
     }
 }
@@ -89,7 +89,7 @@ impl S3Request<'_> {
             .header("content-length", request.header("content-length"))
     }
 
-    pub async fn send(self) -> Outcome {
+    pub async fn send(self) -> PageResult {
         let head = Request::builder().method(self.method).uri(self.target?);
         let head =
             self.headers.into_iter().fold(head, |head, (name, value)| head.header(name, value));
@@ -106,7 +106,7 @@ impl S3Request<'_> {
     }
 
     /// Changes a setting of a bucket, provided that the bucket still has this revision.
-    pub async fn send_if(self, revision: Option<u64>) -> Outcome {
+    pub async fn send_if(self, revision: Option<u64>) -> PageResult {
         let revision = revision.map(|number| number.to_string()).unwrap_or_default();
         match self.header(IF_REVISION, &revision).send().await {
             Err(problem) if problem.status == StatusCode::PRECONDITION_FAILED => {
@@ -116,25 +116,25 @@ impl S3Request<'_> {
         }
     }
 
-    pub async fn text(self) -> Outcome<String> {
+    pub async fn text(self) -> PageResult<String> {
         text_of(self.send().await?).await
     }
 
     /// A long copy begins its answer early, and tells of a failure in the body.
-    pub async fn xml(self) -> Outcome<Element> {
+    pub async fn xml(self) -> PageResult<Element> {
         let root = Element::parse(&self.text().await?)
             .ok_or_else(|| Problem::internal("The S3 response is incomplete."))?;
         if root.name == "Error" { Err(refusal(StatusCode::BAD_GATEWAY, &root)) } else { Ok(root) }
     }
 }
 
-fn target(bucket: &str, key: &str, part: &str) -> Outcome<String> {
+fn target(bucket: &str, key: &str, part: &str) -> PageResult<String> {
     let bucket = BucketName::parse(bucket)
         .map_err(|invalid| Problem::input(format!("The name of a bucket {}.", invalid.why)))?;
     Ok(format!("/{bucket}/{}{}{part}", url_encode(key), if part.is_empty() { "" } else { "?" }))
 }
 
-async fn text_of(reply: Reply) -> Outcome<String> {
+async fn text_of(reply: Reply) -> PageResult<String> {
     let bytes =
         reply.into_body().store_all_limited(ANSWER_BYTES_MAX).await.map_err(Problem::internal)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())

@@ -25,7 +25,7 @@ use crate::address::link;
 use crate::html::frame;
 use crate::html::parts::{form, prose};
 use crate::person::{ClusterRight, Person};
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::{PageRequest, caller};
 use crate::s3::S3;
 use crate::visit::Visit;
@@ -41,9 +41,9 @@ const WRONG_KEY: &str = "The access key or its secret is wrong, or the key is no
 pub enum Proof<'a> {
     /// The session ends with this key.
     AccessKey(&'a str),
-    /// It was made with the admin token of this label, and gives all rights to the cluster.
+    /// It was made with the admin token of this label, and gives all permissions to the cluster.
     Code(&'a str),
-    CompanyAccount,
+    ProviderAccount,
 }
 
 impl Proof<'_> {
@@ -51,13 +51,13 @@ impl Proof<'_> {
         match self {
             Self::AccessKey(_) => "SignInWithKey",
             Self::Code(_) => CODE_ACTION,
-            Self::CompanyAccount => "SignInWithAccount",
+            Self::ProviderAccount => "SignInWithAccount",
         }
     }
 }
 
 /// None: nobody is signed in.
-pub async fn resume(request: &PageRequest) -> Outcome<Option<Visit<'_>>> {
+pub async fn resume(request: &PageRequest) -> PageResult<Option<Visit<'_>>> {
     let (cookie, ctx) = (request.cookie(COOKIE).unwrap_or_default(), &request.console.admin);
     let Some((access_key, action)) = cookie.split_once(' ') else { return Ok(None) };
     let Some(row) = sign_in::session(&ctx.identity, access_key).await? else { return Ok(None) };
@@ -69,7 +69,7 @@ pub async fn resume(request: &PageRequest) -> Outcome<Option<Visit<'_>>> {
 }
 
 /// A program shows its key with each request. No challenge is sent, so browsers never keep one.
-pub async fn of_program(request: &PageRequest) -> Outcome<Visit<'_>> {
+pub async fn of_program(request: &PageRequest) -> PageResult<Visit<'_>> {
     let encoded = request
         .header("authorization")
         .split_once(' ')
@@ -100,7 +100,7 @@ async fn slow_down(request: &PageRequest) {
     tokio::time::sleep(sign_in::WRONG_SECRET_PAUSE).await;
 }
 
-async fn visit_with(request: &PageRequest, row: AccessKey) -> Outcome<Visit<'_>> {
+async fn visit_with(request: &PageRequest, row: AccessKey) -> PageResult<Visit<'_>> {
     let user = buckets::owner(&request.console.admin.proposer, row.user).await?;
     let client = request.sender().acting_as(Identity::of(row));
     let right = if client.may_on_cluster(OPERATE).await? {
@@ -122,7 +122,7 @@ pub fn ask_to_sign_in(request: &PageRequest) -> Reply {
     frame::refusal(request, None, &Problem::new(StatusCode::UNAUTHORIZED, why))
 }
 
-pub async fn show(request: &PageRequest) -> Outcome {
+pub async fn show(request: &PageRequest) -> PageResult {
     Ok(sign_in_page(request, request.field("to"), None))
 }
 
@@ -148,7 +148,7 @@ fn sign_in_page(request: &PageRequest, to: &str, wrong: Option<&str>) -> Reply {
     frame::page(request, None, "Sign in", content)
 }
 
-pub async fn sign_in(request: &PageRequest) -> Outcome {
+pub async fn sign_in(request: &PageRequest) -> PageResult {
     let ctx = &request.console.admin.identity;
     let code = request.text("code");
     let to = request.field("to");
@@ -171,7 +171,7 @@ pub async fn sign_in(request: &PageRequest) -> Outcome {
 }
 
 /// Makes a session, and sends the browser to a page of the console.
-pub async fn begin(request: &PageRequest, user: UserId, proof: Proof<'_>, to: &str) -> Outcome {
+pub async fn begin(request: &PageRequest, user: UserId, proof: Proof<'_>, to: &str) -> PageResult {
     let ctx = &request.console.admin;
     let issuer = if let Proof::AccessKey(id) = proof { id.to_owned() } else { String::new() };
     let expires = TimeMs(request.now_ms()).plus_ms(LASTS.as_secs() * 1000);
@@ -205,7 +205,7 @@ pub async fn begin(request: &PageRequest, user: UserId, proof: Proof<'_>, to: &s
     Ok(reply)
 }
 
-pub async fn sign_out(visit: &Visit<'_>) -> Outcome {
+pub async fn sign_out(visit: &Visit<'_>) -> PageResult {
     let access_key = visit.s3.0.identity().access_key.clone();
     visit
         .console

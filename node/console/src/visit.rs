@@ -22,7 +22,7 @@ use crate::address::link;
 use crate::html::frame;
 use crate::html::parts::{REQUEST_ID, REVISION, enabled_if, hidden, prose, request_id};
 use crate::person::{ClusterRight, Person};
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::{self, PageRequest};
 use crate::s3::S3;
 
@@ -58,7 +58,7 @@ impl Visit<'_> {
         enabled_if(self.may_operate(), controls)
     }
 
-    pub fn require(&self, right: ClusterRight) -> Outcome<()> {
+    pub fn require(&self, right: ClusterRight) -> PageResult<()> {
         let action = if right == ClusterRight::Operate { OPERATE } else { VIEW };
         match self.person.right >= right {
             true => Ok(()),
@@ -69,7 +69,7 @@ impl Visit<'_> {
     }
 
     /// Calls the admin API. The right that this needs follows from whether the call changes something.
-    pub async fn ask<H: Method>(&self, request: H) -> Outcome<H::Answer> {
+    pub async fn ask<H: Method>(&self, request: H) -> PageResult<H::Answer> {
         self.require(if self.changes(&request)? {
             ClusterRight::Operate
         } else {
@@ -79,14 +79,14 @@ impl Visit<'_> {
     }
 
     /// The same without a right to the cluster: for the person's own user, and for what S3 has just shown.
-    pub async fn ask_about_own<H: Method>(&self, request: H) -> Outcome<H::Answer> {
+    pub async fn ask_about_own<H: Method>(&self, request: H) -> PageResult<H::Answer> {
         let conditions = self.conditions(&request)?;
         self.call_as_user(conditions, request).await
     }
 
     /// The same for a request whose lifetime depends on the time or on settings. A form that is
     /// submitted twice makes one such call for each `subject`.
-    pub async fn create_once<H: Method>(&self, subject: &str, request: H) -> Outcome<H::Answer> {
+    pub async fn create_once<H: Method>(&self, subject: &str, request: H) -> PageResult<H::Answer> {
         let mut hasher = FieldHasher::default();
         hasher.text(subject);
         for (name, value) in &self.form {
@@ -108,7 +108,7 @@ impl Visit<'_> {
         &self,
         conditions: CallConditions,
         request: H,
-    ) -> Outcome<H::Answer> {
+    ) -> PageResult<H::Answer> {
         let identity = self.s3.0.identity();
         let caller = Attribution {
             user: identity.user,
@@ -129,13 +129,13 @@ impl Visit<'_> {
         Principal::new(user, name.into(), identity.session.as_deref()).in_audit()
     }
 
-    fn changes<H: Method>(&self, request: &H) -> Outcome<bool> {
+    fn changes<H: Method>(&self, request: &H) -> PageResult<bool> {
         let route = self.console.admin.api.route(H::PATH)?;
         Ok(route.effect(encode(request))?.changes())
     }
 
     /// Every change carries the revision and the request id of its form.
-    fn conditions<H: Method>(&self, request: &H) -> Outcome<CallConditions> {
+    fn conditions<H: Method>(&self, request: &H) -> PageResult<CallConditions> {
         if !self.changes(request)? {
             return Ok(CallConditions::default());
         }
@@ -152,7 +152,7 @@ impl Visit<'_> {
     }
 
     /// The revision that the submitted form showed.
-    pub fn revision(&self) -> Outcome<Option<u64>> {
+    pub fn revision(&self) -> PageResult<Option<u64>> {
         self.number(REVISION).map_err(|_| Problem::stale())
     }
 
@@ -162,7 +162,7 @@ impl Visit<'_> {
     }
 
     /// Waits until no other request reads a great many rows.
-    pub async fn turn_to_scan(&self) -> Outcome<OwnedMutexGuard<()>> {
+    pub async fn turn_to_scan(&self) -> PageResult<OwnedMutexGuard<()>> {
         let busy = |_| {
             Problem::new(
                 StatusCode::TOO_MANY_REQUESTS,
@@ -192,7 +192,7 @@ impl Visit<'_> {
     }
 
     /// A page, which ends with the command that does the same.
-    pub fn page(&self, title: &str, command: &str, content: Markup) -> Outcome {
+    pub fn page(&self, title: &str, command: &str, content: Markup) -> PageResult {
         let content = html! {
             (content)
             @if !command.is_empty() { footer { p { "Command line" } pre { code { (command) } } } }
@@ -201,7 +201,7 @@ impl Visit<'_> {
     }
 
     /// Goes on to a page, which says what was done.
-    pub fn done(&self, to: &str, notice: &str) -> Outcome {
+    pub fn done(&self, to: &str, notice: &str) -> PageResult {
         let mut reply = frame::redirect(to);
         frame::leave_notice(self, &mut reply, notice);
         Ok(reply)
@@ -217,7 +217,7 @@ impl Visit<'_> {
     }
 
     /// Tells what the request would do, with a button that repeats it.
-    pub fn confirm(&self, question: &str, label: &str, effects: Markup) -> Outcome {
+    pub fn confirm(&self, question: &str, label: &str, effects: Markup) -> PageResult {
         self.page(
             question,
             "",
@@ -234,7 +234,7 @@ impl Visit<'_> {
     }
 
     /// Shows why a form was refused, above the same form with the submitted values.
-    pub fn retry(&self, title: &str, problem: &Problem, form: Markup) -> Outcome {
+    pub fn retry(&self, title: &str, problem: &Problem, form: Markup) -> PageResult {
         let content = html! {
             h1 { (title) }
             p.problem role="alert" { (prose(&problem.message)) }
@@ -254,7 +254,7 @@ pub async fn call<H: Method>(
     ctx: &ConsoleContext,
     caller: Attribution,
     request: H,
-) -> Outcome<H::Answer> {
+) -> PageResult<H::Answer> {
     call_if(ctx, caller, CallConditions::default(), request).await
 }
 
@@ -263,7 +263,7 @@ async fn call_if<H: Method>(
     caller: Attribution,
     conditions: CallConditions,
     request: H,
-) -> Outcome<H::Answer> {
+) -> PageResult<H::Answer> {
     let has_revision = conditions.revision.is_some();
     let route = ctx.api.route(H::PATH)?;
     let pending = ctx.api.answer(&route, caller, conditions, encode(&request));
@@ -278,7 +278,7 @@ async fn call_if<H: Method>(
 }
 
 /// The last message of a stream that tells of its progress.
-pub async fn result_of<T: 'static>(mut answers: Answers<T>) -> Outcome<T> {
+pub async fn result_of<T: 'static>(mut answers: Answers<T>) -> PageResult<T> {
     let mut last = None;
     while let Some(message) = answers.message().await? {
         last = Some(message);

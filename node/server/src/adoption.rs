@@ -110,7 +110,11 @@ async fn adopt(
     };
     origin::check_places(ctx, &origin, former.as_ref().map(|former| &former.origin)).await?;
     if let Ok(survey) = &survey {
-        let foreign = owning::foreign_deed(ctx, former.as_ref().map(|former| &former.row), survey);
+        let foreign = owning::foreign_ownership_marker(
+            ctx,
+            former.as_ref().map(|former| &former.row),
+            survey,
+        );
         if let Some(why) = foreign.filter(|_| !only_stops) {
             return Err(Error::Unmet(format!(
                 "bucket {}: {why}; nothing was changed",

@@ -29,7 +29,7 @@ pub enum CustodyChange {
         generation: u64,
         mode: Option<AdoptionMode>,
     },
-    /// The store has taken the deed, and has shown which conditions it honours. Like the next two, this changes
+    /// The store has taken the ownership marker, and has shown which conditions it honours. Like the next two, this changes
     /// only its own terms, so that it undoes no order that was given meanwhile.
     Claimed {
         checks_writes: bool,

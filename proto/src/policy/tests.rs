@@ -293,7 +293,7 @@ fn policies_of_users_name_no_principal_and_any_bucket() {
 }
 
 #[test]
-fn rights_to_the_cluster_are_given_only_by_name() {
+fn permissions_to_the_cluster_are_given_only_by_name() {
     let text =
         |rest: &str| format!(r#"{{"Statement": {{"Effect": "Allow", "Resource": "*", {rest}}}}}"#);
     let facts = &Facts::new();

@@ -23,7 +23,7 @@ pub struct Custody {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CustodyTerms {
-    /// Nothing is deleted at the origin, except on the way home.
+    /// Nothing is deleted at the origin, except on the rollback.
     pub keeps_originals: bool,
     /// Whether the store honours `If-Match` and its kin.
     pub checks_writes: bool,

@@ -14,7 +14,7 @@ pub const ADMIN_EXEMPTION: u64 = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Share {
-    /// Visitors read with the rights that this user has then.
+    /// Visitors read with the permissions that this user has then.
     pub user: UserId,
     /// A hash of the link's secret, so that no row opens anything.
     pub id: String,

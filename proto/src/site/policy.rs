@@ -6,7 +6,7 @@ pub mod users;
 
 use serde_json::{Map, Value, json};
 
-use crate::policy::{ID_KEYS, NO_RIGHTS};
+use crate::policy::{ID_KEYS, NO_PERMISSIONS};
 use crate::row::role;
 
 /// The `Id` of a document that [`portable`] has made stricter.
@@ -39,8 +39,8 @@ pub fn intersection(versions: &[&[u8]]) -> String {
 }
 
 /// A policy of a group, role or key. An empty one would be refused, or would limit nothing.
-pub fn or_no_rights(policy: String) -> String {
-    if policy.is_empty() { NO_RIGHTS.to_owned() } else { policy }
+pub fn or_no_permissions(policy: String) -> String {
+    if policy.is_empty() { NO_PERMISSIONS.to_owned() } else { policy }
 }
 
 /// A document without IDs of users, which belong to other users at other sites. Principals get their

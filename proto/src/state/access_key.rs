@@ -5,7 +5,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::AccessKey;
 use crate::row::identity::Entity;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
 use crate::state::{role, rows, site, user};
@@ -29,7 +29,7 @@ pub(crate) fn create_plain(
     user: UserId,
     id: &str,
     sealed_secret: &[u8],
-) -> Outcome {
+) -> ApplyResult {
     let new = AccessKey {
         access_key: id.to_owned(),
         user,
@@ -39,7 +39,7 @@ pub(crate) fn create_plain(
     create(context, new)
 }
 
-pub(crate) fn create(context: &mut Context<'_>, new: AccessKey) -> Outcome {
+pub(crate) fn create(context: &mut Context<'_>, new: AccessKey) -> ApplyResult {
     if new.access_key.is_empty() || new.session.is_some() {
         return Err(Rejection::Malformed);
     }
@@ -60,7 +60,7 @@ pub(crate) fn create(context: &mut Context<'_>, new: AccessKey) -> Outcome {
 }
 
 /// Unlike a deletion and a creation, this leaves no record that looks like a revocation.
-pub(crate) fn replace(context: &mut Context<'_>, new: AccessKey) -> Outcome {
+pub(crate) fn replace(context: &mut Context<'_>, new: AccessKey) -> ApplyResult {
     let former = get(context.tables, &new.access_key)?;
     user::get(context.tables, new.user)?;
 
@@ -79,7 +79,7 @@ pub(crate) fn replace(context: &mut Context<'_>, new: AccessKey) -> Outcome {
     Ok(Response::Done)
 }
 
-pub(crate) fn set_status(context: &mut Context<'_>, id: &str, is_inactive: bool) -> Outcome {
+pub(crate) fn set_status(context: &mut Context<'_>, id: &str, is_inactive: bool) -> ApplyResult {
     let row = AccessKey { is_inactive, ..get(context.tables, id)? };
     rows::put(context.tables, key::access_key(id), &row);
     if is_inactive {
@@ -100,7 +100,7 @@ pub(crate) fn revoke_sessions(context: &mut Context<'_>, id: &str) {
 }
 
 /// Revokes a long-term or temporary key: no later request can use it.
-pub(crate) fn delete(context: &mut Context<'_>, id: &str) -> Outcome {
+pub(crate) fn delete(context: &mut Context<'_>, id: &str) -> ApplyResult {
     let row_key = key::access_key(id);
     if context.tables.get(&row_key).is_none() {
         return role::delete_session(context, id);

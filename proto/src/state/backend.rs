@@ -9,7 +9,7 @@ use crate::id::{BackendId, NodeId};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::{BackendRow, BackendState, NodePhase, NodeRow, disk};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::{cluster_status, generation, member, rows};
 use crate::tables::Reader;
@@ -31,7 +31,7 @@ pub(crate) fn put(
     kind: &str,
     state: BackendState,
     node: Option<NodeId>,
-) -> Outcome {
+) -> ApplyResult {
     if name.is_empty() {
         return Err(Rejection::Malformed);
     }
@@ -61,7 +61,7 @@ pub(crate) fn put(
 }
 
 /// Adds a disk to a tier, or records its path and device. A disk never changes its tier.
-pub(crate) fn put_disk(context: &mut Context<'_>, command: &PutDisk) -> Outcome {
+pub(crate) fn put_disk(context: &mut Context<'_>, command: &PutDisk) -> ApplyResult {
     let PutDisk { name, node, disk: listed, recovered } = command;
     if listed.tier.is_empty() {
         return Err(Rejection::Malformed);
@@ -117,7 +117,7 @@ fn find<'rows>(
 
 /// Gives a disk to another node, which has found it in its place. A node that is still a member would
 /// go on using it.
-pub(crate) fn move_to(context: &mut Context<'_>, id: BackendId, node: NodeId) -> Outcome {
+pub(crate) fn move_to(context: &mut Context<'_>, id: BackendId, node: NodeId) -> ApplyResult {
     let former = get(context, id)?;
     if former.node == Some(node) {
         return Ok(Response::Backend(former));
@@ -151,7 +151,11 @@ pub(crate) fn renew(context: &mut Context<'_>) {
 /// Moves a backend to its next state. Before it is removed, the proposer must have asked all shards
 /// whether it is empty, after they learned that it is draining or lost: from then on it cannot gain
 /// blobs.
-pub(crate) fn set_state(context: &mut Context<'_>, id: BackendId, state: BackendState) -> Outcome {
+pub(crate) fn set_state(
+    context: &mut Context<'_>,
+    id: BackendId,
+    state: BackendState,
+) -> ApplyResult {
     let former = get(context, id)?;
     let allowed = match former.state {
         _ if former.state == state => return Ok(Response::Backend(former)),
@@ -170,27 +174,31 @@ pub(crate) fn set_state(context: &mut Context<'_>, id: BackendId, state: Backend
 }
 
 /// Says whether garbage stays there. Whoever deletes any reads this first, so shards need not know.
-pub(crate) fn keep_garbage(context: &mut Context<'_>, id: BackendId, kept: bool) -> Outcome {
+pub(crate) fn keep_garbage(context: &mut Context<'_>, id: BackendId, kept: bool) -> ApplyResult {
     let row = BackendRow { keeps_garbage: kept, ..get(context, id)? };
     rows::put(context.tables, key::backend(id), &row);
     Ok(Response::Backend(row))
 }
 
 /// Only placement reads the flag, so shards need not know it.
-pub(crate) fn set_failing(context: &mut Context<'_>, id: BackendId, is_failing: bool) -> Outcome {
+pub(crate) fn set_failing(
+    context: &mut Context<'_>,
+    id: BackendId,
+    is_failing: bool,
+) -> ApplyResult {
     let row = BackendRow { is_failing, ..get(context, id)? };
     rows::put(context.tables, key::backend(id), &row);
     Ok(Response::Backend(row))
 }
 
-pub(crate) fn note_damage(context: &mut Context<'_>, id: BackendId) -> Outcome {
+pub(crate) fn note_damage(context: &mut Context<'_>, id: BackendId) -> ApplyResult {
     let row = BackendRow { damage_reported_at: Some(context.now), ..get(context, id)? };
     rows::put(context.tables, key::backend(id), &row);
     Ok(Response::Backend(row))
 }
 
 /// Records that every shard has applied `generation`. An older one changes nothing.
-pub(crate) fn settle(context: &mut Context<'_>, id: BackendId, generation: u64) -> Outcome {
+pub(crate) fn settle(context: &mut Context<'_>, id: BackendId, generation: u64) -> ApplyResult {
     let mut row = get(context, id)?;
     if row.generation == generation {
         row.settled = true;
@@ -211,7 +219,7 @@ pub(crate) fn recover(
     name: &str,
     kind: &str,
     node: Option<NodeId>,
-) -> Outcome {
+) -> ApplyResult {
     if name.is_empty() {
         return Err(Rejection::Malformed);
     }

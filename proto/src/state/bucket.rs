@@ -21,7 +21,7 @@ use crate::row::{
 };
 use crate::site::field;
 use crate::site::subject::SubjectKind;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
 use crate::state::{
@@ -54,7 +54,7 @@ pub fn of_owner(reader: &dyn Reader, owner: UserId) -> Vec<Bucket> {
         .collect()
 }
 
-pub(crate) fn create(context: &mut Context<'_>, new: &NewBucket) -> Outcome {
+pub(crate) fn create(context: &mut Context<'_>, new: &NewBucket) -> ApplyResult {
     match new.rules.as_ref().and_then(|(rules, _)| rules.adoption) {
         None => {
             if by_name(context.tables, &new.name).is_none() {
@@ -100,7 +100,11 @@ pub(super) fn add_to_indexes(context: &mut Context<'_>, row: &Bucket) {
 
 /// Changes what a bucket prescribes. As in [`set_access`], requests that saw the former rules are
 /// checked again.
-pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketChange) -> Outcome {
+pub(crate) fn change(
+    context: &mut Context<'_>,
+    id: BucketId,
+    change: &BucketChange,
+) -> ApplyResult {
     let row = open_bucket(context, id)?;
     origin::check_change(context, &row, change)?;
     let mut rules = row.rules;
@@ -233,7 +237,7 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
 }
 
 /// Gives a bucket to another user, together with the former owner's grants in its ACL.
-pub(super) fn transfer(context: &mut Context<'_>, mut row: Bucket, owner: UserId) -> Outcome {
+pub(super) fn transfer(context: &mut Context<'_>, mut row: Bucket, owner: UserId) -> ApplyResult {
     rows::get::<User>(context.tables, &key::user(owner)).ok_or(Rejection::NoSuchUser)?;
 
     let name = row.name.as_str();
@@ -280,7 +284,7 @@ pub(crate) fn set_extras(
     context: &mut Context<'_>,
     id: BucketId,
     change: impl FnOnce(&mut BucketExtras),
-) -> Outcome {
+) -> ApplyResult {
     let row: Bucket = rows::get(context.tables, &key::bucket(id)).ok_or(Rejection::NoSuchBucket)?;
     if row.phase == BucketPhase::Deleted {
         return Err(Rejection::NoSuchBucket);
@@ -295,14 +299,14 @@ pub(crate) fn set_access(
     context: &mut Context<'_>,
     id: BucketId,
     change: impl FnOnce(&mut BucketExtras),
-) -> Outcome {
+) -> ApplyResult {
     let row = open_bucket(context, id)?;
     let extras = change_extras(context, id, change);
     Ok(put_changed(context, Bucket { has_policy: !extras.policy.is_empty(), ..row }))
 }
 
 /// Records the time of a change, so that an import of an older export does not undo it.
-pub(crate) fn set_policy(context: &mut Context<'_>, id: BucketId, policy: &str) -> Outcome {
+pub(crate) fn set_policy(context: &mut Context<'_>, id: BucketId, policy: &str) -> ApplyResult {
     let name = open_bucket(context, id)?.name.to_string();
 
     site::restate(context, SubjectKind::Bucket.named(&name), field::POLICY);
@@ -317,7 +321,7 @@ pub(crate) fn set_policy(context: &mut Context<'_>, id: BucketId, policy: &str) 
     set_access(context, id, |extras| policy.clone_into(&mut extras.policy))
 }
 
-pub(crate) fn set_cors(context: &mut Context<'_>, id: BucketId, rules: &[CorsRule]) -> Outcome {
+pub(crate) fn set_cors(context: &mut Context<'_>, id: BucketId, rules: &[CorsRule]) -> ApplyResult {
     let response = set_extras(context, id, |extras| extras.cors = rules.to_vec())?;
 
     if let Some(row) = rows::get::<Bucket>(context.tables, &key::bucket(id)) {
@@ -330,7 +334,7 @@ pub(crate) fn set_public_access(
     context: &mut Context<'_>,
     id: BucketId,
     block: PublicAccessBlock,
-) -> Outcome {
+) -> ApplyResult {
     let subject = SubjectKind::Bucket.named(open_bucket(context, id)?.name.as_str());
     site::restate(context, subject, field::PUBLIC_ACCESS);
     set_access(context, id, |extras| extras.public_access = Some(block))
@@ -388,7 +392,7 @@ pub(crate) fn set_versioning(
     context: &mut Context<'_>,
     id: BucketId,
     versioning: Versioning,
-) -> Outcome {
+) -> ApplyResult {
     let row = open_bucket(context, id)?;
     origin::refuse_adopted(&row)?;
     if versioning == Versioning::Off {
@@ -415,7 +419,7 @@ pub(crate) fn set_copies(
     context: &mut Context<'_>,
     id: BucketId,
     copies: Option<CopyPolicy>,
-) -> Outcome {
+) -> ApplyResult {
     let counts = 1..=CopyPolicy::COUNT_MAX;
     if copies.is_some_and(|copies| !counts.contains(&copies.count)) {
         return Err(Rejection::Malformed);
@@ -426,7 +430,7 @@ pub(crate) fn set_copies(
 }
 
 /// Shards would call an adopted bucket empty.
-pub(crate) fn delete(context: &mut Context<'_>, id: BucketId) -> Outcome {
+pub(crate) fn delete(context: &mut Context<'_>, id: BucketId) -> ApplyResult {
     let row = open_bucket(context, id)?;
     origin::refuse_adopted(&row)?;
     Ok(begin_deletion(context, row))
@@ -456,7 +460,7 @@ pub(crate) fn settle(
     id: BucketId,
     generation: u64,
     empty: bool,
-) -> Outcome {
+) -> ApplyResult {
     let row: Bucket = rows::get(context.tables, &key::bucket(id)).ok_or(Rejection::NoSuchBucket)?;
     if row.generation != generation || row.settled {
         return Ok(Response::Bucket(row));

@@ -6,7 +6,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::ClusterStatus;
 use crate::row::time_gap::TimeGap;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::{dedupe, key, remote, rows, site, sso};
 use crate::tables::Reader;
 use crate::time::TimeMs;
@@ -47,7 +47,7 @@ pub(crate) fn raise_kinds(context: &mut Context<'_>, kinds: u32) -> Response {
 }
 
 /// Pauses or resumes deletions. A repeated pause keeps the time of the first.
-pub(crate) fn pause_deletions(context: &mut Context<'_>, paused: bool) -> Outcome {
+pub(crate) fn pause_deletions(context: &mut Context<'_>, paused: bool) -> ApplyResult {
     let status = get(context.tables);
     if status.unknown_since.is_some() && !paused {
         return Err(Rejection::UnknownBytes);

@@ -27,7 +27,7 @@ pub struct LogPosition {
 }
 
 /// The answer to a command, or why it is refused.
-pub(crate) type Outcome = Result<Response, Rejection>;
+pub(crate) type ApplyResult = Result<Response, Rejection>;
 
 /// What the code of one command works with: the tables, the time, and ids for new rows.
 pub(crate) struct Context<'a> {

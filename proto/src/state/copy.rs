@@ -7,7 +7,7 @@ use crate::object::{Blob, Body, Location, Part, Version};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::{BlobOwner, BlobRow, BlobState, UploadPart};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::{key, manifest, rows, version};
 use crate::tables::Reader;
 
@@ -29,7 +29,7 @@ pub(crate) fn set_block_checksums(
     context: &mut Context<'_>,
     copy: Location,
     block_checksums: &[u8],
-) -> Outcome {
+) -> ApplyResult {
     let set = |blob: &mut Blob| {
         if !blob.block_checksums.is_empty() {
             return Err(Rejection::Superseded);

@@ -12,9 +12,13 @@ use crate::row::origin::AdoptionMode::{
 };
 use crate::row::{Bucket, Versioning};
 use crate::state::bucket;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 
-pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &CustodyChange) -> Outcome {
+pub(crate) fn change(
+    context: &mut Context<'_>,
+    id: BucketId,
+    change: &CustodyChange,
+) -> ApplyResult {
     let row = bucket::open_bucket(context, id)?;
     let former = row.rules.adoption.ok_or(Rejection::NotAdopted)?;
     let mut custody = bucket::extras(context.tables, id).custody;

@@ -10,7 +10,7 @@ use crate::command::{Command, Operation};
 use crate::planted::{self, PlantedFault};
 use crate::rejection::{Rejection, Retry};
 use crate::response::{RememberedAnswer, Response};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::{blob, key, rows, tombstone};
 use crate::stored::Stored;
 use crate::tables::{Reader, Tables};
@@ -60,7 +60,7 @@ fn put_clock(tables: &mut dyn Tables, now: TimeMs, expired_until: TimeMs) {
 pub(crate) fn once(
     context: &mut Context<'_>,
     command: &Command,
-    execute: fn(&mut Context<'_>, &Command) -> Outcome,
+    execute: fn(&mut Context<'_>, &Command) -> ApplyResult,
 ) -> Response {
     if planted::is(PlantedFault::DedupeOff) {
         return execute(context, command).unwrap_or_else(Response::Rejected);

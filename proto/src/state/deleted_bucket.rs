@@ -13,7 +13,7 @@ use crate::row::quota::Quota;
 use crate::row::rules::{BucketRules, ObjectOwnership};
 use crate::row::{Bucket, BucketExtras, BucketPhase, PublicAccessBlock};
 use crate::site::policy::renaming;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::{bucket, cluster_status, rows, share, site, user, user_rules};
 use crate::tables::{Reader, prefix_end};
@@ -77,7 +77,7 @@ pub(crate) fn restore(
     id: BucketId,
     name: &BucketName,
     owner: UserId,
-) -> Outcome {
+) -> ApplyResult {
     let kept: Option<BucketExtras> =
         rows::get(context.tables, &key::bucket_extras(id.recovery_area()));
     let row: Option<Bucket> = rows::get(context.tables, &key::bucket(id));

@@ -9,7 +9,7 @@ use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::{BlobRow, BlobState, Epoch, EpochState, Sweep};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::{move_source, rows};
 use crate::tables::Reader;
@@ -34,7 +34,7 @@ fn of(reader: &(impl Reader + ?Sized), blob: &BlobKey) -> Option<Epoch> {
 }
 
 /// Opens an epoch for a running node, and closes those from before its last restart.
-pub(crate) fn open(context: &mut Context<'_>, node: NodeId, incarnation: u64) -> Outcome {
+pub(crate) fn open(context: &mut Context<'_>, node: NodeId, incarnation: u64) -> ApplyResult {
     let of_node = key::epochs_of_node(context.generation, node);
     let epochs: Vec<Epoch> = rows::all(context.tables, &of_node);
     if epochs.iter().any(|epoch| epoch.incarnation > incarnation) {
@@ -73,7 +73,7 @@ fn next_id(context: &Context<'_>) -> EpochId {
 }
 
 /// Closes an epoch for ever. A repeat succeeds.
-pub(crate) fn close(context: &mut Context<'_>, row_key: &[u8]) -> Outcome {
+pub(crate) fn close(context: &mut Context<'_>, row_key: &[u8]) -> ApplyResult {
     let row: Epoch = rows::get(context.tables, row_key).ok_or(Rejection::NoSuchEpoch)?;
     if row.state == EpochState::Open {
         put_closed(context, row);
@@ -92,7 +92,7 @@ pub(crate) struct FoundEpoch {
 
 /// Adds the row of an epoch that this group never heard of, or has forgotten. It is closed, so nothing in it
 /// is ever referenced for the first time.
-pub(crate) fn adopt(context: &mut Context<'_>, found: FoundEpoch) -> Outcome {
+pub(crate) fn adopt(context: &mut Context<'_>, found: FoundEpoch) -> ApplyResult {
     let FoundEpoch { generation, node, id, is_forgotten } = found;
     if generation > context.generation || (generation == context.generation && !is_forgotten) {
         return Err(Rejection::Malformed);
@@ -135,7 +135,7 @@ pub(crate) fn record_sweep(
     context: &mut Context<'_>,
     row_key: &[u8],
     sweep: FinishedSweep,
-) -> Outcome {
+) -> ApplyResult {
     let mut row: Epoch = rows::get(context.tables, row_key).ok_or(Rejection::NoSuchEpoch)?;
     let EpochState::Closed { sweeps, .. } = &mut row.state else {
         return Err(Rejection::NoSuchEpoch);
@@ -182,7 +182,7 @@ pub(crate) fn skip_gone_backends(context: &mut Context<'_>) {
 /// epoch's own row goes too. Live and garbage rows stay, since they lead from a backend to its
 /// objects. The epoch's row keeps where the page ended, so that the next one starts there. No row
 /// before that point can become spent later: `blob::collected` deletes the rows of swept epochs.
-pub(crate) fn prune(context: &mut Context<'_>, row_key: &[u8], limit: u32) -> Outcome {
+pub(crate) fn prune(context: &mut Context<'_>, row_key: &[u8], limit: u32) -> ApplyResult {
     let Some(mut row) = rows::get::<Epoch>(context.tables, row_key) else {
         return Ok(Response::Pruned { more: false });
     };

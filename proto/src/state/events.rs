@@ -12,7 +12,7 @@ use crate::response::Response;
 use crate::row::events::{Origin, Outbox, PendingEvent, ShardEvents, Webhook};
 use crate::row::inventory::{Database, NightlyRun};
 use crate::row::{BucketExtras, BucketPhase, ShardBucket};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::rows;
 use crate::tables::{Reader, scan};
@@ -197,7 +197,7 @@ pub fn pending(reader: &dyn Reader, webhook: &str, limit: usize) -> Vec<(u64, Pe
 }
 
 /// Adds a webhook to the control group, or replaces the one of its name.
-pub(crate) fn put_webhook(context: &mut Context<'_>, webhook: &Webhook) -> Outcome {
+pub(crate) fn put_webhook(context: &mut Context<'_>, webhook: &Webhook) -> ApplyResult {
     if webhook.name.is_empty() || webhook.name.contains('\0') {
         return Err(Rejection::Malformed);
     }
@@ -231,7 +231,7 @@ pub(crate) fn note_database(
 }
 
 /// Deletes a webhook that no bucket reports to.
-pub(crate) fn delete_webhook(context: &mut Context<'_>, name: &str) -> Outcome {
+pub(crate) fn delete_webhook(context: &mut Context<'_>, name: &str) -> ApplyResult {
     let row_key = key::webhook(name);
     context.tables.get(&row_key).ok_or(Rejection::NoSuchWebhook)?;
     let extras: Vec<BucketExtras> = rows::all(context.tables, &key::all(Prefix::BucketExtras));

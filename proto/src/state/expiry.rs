@@ -8,13 +8,13 @@ use crate::id::VersionId;
 use crate::object::selector::VersionSelector;
 use crate::object::{Version, VersionEntry};
 use crate::rejection::Rejection;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::events::{self, Cause, Happening};
 use crate::state::key::{self, Prefix};
 use crate::state::{object, removal, transition, unsent, upload, version};
 use crate::tables::scan;
 
-pub(crate) fn expire(context: &mut Context<'_>, expire: &Expire) -> Outcome {
+pub(crate) fn expire(context: &mut Context<'_>, expire: &Expire) -> ApplyResult {
     if context.now < expire.due {
         return Err(Rejection::NotDue);
     }
@@ -70,7 +70,11 @@ fn older(
 }
 
 /// Starts the move that a rule asks for.
-pub(crate) fn send(context: &mut Context<'_>, send: &SendToTier, rule: &RuleCondition) -> Outcome {
+pub(crate) fn send(
+    context: &mut Context<'_>,
+    send: &SendToTier,
+    rule: &RuleCondition,
+) -> ApplyResult {
     if context.now < rule.due {
         return Err(Rejection::NotDue);
     }

@@ -8,7 +8,7 @@ use crate::level::DEFAULT_BACKUPS_LEVEL;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::ClusterRow;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::{backend, bucket, cluster_status, epoch, key, member, remote, rows, tiering};
 
 /// More changes than a bucket or backend sees while one node is cut off from the others.
@@ -37,7 +37,7 @@ pub(crate) fn first(generation: u32, room: u64) -> u64 {
 }
 
 /// Begins a generation in this group. A repeat changes nothing.
-pub(crate) fn begin(context: &mut Context<'_>, generation: u32, survivor: NodeId) -> Outcome {
+pub(crate) fn begin(context: &mut Context<'_>, generation: u32, survivor: NodeId) -> ApplyResult {
     let row: ClusterRow =
         rows::get(context.tables, &key::cluster()).ok_or(Rejection::NotInitialised)?;
     if generation == row.generation {

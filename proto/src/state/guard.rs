@@ -10,13 +10,13 @@ use crate::response::Response;
 use crate::row::{
     BackendState, BucketPhase, ClusterRow, Settings, ShardBackend, ShardBucket, Versioning,
 };
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::pack;
 use crate::state::{epoch, key, rows};
 use crate::time::TimeMs;
 
 /// Initialises a group. A repeat with the same data succeeds.
-pub(crate) fn init(context: &mut Context<'_>, init: &InitCluster) -> Outcome {
+pub(crate) fn init(context: &mut Context<'_>, init: &InitCluster) -> ApplyResult {
     let row = ClusterRow {
         cluster: init.cluster,
         generation: init.generation,

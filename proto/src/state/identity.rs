@@ -5,13 +5,13 @@ use crate::rejection::Rejection;
 use crate::row::identity::KeyLimits;
 use crate::row::rules::UserRules;
 use crate::site::field;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::{access_key, bucket, share, site, sso, user, user_rules};
 
 /// Users who have this many keys cannot create more for themselves.
 pub const OWN_KEYS_MAX: usize = 100;
 
-pub(crate) fn change(context: &mut Context<'_>, request: &ChangeIdentity) -> Outcome {
+pub(crate) fn change(context: &mut Context<'_>, request: &ChangeIdentity) -> ApplyResult {
     if !request.caller.is_empty() {
         check_caller(context, &request.caller, &request.change)?;
     }

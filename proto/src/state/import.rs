@@ -11,7 +11,7 @@ use crate::row::lifecycle::LifecycleState;
 use crate::row::origin::AdoptionMode;
 use crate::row::quota::Quota;
 use crate::row::{Bucket, BucketExtras};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
 use crate::state::{bucket, cluster_status, rows};
@@ -22,7 +22,7 @@ pub(super) fn apply(
     mut row: Bucket,
     record: &ImportRecord,
     settings: &ImportedSettings,
-) -> Outcome {
+) -> ApplyResult {
     let mut extras = bucket::extras(context.tables, row.id);
     let is_adopted = row.rules.adoption.is_some();
     match &extras.import {

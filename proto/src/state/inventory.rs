@@ -4,7 +4,7 @@ use crate::id::{BucketId, UserId};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::inventory::{Inventory, NightlyRun};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::{bucket, rows};
 use crate::tables::Reader;
@@ -21,7 +21,7 @@ pub fn of(reader: &dyn Reader, bucket: Option<BucketId>) -> Vec<Inventory> {
 }
 
 /// A changed configuration is due at once. The same one again changes nothing.
-pub(crate) fn put(context: &mut Context<'_>, new: &Inventory) -> Outcome {
+pub(crate) fn put(context: &mut Context<'_>, new: &Inventory) -> ApplyResult {
     if let Some(id) = new.bucket {
         if bucket::open_bucket(context, id)?.rules.is_forwarded() {
             return Err(Rejection::Adopted);
@@ -57,7 +57,7 @@ pub(crate) fn note(
     Response::Done
 }
 
-pub(crate) fn delete(context: &mut Context<'_>, bucket: Option<BucketId>, id: &str) -> Outcome {
+pub(crate) fn delete(context: &mut Context<'_>, bucket: Option<BucketId>, id: &str) -> ApplyResult {
     let row_key = key::inventory(bucket, id);
     context.tables.get(&row_key).ok_or(Rejection::NoSuchInventory)?;
     context.tables.delete(&row_key);

@@ -4,7 +4,7 @@
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::{ClusterStatus, RingKey};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::{cluster_status, rows, site};
 use crate::tables::Reader;
@@ -15,7 +15,7 @@ pub fn all(reader: &dyn Reader) -> Vec<RingKey> {
 }
 
 /// Adds a key, unless another one got the number first.
-pub(crate) fn add(context: &mut Context<'_>, number: u32, sealed_key: &[u8]) -> Outcome {
+pub(crate) fn add(context: &mut Context<'_>, number: u32, sealed_key: &[u8]) -> ApplyResult {
     let newest = all(context.tables).last().map_or(0, |row| row.number);
     if sealed_key.is_empty() {
         return Err(Rejection::Malformed);

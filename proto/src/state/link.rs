@@ -13,7 +13,7 @@ use crate::row::link::{
 use crate::row::replication::{ReplicationRule, ShardReplication};
 use crate::row::tombstone::{Removal, Revival};
 use crate::row::{BucketPhase, ShardBucket};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::events::{self, Cause, Happening};
 use crate::state::key::{self, Prefix};
 use crate::state::{
@@ -167,7 +167,11 @@ fn is_forgotten(reader: &dyn Reader, link: &Link, taken: &Taken) -> bool {
 
 /// A version that changes while it waits keeps its row, whose number cannot tell [`is_forgotten`] that
 /// the change was lost. So it is sent under a number that was reserved after the change.
-pub(crate) fn reserve_number(context: &mut Context<'_>, bucket: BucketId, id: LinkId) -> Outcome {
+pub(crate) fn reserve_number(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    id: LinkId,
+) -> ApplyResult {
     let number = unsent::with_link(context, bucket, id, |_, link| unsent::next_number(link));
     Ok(Response::NumberReserved { number: number.ok_or(Rejection::Superseded)? })
 }

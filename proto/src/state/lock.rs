@@ -9,7 +9,7 @@ use crate::object::{Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::Versioning;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
 use crate::state::{object, original, unsent, upgrade, version};
@@ -44,7 +44,7 @@ pub(crate) fn check_overwrite(
 }
 
 /// Changes one guard of a version; nothing else of it changes.
-pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> Outcome {
+pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> ApplyResult {
     let bucket = guard::bucket(context, &set.target, Intent::Add)?;
     let mut changed = object::selected(context, &set.target, set.version)?;
     if changed.has_unread_locks() {

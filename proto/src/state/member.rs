@@ -10,7 +10,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::audit::Attribution;
 use crate::row::{JoinToken, NodePhase, NodeRole, NodeRow};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::{cluster_status, generation, rows, user_rules};
 use crate::tables::{Reader, scan};
@@ -50,7 +50,7 @@ pub(crate) fn register(
     id: NodeId,
     incarnation: u64,
     report: NodeReport<'_>,
-) -> Outcome {
+) -> ApplyResult {
     let row_key = key::node(id);
     let (role, phase) = match rows::get::<NodeRow>(context.tables, &row_key) {
         Some(row) if row.phase == NodePhase::Removed => return Err(Rejection::NodeRemoved),
@@ -73,7 +73,7 @@ pub(crate) fn register(
     Ok(Response::Done)
 }
 
-pub(crate) fn change(context: &mut Context<'_>, change: &MemberChange) -> Outcome {
+pub(crate) fn change(context: &mut Context<'_>, change: &MemberChange) -> ApplyResult {
     let changed = match change {
         MemberChange::Invite { hash, expires_at }
         | MemberChange::InviteMany { hash, expires_at } => {

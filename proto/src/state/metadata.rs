@@ -8,11 +8,11 @@ use crate::object::replication::ReplicationState;
 use crate::object::{Body, Version};
 use crate::rejection::Rejection;
 use crate::row::{BlobOwner, Versioning};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::guard::{self, Intent};
 use crate::state::{blob, lock, move_source, object, order, underway, version};
 
-pub(super) fn replace(context: &mut Context<'_>, replace: &ReplaceMetadata) -> Outcome {
+pub(super) fn replace(context: &mut Context<'_>, replace: &ReplaceMetadata) -> ApplyResult {
     let target = &replace.target;
     let bucket = guard::bucket(context, target, Intent::Add)?;
     let head = version::head(context.tables, target.bucket, &target.key);

@@ -18,7 +18,7 @@ use crate::response::Response;
 use crate::row::link::{Lane, Link};
 use crate::row::replication::{ReplicationRule, ShardReplication};
 use crate::row::tombstone::Revival;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::unsent::{self, Wanted};
 use crate::state::{key, pass, removal as region_removal, replica, rows, tombstone, version};
 use crate::tables::Reader;
@@ -28,7 +28,7 @@ pub(crate) fn is_on(reader: &dyn Reader, bucket: BucketId) -> bool {
     row.is_some_and(|row| row.is_mirrored)
 }
 
-pub(crate) fn change(context: &mut Context<'_>, command: &ChangeMirror) -> Outcome {
+pub(crate) fn change(context: &mut Context<'_>, command: &ChangeMirror) -> ApplyResult {
     let target = &command.target;
     match command.change {
         MirrorChange::Offer { version, null, link } => {

@@ -4,7 +4,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::BucketExtras;
 use crate::row::named_key::{self, NUMBER_MIN, NamedKey, OF_RING};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::rows;
 use crate::tables::Reader;
@@ -24,7 +24,7 @@ pub(crate) fn exists(reader: &dyn Reader, id: &str) -> bool {
 }
 
 /// Adds a key. Of one that is there, only the way to its manager changes.
-pub(crate) fn put(context: &mut Context<'_>, new: &NamedKey) -> Outcome {
+pub(crate) fn put(context: &mut Context<'_>, new: &NamedKey) -> ApplyResult {
     if new.name.is_empty() || new.number < NUMBER_MIN || new.sealed_key.is_empty() {
         return Err(Rejection::Malformed);
     }
@@ -43,7 +43,7 @@ pub(crate) fn put(context: &mut Context<'_>, new: &NamedKey) -> Outcome {
 }
 
 /// Frees the name of a key that no bucket asks for. Its proposer has looked for objects that it encrypts.
-pub(crate) fn delete(context: &mut Context<'_>, name: &str) -> Outcome {
+pub(crate) fn delete(context: &mut Context<'_>, name: &str) -> ApplyResult {
     let row = named(context.tables, Some(name)).pop().ok_or(Rejection::NoSuchNamedKey)?;
     let extras: Vec<BucketExtras> = rows::all(context.tables, &key::all(Prefix::BucketExtras));
     let mut asked = extras.iter().filter_map(|extras| extras.encryption.key_id.as_deref());
@@ -61,7 +61,7 @@ pub(crate) fn rewrap(
     number: u32,
     former: &[u8],
     sealed_key: &[u8],
-) -> Outcome {
+) -> ApplyResult {
     let row = named(context.tables, None).into_iter().find(|row| row.number == number);
     let row = row.ok_or(Rejection::NoSuchNamedKey)?;
     if sealed_key.is_empty() || row.manager.is_none() {

@@ -9,7 +9,7 @@ use crate::object::{Body, DeleteMarker, Version, VersionEntry, access};
 use crate::rejection::Rejection;
 use crate::response::{DeleteOutcome, PutOutcome, Response};
 use crate::row::{BlobOwner, ShardBucket, Versioning};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
 use crate::state::{
@@ -17,7 +17,7 @@ use crate::state::{
 };
 
 /// Makes bytes that are already on their backends the current version.
-pub(crate) fn put(context: &mut Context<'_>, put: &PutVersion) -> Outcome {
+pub(crate) fn put(context: &mut Context<'_>, put: &PutVersion) -> ApplyResult {
     let bucket = guard::bucket(context, &put.target, Intent::Add)?;
     guard::new_bytes(context, &put.blob)?;
     let head = version::head(context.tables, put.target.bucket, &put.target.key);
@@ -118,7 +118,7 @@ pub(crate) fn delete(
     context: &mut Context<'_>,
     delete: &DeleteVersion,
     mode: DeleteMode,
-) -> Outcome {
+) -> ApplyResult {
     let intent = if delete.version.is_some() { Intent::Remove } else { Intent::Hide };
     let bucket = guard::bucket(context, &delete.target, intent)?;
     let Target { bucket: bucket_id, key, .. } = &delete.target;
@@ -229,7 +229,7 @@ pub(crate) fn set_tags(
     selector: Option<VersionSelector>,
     tags: &[(String, String)],
     if_source: Option<u64>,
-) -> Outcome {
+) -> ApplyResult {
     let bucket = guard::bucket(context, target, Intent::Add)?;
     let mut tagged = selected(context, target, selector)?;
     if if_source.is_some_and(|digest| digest != access::source_digest(&tagged)) {

@@ -11,7 +11,7 @@ use crate::response::Response;
 use crate::row::Bucket;
 use crate::row::origin::{AdoptionMode, OriginBucket};
 use crate::row::rules::{BucketRules, ObjectOwnership};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::{bucket, cluster_status};
 
 /// Access control lists never count, since those of objects name accounts of the origin.
@@ -20,7 +20,7 @@ pub(crate) fn adopt(
     (name, owner): (&BucketName, UserId),
     origin: &OriginBucket,
     mode: AdoptionMode,
-) -> Outcome {
+) -> ApplyResult {
     if mode.has_rows() {
         return Err(Rejection::Malformed);
     }
@@ -33,7 +33,7 @@ pub(crate) fn adopt(
 }
 
 /// The shards have nothing of it, so its deletion always succeeds.
-pub(crate) fn forget(context: &mut Context<'_>, id: BucketId) -> Outcome {
+pub(crate) fn forget(context: &mut Context<'_>, id: BucketId) -> ApplyResult {
     let row = bucket::open_bucket(context, id)?;
     if row.rules.adoption.ok_or(Rejection::NotAdopted)?.has_rows() {
         return Err(Rejection::Owned);

@@ -18,7 +18,7 @@ use crate::response::Response;
 use crate::row::custody::{Deviation, Fingerprint, Stray};
 use crate::row::origin::AdoptionMode;
 use crate::row::{ShardBucket, Transition, Versioning};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::{deviation, rows, upload, version};
 use crate::tables::scan;
@@ -41,7 +41,7 @@ pub(crate) fn add(
     context: &mut Context<'_>,
     (bucket, owner): (BucketId, UserId),
     listed: &[(ObjectKey, Fingerprint)],
-) -> Outcome {
+) -> ApplyResult {
     let row = shard_bucket(context, bucket)?;
     if row.adoption != Some(AdoptionMode::Indexing) || row.versioning != Versioning::Off {
         return Err(Rejection::Superseded);
@@ -71,7 +71,7 @@ pub(crate) fn change(
     (bucket, owner): (BucketId, UserId),
     key: &ObjectKey,
     change: &OriginalChange,
-) -> Outcome {
+) -> ApplyResult {
     check_shard(context, bucket, key)?;
     let row = shard_bucket(context, bucket)?;
     let mode = row.adoption.filter(|mode| mode.tracks_origin()).ok_or(Rejection::Superseded)?;
@@ -129,7 +129,7 @@ pub(crate) fn change(
 }
 
 /// Refuses while an object would be lost with its row, or with the way to its origin.
-pub(crate) fn purge(context: &mut Context<'_>, bucket: BucketId) -> Outcome {
+pub(crate) fn purge(context: &mut Context<'_>, bucket: BucketId) -> ApplyResult {
     let (row, totals) = (shard_bucket(context, bucket)?, deviation::totals(context.tables, bucket));
     let is_versioned = row.versioning != Versioning::Off;
     let heads_max = match row.adoption {

@@ -10,7 +10,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::pack::PackUsage;
 use crate::row::{BlobRow, BlobState};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::{blob, guard, key, retention, rows};
 
 /// Records a new pack, which has no live member yet.
@@ -108,7 +108,7 @@ pub(super) fn leave(
     blob::make_garbage(context.tables, pack, &whole, garbage);
 }
 
-pub(crate) fn drop_empty(context: &mut Context<'_>, pack: Location) -> Outcome {
+pub(crate) fn drop_empty(context: &mut Context<'_>, pack: Location) -> ApplyResult {
     let (whole, _) = find(context, pack)
         .filter(|(_, usage)| usage.live_members == 0)
         .ok_or(Rejection::Superseded)?;

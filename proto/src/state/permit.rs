@@ -14,7 +14,7 @@ use crate::response::Response;
 use crate::row::custody::WritePermit;
 use crate::row::key_rules::KeyRules;
 use crate::row::origin::AdoptionMode;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::guard::{self, Intent};
 use crate::state::key::Prefix;
 use crate::state::{key, rows};
@@ -27,7 +27,7 @@ pub(crate) fn change(
     bucket: BucketId,
     id: RequestId,
     change: &PermitChange,
-) -> Outcome {
+) -> ApplyResult {
     let former: Option<WritePermit> = rows::get(context.tables, &key::write_permit(bucket, id));
     let began = context.now;
     let due = began.plus_ms(PERMIT_MS);

@@ -13,7 +13,7 @@ use crate::object::{Blob, Location, TierAssignment, Version};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::BlobOwner;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::{
     blob, copy, damage, guard, move_source, pack, restore, retention, transition, underway, version,
 };
@@ -25,7 +25,7 @@ enum Removal {
     Deletion,
 }
 
-pub(crate) fn set(context: &mut Context<'_>, set: &SetPlacement) -> Outcome {
+pub(crate) fn set(context: &mut Context<'_>, set: &SetPlacement) -> ApplyResult {
     let is_move = match &set.new_copies {
         NewCopies::Written => true,
         // Compaction stays on its backend, and erases deleted objects. Rebalancing leaves the backend.
@@ -39,7 +39,7 @@ pub(crate) fn set(context: &mut Context<'_>, set: &SetPlacement) -> Outcome {
     apply(context, set, if is_move { Removal::Move } else { Removal::Deletion })
 }
 
-fn apply(context: &mut Context<'_>, set: &SetPlacement, removal: Removal) -> Outcome {
+fn apply(context: &mut Context<'_>, set: &SetPlacement, removal: Removal) -> ApplyResult {
     admit(context, set)?;
 
     let mut rejections = Vec::new();

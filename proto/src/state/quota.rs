@@ -9,7 +9,7 @@ use crate::response::Response;
 use crate::row::quota::{HeldShare, Quota, QuotaShare};
 use crate::row::rules::BucketRules;
 use crate::row::{Bucket, ShardBucket};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::{bucket, key, rows, user_rules, version};
 
 /// Whether a write of `added` bytes fits into this shard's share. One that makes the bucket no
@@ -40,7 +40,7 @@ pub(crate) fn mark_buckets(context: &mut Context<'_>, user: UserId) {
 
 /// Begins a round, which is numbered by its place in the log. A user's quota is shared by all of
 /// its buckets.
-pub(crate) fn begin_sharing(context: &mut Context<'_>, id: BucketId) -> Outcome {
+pub(crate) fn begin_sharing(context: &mut Context<'_>, id: BucketId) -> ApplyResult {
     let row: Bucket = rows::get(context.tables, &key::bucket(id)).ok_or(Rejection::NoSuchBucket)?;
     let user = user_rules::of(context.tables, row.owner).quota;
     let buckets = match user == Quota::default() {
@@ -53,7 +53,7 @@ pub(crate) fn begin_sharing(context: &mut Context<'_>, id: BucketId) -> Outcome 
 }
 
 /// Changes shares of this shard: all of them, or none if a later round has begun.
-pub(crate) fn share(context: &mut Context<'_>, share: &ShareQuota) -> Outcome {
+pub(crate) fn share(context: &mut Context<'_>, share: &ShareQuota) -> ApplyResult {
     let mut rows = Vec::with_capacity(share.shares.len());
     for new in &share.shares {
         let row_key = key::shard_bucket(new.bucket);

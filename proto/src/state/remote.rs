@@ -5,7 +5,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::BucketExtras;
 use crate::row::replication::{MarkNote, Receipt, Remote, SILENCE_MIN_MS, USER_PREFIX};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::{access_key, cluster_status, revision, rows, site, user};
 use crate::tables::Reader;
@@ -19,7 +19,7 @@ pub fn notes(reader: &dyn Reader) -> Vec<MarkNote> {
     rows::all(reader, &key::all(Prefix::MarkNote))
 }
 
-pub(crate) fn put(context: &mut Context<'_>, remote: &Remote) -> Outcome {
+pub(crate) fn put(context: &mut Context<'_>, remote: &Remote) -> ApplyResult {
     if remote.name.is_empty() {
         return Err(Rejection::Malformed);
     }
@@ -33,7 +33,7 @@ pub(crate) fn put(context: &mut Context<'_>, remote: &Remote) -> Outcome {
     Ok(Response::Done)
 }
 
-pub(crate) fn delete(context: &mut Context<'_>, name: &str) -> Outcome {
+pub(crate) fn delete(context: &mut Context<'_>, name: &str) -> ApplyResult {
     let row_key = key::remote(name);
     context.tables.get(&row_key).ok_or(Rejection::NoSuchRemote)?;
     let extras: Vec<BucketExtras> = rows::all(context.tables, &key::all(Prefix::BucketExtras));
@@ -44,7 +44,7 @@ pub(crate) fn delete(context: &mut Context<'_>, name: &str) -> Outcome {
     Ok(Response::Done)
 }
 
-pub(crate) fn pause(context: &mut Context<'_>, name: &str, is_paused: bool) -> Outcome {
+pub(crate) fn pause(context: &mut Context<'_>, name: &str, is_paused: bool) -> ApplyResult {
     let row: Remote =
         rows::get(context.tables, &key::remote(name)).ok_or(Rejection::NoSuchRemote)?;
     let is_restored = row.is_restored && is_paused;
@@ -81,7 +81,7 @@ pub(crate) fn forget_notes(context: &mut Context<'_>) {
 
 /// Takes the marks of a sender that shows a receipt which this cluster remembers. Another sender is told of
 /// the history here, and offers everything again before its marks count.
-pub(crate) fn note_marks(context: &mut Context<'_>, note: &MarkNote) -> Outcome {
+pub(crate) fn note_marks(context: &mut Context<'_>, note: &MarkNote) -> ApplyResult {
     if note.sender.is_empty() || note.sender.contains('\0') {
         return Err(Rejection::Malformed);
     }

@@ -23,7 +23,7 @@ use crate::row::ShardBucket;
 use crate::row::link::{Lane, Link, Unsent, UnsentPlace};
 use crate::row::replication::ReplicationRule;
 use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::events::Cause;
 use crate::state::key::{self, Prefix};
 use crate::state::unsent::{self, Wanted};
@@ -441,7 +441,7 @@ pub(crate) fn allow_revival(
 }
 
 /// Applies a removal that another region has sent.
-pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica) -> Outcome {
+pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica) -> ApplyResult {
     replica::versioned(context, &remove.target)?;
 
     match remove.mirrored.clone() {

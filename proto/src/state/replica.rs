@@ -14,7 +14,7 @@ use crate::response::Response;
 use crate::row::link::Taken;
 use crate::row::tombstone::{Removal, Revival};
 use crate::row::{BlobOwner, ShardBucket, Versioning};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
 use crate::state::{
@@ -22,7 +22,7 @@ use crate::state::{
     upload, version,
 };
 
-pub(crate) fn put(context: &mut Context<'_>, put: &PutReplica) -> Outcome {
+pub(crate) fn put(context: &mut Context<'_>, put: &PutReplica) -> ApplyResult {
     let bucket = versioned(context, &put.target)?;
     if let ReplicaBytes::Whole(blob) = &put.bytes {
         guard::new_bytes(context, blob)?;
@@ -60,7 +60,7 @@ fn is_removed(context: &Context<'_>, put: &PutReplica) -> bool {
     row.is_some_and(|row| row.blocks(&put.entry, put.revival))
 }
 
-pub(crate) fn begin(context: &mut Context<'_>, begin: &BeginReplica) -> Outcome {
+pub(crate) fn begin(context: &mut Context<'_>, begin: &BeginReplica) -> ApplyResult {
     let create = &begin.upload;
     versioned(context, &create.target)?;
     let upload = upload_id(context, &create.target, begin.version);

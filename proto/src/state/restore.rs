@@ -7,7 +7,7 @@ use crate::object::{Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::RestoreRow;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::events::{self, Cause, Happening};
 use crate::state::guard::{self, Intent};
 use crate::state::key::{self, Prefix};
@@ -32,7 +32,7 @@ pub fn expired(reader: &dyn Reader, now: TimeMs, limit: usize) -> Vec<RestoreRow
 }
 
 /// Begins a restore, or renews one whose copy can be read.
-pub(crate) fn request(context: &mut Context<'_>, request: &RequestRestore) -> Outcome {
+pub(crate) fn request(context: &mut Context<'_>, request: &RequestRestore) -> ApplyResult {
     guard::bucket(context, &request.target, Intent::Remove)?;
     if request.days == 0 {
         return Err(Rejection::Malformed);
@@ -80,7 +80,7 @@ pub(crate) fn request(context: &mut Context<'_>, request: &RequestRestore) -> Ou
 }
 
 /// Records that the archive has made the copy.
-pub(crate) fn finish(context: &mut Context<'_>, finish: &FinishRestore) -> Outcome {
+pub(crate) fn finish(context: &mut Context<'_>, finish: &FinishRestore) -> ApplyResult {
     let row: RestoreRow =
         rows::get(context.tables, &key::restore(finish.restore)).ok_or(Rejection::Superseded)?;
     let (version, restore) = restored(context, &row)?;
@@ -95,7 +95,7 @@ pub(crate) fn finish(context: &mut Context<'_>, finish: &FinishRestore) -> Outco
 }
 
 /// Forgets a restored copy that has expired.
-pub(crate) fn end(context: &mut Context<'_>, expired: &FinishRestore) -> Outcome {
+pub(crate) fn end(context: &mut Context<'_>, expired: &FinishRestore) -> ApplyResult {
     if context.now < expired.until {
         return Err(Rejection::NotDue);
     }

@@ -8,7 +8,7 @@ use crate::object::{Blob, Location};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::{BlobRow, BlobState};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::{blob, guard, rows};
 use crate::tables::Reader;
@@ -60,7 +60,7 @@ pub(super) fn add_copy(
     source: Location,
     copy: Location,
     damaged: &[Location],
-) -> Outcome {
+) -> ApplyResult {
     let row: BlobRow =
         rows::get(context.tables, &key::blob(source)).ok_or(Rejection::Superseded)?;
     let BlobState::Garbage { copies: known, ready_at: TimeMs(1..), .. } = &row.state else {

@@ -16,7 +16,7 @@ use crate::row::{AccessKey, User};
 use crate::site::field;
 use crate::site::problem::QUARANTINE_GROUP;
 use crate::site::subject::SubjectKind;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
 use crate::state::{access_key, bucket, cluster_status, rows, site, user, user_rules};
@@ -37,7 +37,7 @@ pub fn named(reader: &dyn Reader, name: Option<&str>) -> Vec<Role> {
 }
 
 /// An operator states the whole role, so that also wins over concurrent grants at other sites.
-pub(crate) fn set(context: &mut Context<'_>, role: &Role, policy: &str) -> Outcome {
+pub(crate) fn set(context: &mut Context<'_>, role: &Role, policy: &str) -> ApplyResult {
     if predecessor(context.tables, &role.name).is_some_and(|id| owns_buckets(context.tables, id)) {
         return Err(Rejection::UserOwnsBuckets);
     }
@@ -56,7 +56,7 @@ pub(crate) fn set(context: &mut Context<'_>, role: &Role, policy: &str) -> Outco
 }
 
 /// Adds a role or replaces it. Without a policy its user would have no limits.
-pub(crate) fn put(context: &mut Context<'_>, role: &Role, policy: &str) -> Outcome {
+pub(crate) fn put(context: &mut Context<'_>, role: &Role, policy: &str) -> ApplyResult {
     if role.name.is_empty() || policy.is_empty() {
         return Err(Rejection::Malformed);
     }
@@ -99,7 +99,7 @@ fn owns_buckets(reader: &dyn Reader, user: UserId) -> bool {
     !bucket::of_owner(reader, user).is_empty()
 }
 
-pub(crate) fn delete(context: &mut Context<'_>, name: &str) -> Outcome {
+pub(crate) fn delete(context: &mut Context<'_>, name: &str) -> ApplyResult {
     let row: Role = rows::get(context.tables, &key::role(name)).ok_or(Rejection::NoSuchRole)?;
     revoke_sessions(context, row.user)?;
     context.tables.delete(&key::role(name));
@@ -142,7 +142,7 @@ pub(crate) fn forget_account(context: &mut Context<'_>, account: &SsoAccount) {
 }
 
 /// Ends all sessions that a user has by now.
-pub(crate) fn revoke_sessions(context: &mut Context<'_>, user: UserId) -> Outcome {
+pub(crate) fn revoke_sessions(context: &mut Context<'_>, user: UserId) -> ApplyResult {
     let sessions_revoked = context.position_number();
     user_rules::put(context, user, |former| UserRules { sessions_revoked, ..former })?;
     site::touch_user(context, user);
@@ -154,7 +154,7 @@ pub(crate) fn create_session(
     context: &mut Context<'_>,
     new: &AccessKey,
     role: Option<&str>,
-) -> Outcome {
+) -> ApplyResult {
     let session = new.session.clone().filter(|_| !new.access_key.is_empty());
     let mut session = session.ok_or(Rejection::Malformed)?;
     if role.is_some_and(|role| context.tables.get(&key::role(role)).is_none()) {
@@ -190,7 +190,7 @@ pub(crate) fn create_session(
     Ok(Response::Done)
 }
 
-pub(crate) fn delete_session(context: &mut Context<'_>, access_key: &str) -> Outcome {
+pub(crate) fn delete_session(context: &mut Context<'_>, access_key: &str) -> ApplyResult {
     let row: Option<AccessKey> = rows::get(context.tables, &key::session(access_key));
     let Some(AccessKey { user, session: Some(session), .. }) = row else {
         return Err(Rejection::NoSuchAccessKey);
@@ -323,7 +323,7 @@ mod tests {
         Operation::CreateAccessKey { user, access_key: "AK".to_owned(), sealed_secret: vec![nonce] }
     }
 
-    /// A cluster with the role `etl`, its user, and the lasting key `AK`.
+    /// A cluster with the role `etl`, its user, and the long-term key `AK`.
     fn with_role() -> (Control, UserId) {
         let mut control = Control::new();
         assert_eq!(control.run(put_role("etl")), Response::Done);

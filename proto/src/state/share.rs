@@ -6,7 +6,7 @@ use crate::response::Response;
 use crate::row::ClusterStatus;
 use crate::row::identity::Entity;
 use crate::row::share::{Share, ShareSettings, ShareStanding, guards_digest};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::revision::{self, Event};
 use crate::state::{bucket, cluster_status, key, rows, user, user_rules};
 use crate::tables::Reader;
@@ -22,7 +22,7 @@ pub fn of(reader: &dyn Reader, user: UserId, id: Option<&str>) -> Vec<Share> {
     }
 }
 
-pub(crate) fn put(context: &mut Context<'_>, new: &Share) -> Outcome {
+pub(crate) fn put(context: &mut Context<'_>, new: &Share) -> ApplyResult {
     user::get_enabled(context.tables, new.user)?;
 
     let of_bucket = bucket::extras(context.tables, new.bucket).sharing;
@@ -44,7 +44,7 @@ pub(crate) fn put(context: &mut Context<'_>, new: &Share) -> Outcome {
     Ok(Response::Done)
 }
 
-pub(crate) fn delete(context: &mut Context<'_>, user: UserId, id: &str) -> Outcome {
+pub(crate) fn delete(context: &mut Context<'_>, user: UserId, id: &str) -> ApplyResult {
     let row_key = key::share(user, id);
     context.tables.get(&row_key).ok_or(Rejection::NoSuchShare)?;
     context.tables.delete(&row_key);
@@ -66,7 +66,7 @@ pub(crate) fn delete_of_bucket(context: &mut Context<'_>, bucket: BucketId) {
 }
 
 /// Exempts a legacy link from the guards as they are now.
-pub(crate) fn restore(context: &mut Context<'_>, user: UserId, id: &str) -> Outcome {
+pub(crate) fn restore(context: &mut Context<'_>, user: UserId, id: &str) -> ApplyResult {
     let row_key = key::share(user, id);
     let row: Share = rows::get(context.tables, &row_key).ok_or(Rejection::NoSuchShare)?;
     if row.standing == ShareStanding::Authorized {

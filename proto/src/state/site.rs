@@ -32,13 +32,13 @@ use crate::site::entry::{FieldDigest, SiteEntry};
 use crate::site::field;
 use crate::site::membership::SiteMembership;
 use crate::site::subject::{Subject, SubjectKind};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::{key, revision, rows};
 
 /// Capturing a bucket can change its rules, which touches it once more.
 const CAPTURE_ROUNDS: usize = 3;
 
-pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> Outcome {
+pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> ApplyResult {
     let membership = store::membership(context.tables).ok_or(Rejection::NoSuchRemote);
     match change {
         SiteChange::Begin { .. } if membership.is_ok() => return Err(Rejection::AlreadyExists),

@@ -2,13 +2,13 @@
 //! its account cannot get a new user by signing in.
 
 use crate::id::UserId;
-use crate::policy::NO_RIGHTS;
+use crate::policy::NO_PERMISSIONS;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::User;
 use crate::row::identity::{Entity, SsoAccount, SsoBinding};
 use crate::row::rules::UserRules;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
 use crate::state::{access_key, role, rows, site, user, user_rules};
@@ -32,7 +32,7 @@ pub(crate) fn enrol(
     context: &mut Context<'_>,
     (issuer, subject): (&str, &str),
     name: &str,
-) -> Outcome {
+) -> ApplyResult {
     let row_key = key::account(issuer, subject);
     if let Some(known) = rows::get::<User>(context.tables, &row_key) {
         user::get(context.tables, known.id).map_err(|_| Rejection::UserDeleted)?;
@@ -41,7 +41,7 @@ pub(crate) fn enrol(
 
     let created = user::create(context, name)?;
     if let Response::User(row) = &created {
-        let policy = NO_RIGHTS.to_owned();
+        let policy = NO_PERMISSIONS.to_owned();
         let changed = context.position_number();
         user_rules::put(context, row.id, |former| UserRules { policy, changed, ..former })?;
         bind(context, &SsoAccount { issuer: issuer.to_owned(), subject: subject.to_owned() }, row);
@@ -50,7 +50,11 @@ pub(crate) fn enrol(
 }
 
 /// Replaces the account of a user. Its sessions end, because each has recorded the former account.
-pub(crate) fn link(context: &mut Context<'_>, id: UserId, account: Option<&SsoAccount>) -> Outcome {
+pub(crate) fn link(
+    context: &mut Context<'_>,
+    id: UserId,
+    account: Option<&SsoAccount>,
+) -> ApplyResult {
     let user = user::get(context.tables, id)?;
     match account.and_then(|account| holder(context.tables, account)) {
         Some(holder) if holder == id => return Ok(Response::Done),

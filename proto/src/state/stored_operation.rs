@@ -5,7 +5,7 @@ use crate::response::Response;
 use crate::row::stored_operation::{
     STORED_MAX, StoredOperation, StoredOperationChange, StoredOperationPhase,
 };
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::rows;
 use crate::tables::Reader;
@@ -18,7 +18,7 @@ pub(crate) fn change(
     context: &mut Context<'_>,
     id: u32,
     change: &StoredOperationChange,
-) -> Outcome {
+) -> ApplyResult {
     let found: Option<StoredOperation> = rows::get(context.tables, &key::stored_operation(id));
 
     let row = match (change, found) {

@@ -9,7 +9,7 @@ use crate::row::switchover::{
     SwitchoverProgress,
 };
 use crate::row::{Bucket, BucketPhase};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::{bucket, rows, site};
 use crate::tables::Reader;
@@ -31,7 +31,7 @@ pub(crate) fn change(
     bucket: Option<BucketId>,
     id: u64,
     change: &SwitchoverChange,
-) -> Outcome {
+) -> ApplyResult {
     if let SwitchoverChange::Begin { plan } = change {
         return begin(context, bucket, id, plan);
     }
@@ -77,7 +77,7 @@ fn begin(
     bucket: Option<BucketId>,
     id: u64,
     plan: &SwitchoverPlan,
-) -> Outcome {
+) -> ApplyResult {
     context.tables.get(&key::remote(&plan.to)).ok_or(Rejection::NoSuchRemote)?;
 
     let former = find(context.tables, bucket);

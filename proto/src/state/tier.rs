@@ -5,7 +5,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::watermark::{self, Watermark};
 use crate::row::{BackendRow, Tier};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::{backend, cluster_status, key, rows};
 use crate::tables::Reader;
 
@@ -17,7 +17,7 @@ pub fn price_book(reader: &dyn Reader) -> String {
 
 /// Configures a tier. Its storage class cannot change once it is set, since objects are stored
 /// there with it.
-pub(crate) fn put(context: &mut Context<'_>, tier: &Tier) -> Outcome {
+pub(crate) fn put(context: &mut Context<'_>, tier: &Tier) -> ApplyResult {
     if tier.name.is_empty() {
         return Err(Rejection::Malformed);
     }
@@ -37,7 +37,7 @@ pub(crate) fn put_price_book(context: &mut Context<'_>, text: &str) -> Response 
 }
 
 /// Sets or replaces the watermark of a tier. It never leads into an archive, or back to its own tier.
-pub(crate) fn set_watermark(context: &mut Context<'_>, new: &Watermark) -> Outcome {
+pub(crate) fn set_watermark(context: &mut Context<'_>, new: &Watermark) -> ApplyResult {
     let backends = backend::all(context.tables);
     let exists = |tier: &str| {
         backends.iter().any(|row: &BackendRow| !row.state.is_gone() && row.tier() == tier)

@@ -8,7 +8,7 @@ use crate::id::BucketId;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::{Bucket, BucketPhase, ShardTiering, Tiering};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::{generation, rows};
 use crate::tables::{Reader, scan};
@@ -25,7 +25,7 @@ pub fn all(reader: &dyn Reader) -> Vec<(BucketId, Tiering)> {
 
 /// Configures a bucket's tiering. The proposer pushes it to the shards, and the planner does so
 /// again.
-pub(crate) fn set(context: &mut Context<'_>, set: &SetTiering) -> Outcome {
+pub(crate) fn set(context: &mut Context<'_>, set: &SetTiering) -> ApplyResult {
     let bucket: Option<Bucket> = rows::get(context.tables, &key::bucket(set.bucket));
     if bucket.is_none_or(|row| row.phase == BucketPhase::Deleted) {
         return Err(Rejection::NoSuchBucket);

@@ -12,7 +12,7 @@ use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::{BlobOwner, MoveFailures, Transition};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::guard::{self, Intent};
 use crate::state::placement::{self, Placement};
 use crate::state::{
@@ -20,7 +20,7 @@ use crate::state::{
 };
 
 /// Starts a transition, unless another one of the version began since the proposer read it.
-pub(crate) fn send(context: &mut Context<'_>, send: &SendToTier) -> Outcome {
+pub(crate) fn send(context: &mut Context<'_>, send: &SendToTier) -> ApplyResult {
     guard::bucket(context, &send.target, Intent::Remove)?;
     let Target { bucket, key, .. } = &send.target;
     let mut version = version::by_id(context.tables, *bucket, key, send.version)

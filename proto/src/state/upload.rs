@@ -11,7 +11,7 @@ use crate::object::{Body, Part, Version};
 use crate::rejection::Rejection;
 use crate::response::{CompletedUpload, Response};
 use crate::row::{BlobOwner, ShardBucket, Upload, UploadPart, Versioning};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::guard::{self, Intent};
 use crate::state::{blob, key, lock, object, order, quota, retention, rows, version};
 use crate::tables::Reader;
@@ -25,7 +25,7 @@ pub const OBJECT_BYTES_MAX: u64 = 5 * 1024 * 1024 * 1024 * 1024;
 pub const PART_NUMBER_MAX: u16 = 10_000;
 
 /// Begins an upload. Its id contains the shard that owns it.
-pub(crate) fn create(context: &mut Context<'_>, create: &CreateUpload) -> Outcome {
+pub(crate) fn create(context: &mut Context<'_>, create: &CreateUpload) -> ApplyResult {
     guard::bucket(context, &create.target, Intent::Add)?;
     let upload = UploadId { shard: context.group, created: context.version_id() };
     open(context, create, upload);
@@ -44,7 +44,7 @@ pub(crate) fn open(context: &mut Context<'_>, create: &CreateUpload, upload: Upl
 }
 
 /// Records a part, in place of an earlier one with the same number.
-pub(crate) fn put_part(context: &mut Context<'_>, put: &PutPart) -> Outcome {
+pub(crate) fn put_part(context: &mut Context<'_>, put: &PutPart) -> ApplyResult {
     let bucket = guard::bucket(context, &put.target, Intent::Add)?;
     guard::new_bytes(context, &put.blob)?;
     if put.number == 0 || put.number > PART_NUMBER_MAX {
@@ -98,7 +98,7 @@ pub fn parts(reader: &dyn Reader, upload: UploadId) -> Vec<UploadPart> {
 }
 
 /// Turns the listed parts into the current version. A repeat gets the same answer.
-pub(crate) fn complete(context: &mut Context<'_>, complete: &CompleteUpload) -> Outcome {
+pub(crate) fn complete(context: &mut Context<'_>, complete: &CompleteUpload) -> ApplyResult {
     let digest = digest_of(complete);
     let row_key = key::completed(complete.upload);
     if let Some(done) = rows::get::<CompletedUpload>(context.tables, &row_key) {
@@ -270,7 +270,7 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, upload: UploadI
 }
 
 /// Aborts an upload: all its parts become garbage.
-pub(crate) fn abort(context: &mut Context<'_>, target: &Target, upload: UploadId) -> Outcome {
+pub(crate) fn abort(context: &mut Context<'_>, target: &Target, upload: UploadId) -> ApplyResult {
     guard::bucket(context, target, Intent::Remove)?;
     find(context.tables, target, upload)?;
     remove(context, target, upload, &[]);

@@ -7,7 +7,7 @@ use crate::response::Response;
 use crate::row::User;
 use crate::row::identity::{Entity, SsoAccount};
 use crate::row::rules::UserRules;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
 use crate::state::{access_key, bucket, member, role, rows, share, site, sso, user_rules};
@@ -46,7 +46,7 @@ pub(crate) fn get_enabled(reader: &dyn Reader, id: UserId) -> Result<User, Rejec
 }
 
 /// Adds a user for its first key or sign-in. That never brings a deleted name back.
-pub(crate) fn create(context: &mut Context<'_>, name: &str) -> Outcome {
+pub(crate) fn create(context: &mut Context<'_>, name: &str) -> ApplyResult {
     check_name(context.tables, name)?;
     if revision::record(context.tables, &Entity::User(name.to_owned())).is_some() {
         return Err(Rejection::UserDeleted);
@@ -59,7 +59,7 @@ pub(crate) fn create_with(
     name: &str,
     rules: UserRules,
     account: Option<&SsoAccount>,
-) -> Outcome {
+) -> ApplyResult {
     check_name(context.tables, name)?;
     user_rules::check_groups(context.tables, &rules.groups)?;
     if account.is_some_and(|account| sso::holder(context.tables, account).is_some()) {
@@ -83,7 +83,7 @@ pub(crate) fn add(context: &mut Context<'_>, name: &str) -> User {
     row
 }
 
-pub(crate) fn set_status(context: &mut Context<'_>, id: UserId, is_disabled: bool) -> Outcome {
+pub(crate) fn set_status(context: &mut Context<'_>, id: UserId, is_disabled: bool) -> ApplyResult {
     let user = get(context.tables, id)?;
     let changed = context.position_number();
     user_rules::put(context, id, |former| UserRules { is_disabled, changed, ..former })?;
@@ -102,7 +102,7 @@ pub(crate) fn set_status(context: &mut Context<'_>, id: UserId, is_disabled: boo
     Ok(Response::Done)
 }
 
-pub(crate) fn delete(context: &mut Context<'_>, id: UserId) -> Outcome {
+pub(crate) fn delete(context: &mut Context<'_>, id: UserId) -> ApplyResult {
     let user = get(context.tables, id)?;
     if !bucket::of_owner(context.tables, id).is_empty() {
         return Err(Rejection::UserOwnsBuckets);

@@ -11,7 +11,7 @@ use crate::row::rules::{UserGroup, UserRules};
 use crate::row::{AccessKey, User};
 use crate::site::field;
 use crate::site::subject::{Subject, SubjectKind};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
 use crate::state::{quota, role, rows, site, user};
@@ -42,7 +42,7 @@ pub fn access_key(reader: &(impl Reader + ?Sized), id: &str) -> Option<AccessKey
     Some(AccessKey { policies_changed: rules.policies_changed(&groups_of(reader, &rules)), ..row })
 }
 
-pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> Outcome {
+pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> ApplyResult {
     let changed = context.position_number();
     match change {
         UserRulesChange::UserPolicy { user, policy } => {
@@ -144,7 +144,7 @@ pub(crate) fn set_restricted(
     context: &mut Context<'_>,
     id: UserId,
     is_restricted: bool,
-) -> Outcome {
+) -> ApplyResult {
     set_grants(context, id, |former| UserRules { is_restricted, ..former })?;
     Ok(Response::Done)
 }

@@ -2,7 +2,7 @@
 
 use http::HeaderMap;
 
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::{acl, object_lock};
 
 /// What a bucket's policy cannot deny to its owner or to an operator, so that they can correct it.
@@ -40,8 +40,8 @@ pub fn of_new_bucket(headers: &HeaderMap) -> Vec<&'static str> {
 }
 
 /// All actions that an operation needs. Those on one version have names of their own.
-pub fn of(operation: Operation, is_versioned: bool) -> &'static [&'static str] {
-    use Operation as Op;
+pub fn of(operation: S3Operation, is_versioned: bool) -> &'static [&'static str] {
+    use S3Operation as Op;
     match (operation, is_versioned) {
         // They need no bucket.
         (Op::ListBuckets | Op::CreateBucket | Op::Sts, _) => &[],
@@ -163,7 +163,7 @@ mod tests {
         let of_headers: Vec<&str> =
             of_new_object(&headers).chain(of_new_bucket(&headers)).collect();
         assert_eq!(of_headers.len(), 8);
-        let of_operations = Operation::ALL.iter().flat_map(|operation| {
+        let of_operations = S3Operation::ALL.iter().flat_map(|operation| {
             [false, true].into_iter().flat_map(|versioned| of(*operation, versioned)).copied()
         });
         for action in of_operations.chain(of_headers) {

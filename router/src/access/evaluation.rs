@@ -25,7 +25,7 @@ use crate::call::Context;
 use crate::error::Error;
 use crate::functions::request::FunctionRequest;
 use crate::lookup::{self, Manifest};
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::principal::Principal;
 use crate::{adopted, query};
 
@@ -175,7 +175,7 @@ impl<'a> Evaluation<'a> {
         facts.extend(wanted.prefix.map(|prefix| ("s3:prefix".to_owned(), vec![prefix.to_owned()])));
 
         // A batch ignores the header, and enforces the ETag of each entry.
-        if wanted.call.operation == Operation::DeleteObjects {
+        if wanted.call.operation == S3Operation::DeleteObjects {
             facts.remove("s3:if-match");
             facts.extend(
                 wanted.if_match.map(|etag| ("s3:if-match".to_owned(), vec![etag.to_owned()])),
@@ -241,7 +241,7 @@ impl<'a> Evaluation<'a> {
         }
 
         // A forwarded completion has no second check, and this key can have exempted the start of its upload.
-        let is_only_check = call.operation == Operation::CompleteMultipartUpload
+        let is_only_check = call.operation == S3Operation::CompleteMultipartUpload
             && self.bucket.rules.is_forwarded()
             && self.facts.contains_key(OBJECT_CREATION);
         self.deferred = (!is_only_check).then_some(is_inherited);

@@ -16,7 +16,7 @@ use vaultaire_proto::{Consistency, TimeMs, UserId};
 use crate::auth::Identity;
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::principal::Principal;
 use crate::short_way::signature::signing_time;
 use crate::{attributes, copy, http_date, object_lock, tags};
@@ -264,7 +264,7 @@ fn value(ctx: &Context, call: &Call, asker: Asker<'_>, key: &str) -> Option<Stri
         "s3:x-amz-copy-source" | "s3:x-amz-metadata-directive" if !is_copy(call) => None,
         // Policies take this key to mean that no object is replaced, because AWS accepts no other value.
         "s3:if-none-match"
-            if !matches!(call.operation, Operation::GetObject | Operation::HeadObject) =>
+            if !matches!(call.operation, S3Operation::GetObject | S3Operation::HeadObject) =>
         {
             text(&call.headers, "if-none-match").filter(|value| value == "*")
         }
@@ -276,21 +276,21 @@ fn value(ctx: &Context, call: &Call, asker: Asker<'_>, key: &str) -> Option<Stri
 }
 
 /// None: the operation is no part of a write.
-fn creates_object(operation: Operation) -> Option<bool> {
+fn creates_object(operation: S3Operation) -> Option<bool> {
     match operation {
-        Operation::PutObject
-        | Operation::PostObject
-        | Operation::CopyObject
-        | Operation::CompleteMultipartUpload => Some(true),
-        Operation::CreateMultipartUpload | Operation::UploadPart | Operation::UploadPartCopy => {
-            Some(false)
-        }
+        S3Operation::PutObject
+        | S3Operation::PostObject
+        | S3Operation::CopyObject
+        | S3Operation::CompleteMultipartUpload => Some(true),
+        S3Operation::CreateMultipartUpload
+        | S3Operation::UploadPart
+        | S3Operation::UploadPartCopy => Some(false),
         _ => None,
     }
 }
 
 fn is_copy(call: &Call) -> bool {
-    matches!(call.operation, Operation::CopyObject | Operation::UploadPartCopy)
+    matches!(call.operation, S3Operation::CopyObject | S3Operation::UploadPartCopy)
         || call.copy_headers.is_some()
 }
 
@@ -315,7 +315,7 @@ fn way_of_signing(call: &Call) -> &'static str {
         || call.query.has("Signature")
         || guarded(&call.identity).is_some();
     match call.operation {
-        Operation::PostObject => "POST",
+        S3Operation::PostObject => "POST",
         _ if is_presigned => "REST-QUERY-STRING",
         _ => "REST-HEADER",
     }

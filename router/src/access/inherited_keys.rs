@@ -2,7 +2,7 @@
 
 use crate::access::facts::{REQUEST_TAG, REQUEST_TAG_KEYS, RETENTION_DAYS};
 use crate::call::Call;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 
 /// The action of a copy that gives its source's tags to the new object.
 pub const TAGGING: &[&str] = &["s3:PutObjectTagging"];
@@ -13,16 +13,16 @@ pub type KeyFilter = fn(&str) -> bool;
 /// The keys for which the headers of this write do not count.
 pub fn inherited_keys(call: &Call) -> Option<KeyFilter> {
     match call.operation {
-        Operation::UploadPart | Operation::UploadPartCopy | Operation::CompleteMultipartUpload => {
-            Some(is_object_key)
-        }
+        S3Operation::UploadPart
+        | S3Operation::UploadPartCopy
+        | S3Operation::CompleteMultipartUpload => Some(is_object_key),
         _ if copies_tags(call) => Some(is_tag_key),
         _ => None,
     }
 }
 
 pub fn copies_tags(call: &Call) -> bool {
-    call.operation == Operation::CopyObject
+    call.operation == S3Operation::CopyObject
         && call.header("x-amz-tagging-directive") != Some("REPLACE")
 }
 

@@ -17,7 +17,7 @@ use super::{Wanted, actions, facts, rules};
 use crate::auth::Identity;
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 
 /// Each address that is tried costs one evaluation of the link.
 const NAMED_ADDRESSES_MAX: usize = 32;
@@ -134,7 +134,7 @@ fn shared_path(link: &Share) -> String {
 
 /// The key that stands for a prefix has no object to look up.
 fn wanted_by<'a>(visit: &'a Call, link: &Share) -> Wanted<'a> {
-    let actions = actions::of(Operation::GetObject, !link.version.is_empty());
+    let actions = actions::of(S3Operation::GetObject, !link.version.is_empty());
     let wanted = Wanted { actions, ..Wanted::of(visit) };
     if link.is_folder { wanted.on_version(None) } else { wanted }
 }

@@ -21,7 +21,7 @@ use crate::call::{Call, Context};
 use crate::copy::SourceName;
 use crate::error::Error;
 use crate::error::map::unexpected;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 
 /// What a new upload records. A policy can change during the upload, so this has every key.
 pub fn record(ctx: &Context, call: &Call, tags: &[(String, String)]) -> Result<String, Error> {
@@ -108,7 +108,7 @@ pub async fn needs_source_tags(
 }
 
 fn reading_tags<'a>(call: &'a Call, source: &'a SourceName) -> Wanted<'a> {
-    let actions = actions::of(Operation::GetObjectTagging, source.version.is_some());
+    let actions = actions::of(S3Operation::GetObjectTagging, source.version.is_some());
     Wanted { version: source.version.as_deref(), ..Wanted::of(call).with(actions, &source.key) }
 }
 

@@ -15,7 +15,7 @@ use super::clients::Origin;
 use crate::accesses::AccessKind;
 use crate::adopted::errors::shown;
 use crate::call::Call;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::reply::Reply;
 
 pub fn reply(call: &Call, origin: &Origin, answer: Response<AnswerBody>) -> Reply {
@@ -36,17 +36,18 @@ pub fn reply(call: &Call, origin: &Origin, answer: Response<AnswerBody>) -> Repl
 fn replacements(call: &Call, origin: &Origin) -> Vec<(&'static str, String)> {
     let name = origin.bucket.as_str();
     let element = match (call.operation, &call.key) {
-        (Operation::CompleteMultipartUpload, Some(key)) => {
+        (S3Operation::CompleteMultipartUpload, Some(key)) => {
             let place = call.address.url_of(&call.headers, &origin.bucket, key.as_str());
             return vec![("Bucket", name.to_owned()), ("Location", escape(place).into_owned())];
         }
-        (Operation::ListObjects | Operation::ListObjectsV2 | Operation::ListObjectVersions, _) => {
-            "Name"
-        }
         (
-            Operation::ListMultipartUploads
-            | Operation::ListParts
-            | Operation::CreateMultipartUpload,
+            S3Operation::ListObjects | S3Operation::ListObjectsV2 | S3Operation::ListObjectVersions,
+            _,
+        ) => "Name",
+        (
+            S3Operation::ListMultipartUploads
+            | S3Operation::ListParts
+            | S3Operation::CreateMultipartUpload,
             _,
         ) => "Bucket",
         _ => return Vec::new(),

@@ -36,7 +36,7 @@ use crate::accesses::AccessKind;
 use crate::caching::Caching;
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::range::{self, RangeSpec};
 
 /// For a shorter read, the revalidation would cost as much as the read itself.
@@ -96,7 +96,7 @@ fn may_use_cache(call: &Call) -> bool {
         longest.as_ref().is_some_and(is_worth_caching)
     });
 
-    call.operation == Operation::GetObject
+    call.operation == S3Operation::GetObject
         && Caching::of(call) == Caching::Allowed
         && has_plain_range
         && !call.query.has("partNumber")

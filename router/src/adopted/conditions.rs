@@ -15,7 +15,7 @@ use crate::call::Call;
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::http_date;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 
 /// The responses to HEAD for an absent key and for a delete marker.
 const NO_OBJECT: [StatusCode; 2] = [StatusCode::NOT_FOUND, StatusCode::METHOD_NOT_ALLOWED];
@@ -66,7 +66,7 @@ impl<'a> Expected<'a> {
 
 pub async fn check_write(origin: &Origin, call: &Call) -> Result<(), Error> {
     match call.operation {
-        Operation::DeleteObject => {
+        S3Operation::DeleteObject => {
             let key = call.object_key()?.as_str();
             check_deletion(origin, key, call.query.get("versionId"), Expected::of(call)).await
         }
@@ -98,7 +98,7 @@ pub async fn check_deletion(
 /// The mode that keeps the result of [`check_write`] true, for this request and for others.
 pub fn permit_mode(origin: &Origin, call: &Call) -> PermitMode {
     match call.operation {
-        Operation::DeleteObject => deletion_mode(origin, Expected::of(call).has_condition()),
+        S3Operation::DeleteObject => deletion_mode(origin, Expected::of(call).has_condition()),
         // In a versioned bucket, MinIO can put a concurrent plain upload below the conditional one.
         _ if is_conditional_upload(origin, call) => PermitMode::Exclusive,
         _ => PermitMode::Shared,
@@ -106,7 +106,7 @@ pub fn permit_mode(origin: &Origin, call: &Call) -> PermitMode {
 }
 
 fn is_conditional_upload(origin: &Origin, call: &Call) -> bool {
-    matches!(call.operation, Operation::PutObject | Operation::CompleteMultipartUpload)
+    matches!(call.operation, S3Operation::PutObject | S3Operation::CompleteMultipartUpload)
         && may_ignore(origin, call)
 }
 

@@ -1,5 +1,5 @@
 //! Copies from or to an adopted bucket. A store copies by itself between buckets that one key reaches.
-//! Otherwise the bytes pass this node: as a GET and a PUT of the same sender, each with its own check of rights.
+//! Otherwise the bytes pass this node: as a GET and a PUT of the same sender, each with its own check of permissions.
 
 mod source;
 
@@ -14,7 +14,7 @@ use vaultaire_proto::row::Bucket;
 
 use self::source::{about, read};
 use super::permit::Permit;
-use super::{answer, conditions, forwarded, keys, request, rights};
+use super::{answer, conditions, forwarded, keys, permissions, request};
 use crate::access::{self, Wanted, actions, new_object, rules};
 use crate::adopted::errors;
 use crate::call::{Call, Context};
@@ -22,7 +22,7 @@ use crate::copy::{self, SOURCE, SourceName};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::markup::Markup;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::copy_object::in_place::restores_version;
 use crate::ops::copy_object::{TRIES_MAX, is_failed_condition, replaces};
 use crate::reply::{self, Reply};
@@ -46,7 +46,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         Err(_) => None,
     };
     if let (Ok(named), Some(source)) = (&mut named, &source) {
-        let actions = actions::of(Operation::GetObject, named.version.is_some());
+        let actions = actions::of(S3Operation::GetObject, named.version.is_some());
         let sent = Wanted::of(&call).with(actions, &named.key);
         keys::check_spelling(ctx, source, Wanted { version: named.version.as_deref(), ..sent })
             .await?;
@@ -54,14 +54,14 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     }
 
     let bucket = match call.row.as_ref().is_some_and(|row| row.rules.is_forwarded()) {
-        true => rights::to_write(ctx, &mut call).await?,
+        true => permissions::to_write(ctx, &mut call).await?,
         false if is_adopted(source.as_ref()) || is_adopted(call.row.as_ref()) => {
             access::bucket(ctx, &mut call).await?
         }
         false => return s3::serve_own(ctx, call).await,
     };
     let named = named?;
-    let actions = actions::of(Operation::GetObject, named.version.is_some());
+    let actions = actions::of(S3Operation::GetObject, named.version.is_some());
     let wanted =
         Wanted { version: named.version.as_deref(), ..Wanted::of(&call).with(actions, &named.key) };
     let is_same_key = named.bucket == bucket.name && call.key.as_ref() == Some(&named.key);
@@ -76,7 +76,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
 
         // The source is the destination, and the store honors conditions on the source.
         let is_edit =
-            is_same_key && named.version.is_none() && call.operation == Operation::CopyObject;
+            is_same_key && named.version.is_none() && call.operation == S3Operation::CopyObject;
         let mut source_etag = call
             .headers
             .get(IF_MATCH)
@@ -103,7 +103,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
                 return through_node(ctx, call, &named, SourceChecksum::Keep).await;
             }
 
-            let is_part = call.operation == Operation::UploadPartCopy;
+            let is_part = call.operation == S3Operation::UploadPartCopy;
             let written = Vec::from_iter(call.key.clone().filter(|_| !is_part));
 
             // Otherwise a source can put the former content above a concurrent upload.
@@ -146,7 +146,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     // The GET that reads the source does not show how the copy was signed.
     access::reload(ctx, &named.bucket, wanted).await?;
 
-    let replaces_source = call.operation == Operation::CopyObject
+    let replaces_source = call.operation == S3Operation::CopyObject
         && is_same_key
         && !restores_version(ctx, &bucket, &named).await?;
     if replaces_source
@@ -236,9 +236,9 @@ async fn check_inherited_tags(
 }
 
 async fn check_source(ctx: &Context, source: &Bucket, wanted: Wanted<'_>) -> Result<(), Error> {
-    rights::check_version(wanted.version)?;
+    permissions::check_version(wanted.version)?;
     access::check(ctx, source, wanted).await?;
-    rights::check_other_readings(ctx, source, wanted).await?;
+    permissions::check_other_readings(ctx, source, wanted).await?;
     access::check_source_owner(wanted.call, source)
 }
 
@@ -248,7 +248,7 @@ async fn through_node(
     named: &SourceName,
     source_checksum: SourceChecksum,
 ) -> Result<Reply, Error> {
-    let is_part = call.operation == Operation::UploadPartCopy;
+    let is_part = call.operation == S3Operation::UploadPartCopy;
     let inherits_tags = !is_part && !replaces(&call, "x-amz-tagging-directive")?;
     let (response, tags) = if inherits_tags {
         Box::pin(source::read_with_tags(ctx, &call, named, source_checksum)).await?
@@ -285,7 +285,7 @@ async fn through_node(
     }
     let size = source.headers.get(CONTENT_LENGTH).ok_or_else(errors::unavailable)?;
     headers.insert(CONTENT_LENGTH, size.clone());
-    let operation = if is_part { Operation::UploadPart } else { Operation::PutObject };
+    let operation = if is_part { S3Operation::UploadPart } else { S3Operation::PutObject };
     let copy_headers = Some(Box::new(call.headers.clone()));
     let written = s3::dispatch(
         ctx,

@@ -13,14 +13,14 @@ use vaultaire_storage::origin::documents::texts;
 use super::clients::Origin;
 use super::conditions::{self, Expected};
 use super::permit::Permit;
-use super::{documents, forwarded, rights};
+use super::{documents, forwarded, permissions};
 use crate::access::{self, Wanted, actions};
 use crate::accesses::AccessKind;
 use crate::adopted::errors;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::markup::Markup;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::delete_objects;
 use crate::reply::{self, Reply};
 use crate::{gate, http_date};
@@ -48,8 +48,9 @@ pub async fn handle(
         origin,
         permitted.iter().any(|(_, object)| has_condition(object)),
     );
-    let permit =
-        Permit::acquire(ctx, &call, bucket, &written, mode).await?.ok_or_else(rights::changing)?;
+    let permit = Permit::acquire(ctx, &call, bucket, &written, mode)
+        .await?
+        .ok_or_else(permissions::changing)?;
 
     let mut allowed = Vec::new();
     let mut keys = Vec::new();
@@ -105,14 +106,14 @@ async fn authorize(
     object: &dto::ObjectIdentifier,
 ) -> Result<ObjectKey, Error> {
     let (key, version) = (gate::object_key(&object.key)?, object.version_id.as_deref());
-    rights::check_version(version)?;
-    rights::check_not_deed(&bucket.rules.keys.normalize(&key))?;
-    let actions = actions::of(Operation::DeleteObject, version.is_some());
+    permissions::check_version(version)?;
+    permissions::check_not_ownership_marker(&bucket.rules.keys.normalize(&key))?;
+    let actions = actions::of(S3Operation::DeleteObject, version.is_some());
     let if_match = object.e_tag.as_ref().map(|etag| etag.value());
     let wanted = Wanted { version, if_match, ..Wanted::of(call).with(actions, &key) };
     access::check(ctx, bucket, wanted).await?;
-    rights::check_other_readings(ctx, bucket, wanted).await?;
-    rights::check_bypass(ctx, bucket, wanted).await?;
+    permissions::check_other_readings(ctx, bucket, wanted).await?;
+    permissions::check_bypass(ctx, bucket, wanted).await?;
     Ok(key)
 }
 

@@ -17,7 +17,7 @@ use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::markup::Markup;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::{object_lock as lock_ops, restore_object};
 use crate::tags::{self, Tagged, Tagging};
 use crate::{body_facts, checksum, http_date, object_lock, reply};
@@ -32,11 +32,11 @@ pub async fn request<'a>(
     }
 
     let (method, document) = match call.operation {
-        Operation::CompleteMultipartUpload => return completion(ctx, call, origin).await,
-        Operation::PutObjectRetention => (Method::PUT, retention(ctx, call).await?),
-        Operation::PutObjectLegalHold => (Method::PUT, legal_hold(ctx, call).await?),
-        Operation::PutObjectTagging => (Method::PUT, tagging(ctx, call).await?),
-        Operation::RestoreObject => (
+        S3Operation::CompleteMultipartUpload => return completion(ctx, call, origin).await,
+        S3Operation::PutObjectRetention => (Method::PUT, retention(ctx, call).await?),
+        S3Operation::PutObjectLegalHold => (Method::PUT, legal_hold(ctx, call).await?),
+        S3Operation::PutObjectTagging => (Method::PUT, tagging(ctx, call).await?),
+        S3Operation::RestoreObject => (
             Method::POST,
             reply::serialized(&restore_object::read_request(ctx, call).await?)?.into(),
         ),

@@ -53,7 +53,7 @@ pub fn error(error: OriginError) -> Error {
     error_about("", error)
 }
 
-/// A key of the cluster that has expired is never a 403: the client's own rights are fine.
+/// A key of the cluster that has expired is never a 403: the client's own permissions are fine.
 pub fn error_about(key: &str, error: OriginError) -> Error {
     match error {
         OriginError::Refused(refusal) => refused(key, *refusal),

@@ -19,11 +19,11 @@ use vaultaire_storage::origin::documents::texts;
 
 use super::answer;
 use super::permit::Permit;
-use crate::adopted::rights;
+use crate::adopted::permissions;
 use crate::call::{Call, Context};
 use crate::custody::{self, OwnedBucket};
 use crate::error::Error;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::{headers, limits, markup};
 
 const KEYS_AT_ONCE: usize = 32;
@@ -31,7 +31,7 @@ const KEYS_AT_ONCE: usize = 32;
 /// An attempt fails if another write of the key gets its row first.
 const ATTEMPTS_MAX: u32 = 16;
 
-type Outcome = Result<Response<AnswerBody>, Error>;
+type ForwardResult = Result<Response<AnswerBody>, Error>;
 
 /// Returns the origin's answer to a write of one key, if that counts.
 pub async fn confirm(
@@ -39,9 +39,9 @@ pub async fn confirm(
     call: &Call,
     bucket: BucketId,
     permit: Permit,
-    outcome: Outcome,
-) -> Outcome {
-    use Operation as Op;
+    outcome: ForwardResult,
+) -> ForwardResult {
+    use S3Operation as Op;
     let keys = [call.object_key()?.clone()];
     match (call.operation, outcome) {
         (Op::PutObject | Op::DeleteObject, Ok(answer)) => {
@@ -91,7 +91,7 @@ pub async fn confirm(
         ) => {
             let is_forwarded = custody::bucket(ctx, bucket).await?.rules.is_forwarded();
             permit.release();
-            is_forwarded.then_some(answer).ok_or_else(rights::changing)
+            is_forwarded.then_some(answer).ok_or_else(permissions::changing)
         }
         (_, outcome) => {
             permit.release();
@@ -117,7 +117,7 @@ pub async fn note(
     if !row.rules.adoption.is_some_and(AdoptionMode::tracks_origin)
         || planted::is(PlantedFault::ForwardedUnnoted)
     {
-        return row.rules.is_forwarded().then_some(()).ok_or_else(rights::changing);
+        return row.rules.is_forwarded().then_some(()).ok_or_else(permissions::changing);
     }
 
     // The write may have begun before the bucket had these rules.
@@ -129,7 +129,7 @@ pub async fn note(
     match counted.inspect_err(|error| tracing::warn!(%error, "a write to a source bucket was not recorded in the metadata"))
     {
         Ok(counted) if !counted.contains(&false) => Ok(()),
-        Ok(_) | Err(_) => Err(rights::changing()),
+        Ok(_) | Err(_) => Err(permissions::changing()),
     }
 }
 

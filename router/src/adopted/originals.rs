@@ -6,7 +6,7 @@ use vaultaire_proto::state::deviation::deviates;
 use crate::access::{self, Wanted};
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::get_object_tagging;
 use crate::reply::Reply;
 
@@ -17,7 +17,7 @@ pub async fn read_original(
     call: &mut Call,
     original: &Version,
 ) -> Result<Reply, Error> {
-    if deviates(original) && call.operation == Operation::GetObjectTagging {
+    if deviates(original) && call.operation == S3Operation::GetObjectTagging {
         let bucket = access::bucket(ctx, call).await?;
         access::check(ctx, &bucket, Wanted::of(call).on_version(Some(original))).await?;
         return get_object_tagging::show(&bucket, original);

@@ -16,16 +16,16 @@ use vaultaire_proto::{Consistency, ObjectKey};
 use vaultaire_storage::origin::OriginRequest;
 
 use super::table::{self, Way};
-use super::{rights, versions};
+use super::{permissions, versions};
 use crate::access::{self, Wanted};
 use crate::adopted::originals::read_original;
-use crate::adopted::rights::changing;
+use crate::adopted::permissions::changing;
 use crate::call::{Call, Context};
 use crate::custody::evidence::CopyCheck;
 use crate::custody::{self, OwnedBucket};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::get_object;
 use crate::reply::Reply;
 use crate::{commit, limits, lookup, s3};
@@ -41,7 +41,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Resul
     }
 
     discover_unlisted(ctx, &call, &bucket).await?;
-    if call.operation == Operation::RestoreObject
+    if call.operation == S3Operation::RestoreObject
         && let Some(original) = versions::original(ctx, &call, &bucket).await?
     {
         versions::pin(&mut call, &original);
@@ -64,15 +64,15 @@ async fn discover_unlisted(ctx: &Arc<Context>, call: &Call, bucket: &Bucket) -> 
         [IF_MATCH, IF_NONE_MATCH].iter().any(|name| call.headers.contains_key(name));
 
     match call.operation {
-        Operation::CreateMultipartUpload
-        | Operation::UploadPart
-        | Operation::ListParts
-        | Operation::AbortMultipartUpload => return Ok(()),
-        Operation::PutObject | Operation::CompleteMultipartUpload if !is_conditional => {
+        S3Operation::CreateMultipartUpload
+        | S3Operation::UploadPart
+        | S3Operation::ListParts
+        | S3Operation::AbortMultipartUpload => return Ok(()),
+        S3Operation::PutObject | S3Operation::CompleteMultipartUpload if !is_conditional => {
             return Ok(());
         }
         // Deleting a newer object must not uncover an unlisted one.
-        Operation::DeleteObject => {}
+        S3Operation::DeleteObject => {}
         _ if versions::selected(ctx, bucket, key, version).await?.is_some() => return Ok(()),
         _ => {}
     }
@@ -140,7 +140,7 @@ async fn is_for_origin(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<bo
         return Ok(false);
     }
     access::check(ctx, bucket, Wanted::of(call)).await?;
-    rights::check_other_readings(ctx, bucket, Wanted::of(call)).await?;
+    permissions::check_other_readings(ctx, bucket, Wanted::of(call)).await?;
     let query = vec![("max-parts", "1"), ("uploadId", id)];
     let request = OriginRequest { key: key.as_str(), query, ..OriginRequest::default() };
     match ctx.origins.of(ctx, bucket).await?.send(request).await {
@@ -152,20 +152,20 @@ async fn is_for_origin(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<bo
 }
 
 async fn write(ctx: &Arc<Context>, call: Call, bucket: &Bucket) -> Result<Reply, Error> {
-    if call.operation != Operation::DeleteObject {
+    if call.operation != S3Operation::DeleteObject {
         check_key(ctx, &call, bucket).await?;
     }
     s3::serve_own(ctx, call).await
 }
 
-/// The object may go home one day, so its key needs the rights that it would need there.
+/// The object may go home one day, so its key needs the permissions that it would need there.
 pub async fn check_key(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<(), Error> {
-    call.key.as_ref().map_or(Ok(()), rights::check_not_deed)?;
-    rights::check_other_readings(ctx, bucket, Wanted::of(call)).await
+    call.key.as_ref().map_or(Ok(()), permissions::check_not_ownership_marker)?;
+    permissions::check_other_readings(ctx, bucket, Wanted::of(call)).await
 }
 
 async fn read(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Result<Reply, Error> {
-    let key = call.key.clone().filter(|_| call.operation != Operation::ListParts);
+    let key = call.key.clone().filter(|_| call.operation != S3Operation::ListParts);
     if key.is_some() && bucket.versioning != Versioning::Off {
         if let Some(original) = versions::original(ctx, &call, &bucket).await? {
             return Box::pin(versions::read(ctx, &mut call, bucket, &original)).await;
@@ -187,7 +187,7 @@ async fn read(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Result<Repl
             call.row = Some(bucket.clone());
         }
     }
-    let outcome = if call.operation == Operation::GetObject {
+    let outcome = if call.operation == S3Operation::GetObject {
         Box::pin(get_with_fallback(ctx, &mut call, &bucket)).await
     } else {
         s3::serve_own(ctx, call).await

@@ -2,7 +2,7 @@
 //!
 //! A reader can see such a write before the rows show it, and a condition that the rows decide would
 //! then miss it. So the write is recorded in a shard before it can take effect, and a cutover waits
-//! for all permits. This is the node's side; the steward's is `custody::cutover` in the migration crate.
+//! for all permits. This is the node's side; the controller's is `custody::cutover` in the migration crate.
 //!
 //! The mode of a permit also keeps conflicting writes from a key, while a node checks a condition
 //! that the origin would ignore.
@@ -27,7 +27,7 @@ use vaultaire_proto::{
 };
 use vaultaire_storage::backoff::Backoff;
 
-use crate::adopted::rights;
+use crate::adopted::permissions;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
@@ -163,7 +163,7 @@ impl PermitRecord {
                 _ => return Ok(true),
             }
         }
-        Err(rights::changing())
+        Err(permissions::changing())
     }
 
     /// Waits while another permit excludes this one.
@@ -229,7 +229,7 @@ pub async fn wait_for_cutover(ctx: &Context, mut bucket: Bucket) -> Result<Bucke
             break;
         }
         if Instant::now() >= deadline {
-            return Err(rights::changing());
+            return Err(permissions::changing());
         }
 
         sleep(limits::BACKOFF_MAX).await;

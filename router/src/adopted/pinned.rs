@@ -16,7 +16,7 @@ use super::{cached, request};
 use crate::access::{self, Existing, Wanted};
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::{headers, http_date, limits};
 
 /// The resolution of `Last-Modified`.
@@ -50,7 +50,7 @@ pub async fn read(
     row: Option<&Version>,
 ) -> Result<Response<AnswerBody>, Error> {
     let wanted = Wanted::of(call);
-    if call.operation == Operation::ListParts
+    if call.operation == S3Operation::ListParts
         || !access::object::affects_decision(ctx, bucket, wanted).await?
     {
         return cached::send(ctx, call, bucket.id, origin, row.and_then(Version::source_id)).await;
@@ -95,7 +95,7 @@ async fn attempt(
     access::check(ctx, bucket, Wanted { existing: Existing::OriginTags(&tags), ..wanted }).await?;
 
     let outcome = cached::send(ctx, call, bucket.id, origin, version).await;
-    let has_stamp = matches!(call.operation, Operation::GetObject | Operation::HeadObject);
+    let has_stamp = matches!(call.operation, S3Operation::GetObject | S3Operation::HeadObject);
     let after = match &outcome {
         Ok(_) if before.is_none() => return Ok(None),
         Ok(answer) if has_stamp && answer.status().is_success() => {

@@ -8,7 +8,7 @@ use vaultaire_storage::origin::{OriginRequest, Payload, VIA};
 use crate::attributes;
 use crate::call::Call;
 use crate::gate::table;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 
 /// The gate has checked that each belongs to its operation.
 const PARAMETERS: [&str; 40] = [
@@ -119,7 +119,7 @@ pub fn of(call: &Call, method: Method) -> OriginRequest<'_> {
 /// The request for a read. ACLs are not read at the origin, which only confirms that the object exists.
 /// `version` takes the place of the one that the client has named.
 pub fn to_read<'a>(call: &'a Call, version: Option<&'a str>) -> OriginRequest<'a> {
-    let is_head = matches!(call.operation, Operation::HeadObject | Operation::GetObjectAcl);
+    let is_head = matches!(call.operation, S3Operation::HeadObject | S3Operation::GetObjectAcl);
     let mut request = of(call, if is_head { Method::HEAD } else { Method::GET });
     request.query.retain(|(name, _)| *name != "acl");
 

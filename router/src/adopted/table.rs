@@ -3,7 +3,7 @@
 
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
@@ -26,8 +26,8 @@ pub enum Reason {
     Form,
 }
 
-pub fn way(operation: Operation) -> Way {
-    use Operation as Op;
+pub fn way(operation: S3Operation) -> Way {
+    use S3Operation as Op;
     match operation {
         Op::GetObject
         | Op::HeadObject

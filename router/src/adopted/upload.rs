@@ -19,14 +19,14 @@ use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 
 use super::clients::Origin;
 use super::permit::Permit;
-use super::{request, rights};
+use super::{permissions, request};
 use crate::accesses::AccessKind;
 use crate::body::{store, verify};
 use crate::call::{Call, Context};
 use crate::checksum::{self, AnnouncedChecksum};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 
 /// The size of the chunks before a trailer. MinIO takes none above 16 MiB.
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -38,7 +38,7 @@ const SHORT_BYTES_MAX: u64 = 1 << 20;
 
 /// A long PUT takes its permit only for its last bytes, so that it does not delay a cutover.
 pub fn is_long(call: &Call) -> Result<bool, Error> {
-    let is_put = call.operation == Operation::PutObject;
+    let is_put = call.operation == S3Operation::PutObject;
     Ok(is_put && store::size(call)?.is_some_and(|size_bytes| size_bytes > SHORT_BYTES_MAX))
 }
 
@@ -75,7 +75,7 @@ pub async fn send(
             answer = answer => answer?,
         },
     };
-    if call.operation == Operation::PutObject {
+    if call.operation == S3Operation::PutObject {
         ctx.log_access(&bucket.name, call.object_key()?, AccessKind::Put { size_bytes });
     }
     Ok(answer)
@@ -116,13 +116,13 @@ async fn pump(
     if let Some(algorithm) = framing.trailer {
         last.push(trailer(algorithm, &verify::trailing(call.trailers.as_ref(), algorithm)?).into());
     }
-    rights::confirm(ctx, call, bucket, began).await?;
+    permissions::confirm(ctx, call, bucket, began).await?;
 
     if is_long(call)? && !permit.is_held() {
         let keys = [call.object_key()?.clone()];
         *permit = Permit::acquire(ctx, call, bucket, &keys, PermitMode::Shared)
             .await?
-            .ok_or_else(rights::changing)?;
+            .ok_or_else(permissions::changing)?;
     }
 
     let finish = async {

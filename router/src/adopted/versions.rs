@@ -15,7 +15,7 @@ use crate::call::{Call, Context};
 use crate::custody::{self, OwnedBucket};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::reply::Reply;
 use crate::{headers, object_lock, ops, query};
 
@@ -48,7 +48,7 @@ pub async fn read(
     original: &Version,
 ) -> Result<Reply, Error> {
     let reads_lock =
-        matches!(call.operation, Operation::GetObjectRetention | Operation::GetObjectLegalHold);
+        matches!(call.operation, S3Operation::GetObjectRetention | S3Operation::GetObjectLegalHold);
     if reads_lock && bucket.rules.lock.is_some() && !original.has_unread_locks() {
         let bucket = access::bucket(ctx, call).await?;
         access::check(ctx, &bucket, Wanted::of(call).on_version(Some(original))).await?;
@@ -86,7 +86,7 @@ pub async fn read_moved(ctx: &Context, call: &mut Call, bucket: &Bucket) -> Opti
 pub fn describe(call: &Call, bucket: &Bucket, original: &Version, response: &mut HeaderMap) {
     headers::describe_id(response, original, bucket.versioning);
 
-    let shows_locks = matches!(call.operation, Operation::GetObject | Operation::HeadObject);
+    let shows_locks = matches!(call.operation, S3Operation::GetObject | S3Operation::HeadObject);
     if shows_locks && !original.has_unread_locks() {
         for name in [object_lock::MODE, object_lock::UNTIL, object_lock::HOLD] {
             response.remove(name);

@@ -19,7 +19,7 @@ use super::*;
 use crate::auth::Identity;
 use crate::config::Settings;
 use crate::epochs::Epochs;
-use crate::operation::Operation as S3Operation;
+use crate::operation::S3Operation;
 use crate::ops::delete_objects;
 use crate::test_support::world::InvertedSecrets;
 

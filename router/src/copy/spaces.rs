@@ -12,13 +12,13 @@ use super::SOURCE;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::reply::Reply;
 use crate::s3;
 
 /// The header with a space for each plus sign in its key, if the request is a copy and has one.
 pub fn other_reading(call: &Call) -> Option<HeaderValue> {
-    if !matches!(call.operation, Operation::CopyObject | Operation::UploadPartCopy) {
+    if !matches!(call.operation, S3Operation::CopyObject | S3Operation::UploadPartCopy) {
         return None;
     }
 

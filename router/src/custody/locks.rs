@@ -15,7 +15,7 @@ use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::tags::Original;
 
 use super::{OwnedBucket, failure};
-use crate::adopted::rights::changing;
+use crate::adopted::permissions::changing;
 use crate::call::Context;
 use crate::error::Error;
 use crate::error::code::Code;

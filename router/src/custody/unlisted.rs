@@ -12,11 +12,11 @@ use vaultaire_proto::row::custody::Deviation;
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{GroupId, ObjectKey, Operation, Response};
-use vaultaire_storage::origin::deed;
+use vaultaire_storage::origin::ownership_marker;
 use vaultaire_storage::provider::Support;
 
 use super::{FRESH, OwnedBucket, Sighting, bucket, failure, is_fenced};
-use crate::adopted::rights::changing;
+use crate::adopted::permissions::changing;
 use crate::error::Error;
 use crate::{commit, limits, request_id};
 
@@ -83,7 +83,7 @@ impl OwnedBucket {
     /// Rules out most keys without a listing, which costs more than a HEAD.
     async fn may_hide(&self, key: &ObjectKey) -> Result<bool, Error> {
         let Ok(object) = self.original(key) else { return Ok(false) };
-        if key.as_str() == deed::KEY || self.lists_completely() {
+        if key.as_str() == ownership_marker::KEY || self.lists_completely() {
             return Ok(false);
         }
 

@@ -13,10 +13,10 @@ use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::{ObjectKey, TimeMs, VersionId};
 use vaultaire_storage::origin::refusal::OriginError;
-use vaultaire_storage::origin::{OriginRequest, deed, histories};
+use vaultaire_storage::origin::{OriginRequest, histories, ownership_marker};
 
 use super::{FRESH, OwnedBucket, etag_in, failure};
-use crate::adopted::rights::changing;
+use crate::adopted::permissions::changing;
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::{headers, http_date, limits, query};
@@ -182,7 +182,9 @@ impl OwnedBucket {
     }
 
     fn may_omit(&self, key: &ObjectKey) -> bool {
-        !self.lists_completely() && key.as_str() != deed::KEY && self.original(key).is_ok()
+        !self.lists_completely()
+            && key.as_str() != ownership_marker::KEY
+            && self.original(key).is_ok()
     }
 
     /// The current version, the named one, and the known ones that still exist.

@@ -9,7 +9,7 @@ use percent_encoding::percent_decode_str;
 use crate::call::Call;
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::query::Query;
 
 pub const FUNCTION: &str = "x-function";
@@ -25,7 +25,7 @@ pub struct FunctionRequest {
 
 /// Whether the response is the result of a function or an error, and never the object.
 pub fn runs_function(call: &Call) -> bool {
-    matches!(call.operation, Operation::GetObject | Operation::HeadObject)
+    matches!(call.operation, S3Operation::GetObject | S3Operation::HeadObject)
         && call.query.has(FUNCTION)
 }
 

@@ -8,7 +8,7 @@ use super::{authorization, chunked, table};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::limits;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::query::Query;
 
 /// Query parameters that a SigV2 presigned URL signs or carries. Anyone could add others.
@@ -37,7 +37,7 @@ const V2_NAMES: &[&str] = &[
 /// Refuses a request if its signature does not cover everything that it asks for. Returns the signed
 /// headers that it does not have: their signer took them for empty, as S3 does.
 pub fn check(
-    operation: Operation,
+    operation: S3Operation,
     query: &Query,
     headers: &HeaderMap,
 ) -> Result<Vec<HeaderName>, Error> {
@@ -172,7 +172,7 @@ fn unsigned(name: &str) -> Error {
     .detail("HeadersNotSigned", name)
 }
 
-fn check_v2(operation: Operation, query: &Query, headers: &HeaderMap) -> Result<(), Error> {
+fn check_v2(operation: S3Operation, query: &Query, headers: &HeaderMap) -> Result<(), Error> {
     if !["AWSAccessKeyId", "Expires", "Signature"].iter().all(|name| query.has(name)) {
         let message = "A SigV2 presigned URL needs AWSAccessKeyId, Expires and Signature.";
         return Err(Error::with(Code::AccessDenied, message));
@@ -266,10 +266,10 @@ mod tests {
         let query = Query::default();
         let fine =
             headers(&[HOST, ("authorization", V4), ("x-amz-date", "d"), ("range", "bytes=0-1")]);
-        assert!(check(Operation::GetObject, &query, &fine).is_ok());
+        assert!(check(S3Operation::GetObject, &query, &fine).is_ok());
         let extra =
             headers(&[HOST, ("authorization", V4), ("x-amz-date", "d"), ("x-amz-meta-a", "b")]);
-        let error = check(Operation::PutObject, &query, &extra).unwrap_err();
+        let error = check(S3Operation::PutObject, &query, &extra).unwrap_err();
         assert_eq!((error.code(), error.status().as_u16()), ("AccessDenied", 403));
     }
 
@@ -279,7 +279,7 @@ mod tests {
             let value = V4.replace("host;x-amz-date", names);
             let mut headers = headers(&[HOST]);
             headers.insert(AUTHORIZATION, HeaderValue::try_from(value).unwrap());
-            check(Operation::PutObject, &Query::default(), &headers)
+            check(S3Operation::PutObject, &Query::default(), &headers)
         };
         assert_eq!(signed("host;transfer-encoding").unwrap(), ["transfer-encoding"]);
         for name in ["x-amz-copy-source", "content-length", "Transfer-Encoding", "no header"] {
@@ -296,9 +296,9 @@ mod tests {
     #[test]
     fn an_unsigned_copy_source_on_a_presigned_put_is_refused() {
         let query = Query::parse(&format!("{PRESIGNED}&X-Amz-Expires=60")).unwrap();
-        assert!(check(Operation::PutObject, &query, &headers(&[HOST])).is_ok());
+        assert!(check(S3Operation::PutObject, &query, &headers(&[HOST])).is_ok());
         let copies = headers(&[HOST, ("x-amz-copy-source", "b/k")]);
-        let error = check(Operation::CopyObject, &query, &copies).unwrap_err();
+        let error = check(S3Operation::CopyObject, &query, &copies).unwrap_err();
         assert_eq!(error.code(), "AccessDenied");
     }
 
@@ -308,7 +308,7 @@ mod tests {
             ("authorization", "AWS AKID:c2ln"),
             ("date", "Mon, 01 Jan 2001 00:00:00 GMT"),
         ]);
-        let error = check(Operation::GetObject, &Query::default(), &v2).unwrap_err();
+        let error = check(S3Operation::GetObject, &Query::default(), &v2).unwrap_err();
         assert!(error.message().contains("s3v4"), "{error}");
     }
 
@@ -316,9 +316,9 @@ mod tests {
     fn sig_v2_urls_may_not_gain_parameters() {
         let signed = "AWSAccessKeyId=A&Expires=1&Signature=s";
         let query = Query::parse(signed).unwrap();
-        assert!(check(Operation::GetObject, &query, &headers(&[])).is_ok());
+        assert!(check(S3Operation::GetObject, &query, &headers(&[])).is_ok());
         let more = Query::parse(&format!("{signed}&attributes")).unwrap();
-        let error = check(Operation::GetObjectAttributes, &more, &headers(&[])).unwrap_err();
+        let error = check(S3Operation::GetObjectAttributes, &more, &headers(&[])).unwrap_err();
         assert!(error.message().contains("signature_version='s3v4'"), "{error}");
     }
 
@@ -335,7 +335,7 @@ mod tests {
             let text = format!("{PRESIGNED}&X-Amz-Expires={expires}");
             let query = Query::parse(&text).unwrap();
             assert_eq!(
-                check(Operation::GetObject, &query, &headers(&[HOST])).is_ok(),
+                check(S3Operation::GetObject, &query, &headers(&[HOST])).is_ok(),
                 ok,
                 "{expires}"
             );
@@ -346,7 +346,7 @@ mod tests {
     fn two_signatures_are_one_too_many() {
         let query = Query::parse("X-Amz-Signature=0").unwrap();
         let error =
-            check(Operation::GetObject, &query, &headers(&[("authorization", V4)])).unwrap_err();
+            check(S3Operation::GetObject, &query, &headers(&[("authorization", V4)])).unwrap_err();
         assert_eq!(error.code(), "InvalidArgument");
     }
 

@@ -5,7 +5,7 @@
 
 use http::Method;
 
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::query::Query;
 
 /// The kind of resource that the path names.
@@ -22,7 +22,7 @@ struct Route {
     resource: Resource,
     selectors: &'static [&'static str],
     optional: &'static [&'static str],
-    operation: Operation,
+    operation: S3Operation,
 }
 
 /// Parameters of every operation: signatures, and the operation's name, which SDKs add.
@@ -147,7 +147,7 @@ macro_rules! routes {
             resource: Resource::$resource,
             selectors: &[$($selector),*],
             optional: $optional,
-            operation: Operation::$operation,
+            operation: S3Operation::$operation,
         },)*]
     };
 }
@@ -244,7 +244,7 @@ pub enum NoRoute {
 }
 
 /// Finds the operation. The caller tells copies from PUTs, by their header.
-pub fn resolve(method: &Method, resource: Resource, query: &Query) -> Result<Operation, NoRoute> {
+pub fn resolve(method: &Method, resource: Resource, query: &Query) -> Result<S3Operation, NoRoute> {
     let mut method_known = false;
     for route in ROUTES.iter().filter(|route| route.method == *method && route.resource == resource)
     {
@@ -280,11 +280,11 @@ impl Route {
 
 /// Whether a parameter has no effect. Applications look for those that begin with `x-` in logs.
 /// Websites ask for `style.css?v=3`, so that browsers do not take the file from their caches.
-pub fn is_ignored(operation: Operation, name: &str) -> bool {
+pub fn is_ignored(operation: S3Operation, name: &str) -> bool {
     if begins_with(name, "x-amz-") || ALWAYS_ALLOWED.contains(&name) {
         return false;
     }
-    let reads_object = matches!(operation, Operation::GetObject | Operation::HeadObject);
+    let reads_object = matches!(operation, S3Operation::GetObject | S3Operation::HeadObject);
     let is_known = || READ.contains(&name) || SUB_RESOURCES.contains(&name);
     begins_with(name, "x-") || reads_object && !is_known()
 }
@@ -396,8 +396,8 @@ mod tests {
                         if Some(operation) == plain {
                             let allowed = matches!(
                                 (operation, name),
-                                (Operation::DeleteObject, "versionId")
-                                    | (Operation::GetObject | Operation::HeadObject, _)
+                                (S3Operation::DeleteObject, "versionId")
+                                    | (S3Operation::GetObject | S3Operation::HeadObject, _)
                             );
                             let allowed = allowed && !SUB_RESOURCES.contains(&name);
                             assert!(allowed, "{method} {resource:?} ?{name} became {operation:?}");
@@ -456,15 +456,15 @@ mod tests {
         let object = |query: &str| {
             resolve(&Method::PUT, Resource::Object, &Query::parse(query).unwrap()).ok()
         };
-        assert_eq!(object("x-trace=1&X-Source=app"), Some(Operation::PutObject));
+        assert_eq!(object("x-trace=1&X-Source=app"), Some(S3Operation::PutObject));
         assert_eq!(object("x-trace=1&restore"), None);
         let v2 = "AWSAccessKeyId=a&Expires=1&Signature=s";
         let copied = "content-type=image%2Fpng&x-amz-acl=private&x-amz-meta-a=b&content-md5=x";
-        assert_eq!(object(&format!("{v2}&{copied}")), Some(Operation::PutObject));
+        assert_eq!(object(&format!("{v2}&{copied}")), Some(S3Operation::PutObject));
         assert_eq!(object(copied), None);
         let query = Query::parse("list-type=2&metadata=true&unsorted").unwrap();
         let found = resolve(&Method::GET, Resource::Bucket, &query);
-        assert_eq!(found, Ok(Operation::ListObjectsV2));
+        assert_eq!(found, Ok(S3Operation::ListObjectsV2));
     }
 
     #[test]
@@ -474,9 +474,9 @@ mod tests {
         };
         for query in ["v=3", "ver=6.4&_=17", "utm_source=x&fbclid=y&response-content-type=a", "V"] {
             let get = resolve(Method::GET, Resource::Object, query);
-            assert_eq!(get, Some(Operation::GetObject), "{query}");
+            assert_eq!(get, Some(S3Operation::GetObject), "{query}");
             let head = resolve(Method::HEAD, Resource::Object, query);
-            assert_eq!(head, Some(Operation::HeadObject), "{query}");
+            assert_eq!(head, Some(S3Operation::HeadObject), "{query}");
             for method in [Method::PUT, Method::DELETE, Method::POST] {
                 assert_eq!(resolve(method, Resource::Object, query), None, "{query}");
             }
@@ -487,21 +487,21 @@ mod tests {
         assert_eq!(resolve(Method::GET, Resource::Object, "v=3&torrent"), None);
         assert_eq!(resolve(Method::GET, Resource::Object, "x-amz-new=3"), None);
         let after_form = resolve(Method::GET, Resource::Bucket, "bucket=photos&key=k&etag=%22x%22");
-        assert_eq!(after_form, Some(Operation::ListObjects));
+        assert_eq!(after_form, Some(S3Operation::ListObjects));
         let rules = resolve(Method::GET, Resource::Bucket, "lifecycle&withUpdatedAt=true");
-        assert_eq!(rules, Some(Operation::GetBucketLifecycleConfiguration));
+        assert_eq!(rules, Some(S3Operation::GetBucketLifecycleConfiguration));
     }
 
     #[test]
     fn every_operation_that_its_query_selects_has_its_row() {
-        for operation in Operation::ALL {
+        for operation in S3Operation::ALL {
             let found = ROUTES.iter().any(|route| route.operation == *operation);
             let by_header = matches!(
                 operation,
-                Operation::CopyObject
-                    | Operation::UploadPartCopy
-                    | Operation::PostObject
-                    | Operation::Sts
+                S3Operation::CopyObject
+                    | S3Operation::UploadPartCopy
+                    | S3Operation::PostObject
+                    | S3Operation::Sts
             );
             assert!(found != by_header, "{operation:?}");
         }

@@ -6,15 +6,15 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::markup::Markup;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::fixed_configuration::{self, ACCELERATION};
 use crate::reply::{self, Reply};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     match call.operation {
-        Operation::GetBucketLogging => Ok(empty("BucketLoggingStatus")),
-        Operation::GetBucketAccelerateConfiguration => {
+        S3Operation::GetBucketLogging => Ok(empty("BucketLoggingStatus")),
+        S3Operation::GetBucketAccelerateConfiguration => {
             let is_suspended =
                 fixed_configuration::is_switched_off(ctx, &bucket, ACCELERATION).await?;
             Ok(one("AccelerateConfiguration", |xml| {
@@ -23,7 +23,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
                 }
             }))
         }
-        Operation::GetBucketRequestPayment => Ok(one("RequestPaymentConfiguration", |xml| {
+        S3Operation::GetBucketRequestPayment => Ok(one("RequestPaymentConfiguration", |xml| {
             xml.element("Payer", "BucketOwner");
         })),
         // `s3.rs` sends no other operation here.

@@ -11,14 +11,14 @@ use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::reply::{self, Reply};
 use crate::{access, audit, commit, cors, limits};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let (rules, status) = match call.operation {
-        Operation::GetBucketCors => {
+        S3Operation::GetBucketCors => {
             let rules = rules::extras(ctx, bucket.id).await?.cors;
             if rules.is_empty() {
                 let error = Error::new(Code::NoSuchCORSConfiguration);
@@ -27,7 +27,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             let cors_rules = Some(rules.into_iter().map(shown).collect());
             return reply::xml(&dto::GetBucketCorsOutput { cors_rules });
         }
-        Operation::PutBucketCors => {
+        S3Operation::PutBucketCors => {
             let asked: dto::CORSConfiguration = xml::required(ctx, &mut call).await?;
             (read(asked)?, StatusCode::OK)
         }

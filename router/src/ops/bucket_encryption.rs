@@ -15,7 +15,7 @@ use crate::encryption::{self, CUSTOMER_TYPE};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::markup::Markup;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
 
@@ -63,10 +63,10 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         false => None,
     };
     let (new, status) = match call.operation {
-        Operation::PutBucketEncryption => {
+        S3Operation::PutBucketEncryption => {
             (Some(read(xml::required(ctx, &mut call).await?)?), StatusCode::OK)
         }
-        Operation::DeleteBucketEncryption => (None, StatusCode::NO_CONTENT),
+        S3Operation::DeleteBucketEncryption => (None, StatusCode::NO_CONTENT),
         _ if former.is_some()
             || bucket.rules.encrypts_for_sites
             || ctx.keys.is_default().await? =>

@@ -14,7 +14,7 @@ use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::reply::{self, Reply};
 use crate::{audit, commit};
 
@@ -60,16 +60,16 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let id = call.query.get("id").unwrap_or_default().to_owned();
     let command = match call.operation {
-        Operation::PutBucketInventoryConfiguration => {
+        S3Operation::PutBucketInventoryConfiguration => {
             let mut new = read(xml::required(ctx, &mut call).await?, &bucket, &id)?;
             new.destination.owner = destination(ctx, &call, &bucket, &new).await?.owner;
             Command::PutInventory(new)
         }
-        Operation::DeleteBucketInventoryConfiguration => Command::DeleteInventory {
+        S3Operation::DeleteBucketInventoryConfiguration => Command::DeleteInventory {
             bucket: Some(bucket.id),
             id: find(ctx, &bucket, &id).await?.id,
         },
-        Operation::GetBucketInventoryConfiguration => {
+        S3Operation::GetBucketInventoryConfiguration => {
             return reply::xml(&shown(find(ctx, &bucket, &id).await?));
         }
         _ => {

@@ -16,7 +16,7 @@ use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
 use crate::tags::{self, Tagged};
@@ -33,7 +33,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let is_absent = bucket.rules.lifecycle == LifecycleState::Absent;
     let (lifecycle, mut answer) = match call.operation {
-        Operation::GetBucketLifecycleConfiguration => {
+        S3Operation::GetBucketLifecycleConfiguration => {
             let lifecycle = rules::extras(ctx, bucket.id).await?.lifecycle;
             if lifecycle.is_empty() {
                 let error = Error::new(Code::NoSuchLifecycleConfiguration);
@@ -47,7 +47,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             describe_smallest(&mut answer, &lifecycle);
             return Ok(answer);
         }
-        Operation::PutBucketLifecycleConfiguration => {
+        S3Operation::PutBucketLifecycleConfiguration => {
             let asked: dto::BucketLifecycleConfiguration = xml::required(ctx, &mut call).await?;
             let (mut lifecycle, archives_small) = (read(asked)?, archives_small(&call)?);
             lifecycle.iter_mut().for_each(|rule| rule.archives_small = archives_small);
@@ -60,7 +60,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         }
         _ => (Vec::new(), reply::empty(StatusCode::NO_CONTENT)),
     };
-    if call.operation == Operation::PutBucketLifecycleConfiguration {
+    if call.operation == S3Operation::PutBucketLifecycleConfiguration {
         describe_smallest(&mut answer, &lifecycle);
     }
     let change = BucketChange::to_lifecycle(lifecycle);

@@ -16,7 +16,7 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::limits;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
 
@@ -55,7 +55,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         true => rules::extras(ctx, bucket.id).await?.events,
         false => Vec::new(),
     };
-    if call.operation == Operation::GetBucketNotificationConfiguration {
+    if call.operation == S3Operation::GetBucketNotificationConfiguration {
         let queues = former.into_iter().map(shown).collect::<Vec<_>>();
         return reply::xml(&dto::GetBucketNotificationConfigurationOutput {
             queue_configurations: (!queues.is_empty()).then_some(queues),

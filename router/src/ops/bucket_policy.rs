@@ -21,7 +21,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::markup::Markup;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::reply::{self, Reply};
 use crate::request_id::ScopedRequestId;
 use crate::{acl, audit, commit, limits};
@@ -29,13 +29,13 @@ use crate::{acl, audit, commit, limits};
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let policy = match call.operation {
-        Operation::PutBucketPolicy => {
+        S3Operation::PutBucketPolicy => {
             let bytes = xml::bytes(ctx, &mut call).await?;
             let text = String::from_utf8_lossy(&bytes).into_owned();
             check(ctx, &bucket, &text).await?;
             text
         }
-        Operation::DeleteBucketPolicy => String::new(),
+        S3Operation::DeleteBucketPolicy => String::new(),
         _ => return read(ctx, &call, &bucket, rules::extras(ctx, bucket.id).await?),
     };
     let set = Command::SetPolicy { bucket: bucket.id, policy };
@@ -69,7 +69,7 @@ pub async fn change_bucket(
 }
 
 fn read(ctx: &Context, call: &Call, bucket: &Bucket, extras: BucketExtras) -> Result<Reply, Error> {
-    let asks_status = call.operation == Operation::GetBucketPolicyStatus;
+    let asks_status = call.operation == S3Operation::GetBucketPolicyStatus;
     if extras.policy.is_empty() && !asks_status {
         return Err(Error::new(Code::NoSuchBucketPolicy).detail("BucketName", bucket.name.as_str()));
     }

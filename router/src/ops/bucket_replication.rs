@@ -22,7 +22,7 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::markup::Markup;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
 use crate::tags::{self, Tagged};
@@ -36,7 +36,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let former = rules::extras(ctx, bucket.id).await?.replication;
     let (new, status) = match call.operation {
-        Operation::PutBucketReplication => {
+        S3Operation::PutBucketReplication => {
             let mut new = read(xml::required(ctx, &mut call).await?)?;
             refuse_reserved_ids(&new.rules, &former.rules)?;
             keep_unchanged(&mut new.rules, &former.rules);
@@ -51,7 +51,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             regions.check_rules(&bucket, &new.rules, &of_owner).await?;
             (new, StatusCode::OK)
         }
-        Operation::DeleteBucketReplication => {
+        S3Operation::DeleteBucketReplication => {
             let kept = operators::rules(ctx, &former).await?;
             (operators::after_deletion(&bucket, &former, kept)?, StatusCode::NO_CONTENT)
         }

@@ -9,7 +9,7 @@ use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::reply::{self, Reply};
 use crate::tags::{self, Tagged, Tagging};
 use crate::{access, audit, commit};
@@ -17,7 +17,7 @@ use crate::{access, audit, commit};
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let tags = match call.operation {
-        Operation::GetBucketTagging => {
+        S3Operation::GetBucketTagging => {
             let tags = rules::extras(ctx, bucket.id).await?.tags;
             if tags.is_empty() {
                 let error = Error::new(Code::NoSuchTagSet);
@@ -25,7 +25,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             }
             return reply::xml(&dto::GetBucketTaggingOutput { tag_set: tags::to_xml(tags) });
         }
-        Operation::PutBucketTagging => {
+        S3Operation::PutBucketTagging => {
             let Tagging(tag_set) = xml::required(ctx, &mut call).await?;
             tags::of_xml(tag_set, Tagged::Bucket)?
         }

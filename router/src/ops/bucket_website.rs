@@ -16,7 +16,7 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::limits;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
 
@@ -24,10 +24,10 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let former = rules::extras(ctx, bucket.id).await?.website;
     let (new, status) = match call.operation {
-        Operation::PutBucketWebsite => {
+        S3Operation::PutBucketWebsite => {
             (Some(read(xml::required(ctx, &mut call).await?)?), StatusCode::OK)
         }
-        Operation::DeleteBucketWebsite => (None, StatusCode::NO_CONTENT),
+        S3Operation::DeleteBucketWebsite => (None, StatusCode::NO_CONTENT),
         _ => {
             let absent = Error::new(Code::NoSuchWebsiteConfiguration);
             let website =

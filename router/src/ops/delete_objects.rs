@@ -18,7 +18,7 @@ use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::object_lock::bypasses_governance;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::delete_object::{self, Deletion};
 use crate::reply::{self, Reply};
 use crate::{adopted, condition, gate, http_date, limits, query, regions};
@@ -84,7 +84,7 @@ async fn delete(
     let key = adopted::keys::normalized(&sent, bucket.rules.keys)?;
     let version = query::version(object.version_id.as_deref())?;
     let condition = condition_of(object)?;
-    let actions = actions::of(Operation::DeleteObject, version.is_some());
+    let actions = actions::of(S3Operation::DeleteObject, version.is_some());
     let wanted = Wanted {
         version: object.version_id.as_deref(),
         if_match: object.e_tag.as_ref().map(|etag| etag.value()),

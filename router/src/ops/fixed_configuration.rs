@@ -13,7 +13,7 @@ use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::bucket_policy::change_bucket;
 use crate::reply::{self, Reply};
 use crate::request_id;
@@ -40,7 +40,7 @@ pub async fn switch_off(ctx: &Context, bucket: &Bucket, feature: &str) -> Result
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let (is_so, other) = match call.operation {
-        Operation::PutBucketRequestPayment => {
+        S3Operation::PutBucketRequestPayment => {
             let asked: dto::RequestPaymentConfiguration = xml::required(ctx, &mut call).await?;
             if ![dto::Payer::BUCKET_OWNER, dto::Payer::REQUESTER].contains(&asked.payer.as_str()) {
                 return Err(Error::new(Code::MalformedXML));
@@ -48,7 +48,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             let is_so = asked.payer.as_str() == dto::Payer::BUCKET_OWNER;
             (is_so, "Requester Pays is not supported; send BucketOwner.")
         }
-        Operation::PutBucketAccelerateConfiguration => {
+        S3Operation::PutBucketAccelerateConfiguration => {
             let asked: dto::AccelerateConfiguration = xml::required(ctx, &mut call).await?;
             let status = asked.status.as_ref().map(dto::BucketAccelerateStatus::as_str);
             let is_so = status == Some(dto::BucketAccelerateStatus::SUSPENDED);
@@ -57,7 +57,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             }
             (is_so, "Transfer acceleration is not supported; send Suspended.")
         }
-        Operation::PutBucketLogging => {
+        S3Operation::PutBucketLogging => {
             let asked: dto::BucketLoggingStatus = xml::required(ctx, &mut call).await?;
             (
                 asked.logging_enabled.is_none(),

@@ -22,7 +22,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::lookup::{self, FoundEntry, Manifest};
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::query::Query;
 use crate::reply::{self, Reply};
 use crate::{
@@ -60,9 +60,9 @@ async fn absence(ctx: &Context, call: &Call, refusal: &Error) -> Option<Error> {
 }
 
 /// Whether a request needs all parts of its version. A read of a range or a part loads its own later.
-pub fn manifest(operation: Operation, query: &Query, headers: &HeaderMap) -> Manifest {
+pub fn manifest(operation: S3Operation, query: &Query, headers: &HeaderMap) -> Manifest {
     let is_partial = query.has("partNumber") || headers.contains_key(RANGE);
-    let reads_all = operation == Operation::GetObject && !is_partial;
+    let reads_all = operation == S3Operation::GetObject && !is_partial;
 
     match reads_all || query.has(functions::request::FUNCTION) {
         true => Manifest::Include,
@@ -81,7 +81,7 @@ pub async fn answer(
     mut entry: Option<FoundEntry>,
 ) -> Result<Reply, Error> {
     let part = part_number(call)?;
-    let reads = call.operation == Operation::GetObject;
+    let reads = call.operation == S3Operation::GetObject;
     let manifest = manifest(call.operation, &call.query, &call.headers);
     for attempt in 1.. {
         let found = access::object::with_bucket(ctx, call, manifest, entry.take()).await;
@@ -208,7 +208,7 @@ async fn plan(
         Some(range) => ReadPlan::of(range, StatusCode::PARTIAL_CONTENT),
         None => ReadPlan::of(0..size, StatusCode::OK),
     };
-    if call.operation != Operation::GetObject {
+    if call.operation != S3Operation::GetObject {
         return Ok(Some(plan));
     }
 
@@ -225,7 +225,7 @@ async fn hide_unpermitted_tag_count(
     version: &Version,
     answer: &mut Reply,
 ) -> Result<(), Error> {
-    let actions = access::actions::of(Operation::GetObjectTagging, call.query.has("versionId"));
+    let actions = access::actions::of(S3Operation::GetObjectTagging, call.query.has("versionId"));
     let wanted = access::Wanted { actions, ..access::Wanted::of(call) }.on_version(Some(version));
 
     if access::refusal(ctx, bucket, wanted).await?.is_some() {

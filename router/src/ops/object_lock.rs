@@ -17,7 +17,7 @@ use crate::error::code::Code;
 use crate::lookup::Manifest;
 use crate::markup::Markup;
 use crate::object_lock::{self, mode_name};
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::reply::{self, Reply};
 use crate::{custody, http_date, query};
 
@@ -34,8 +34,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     }
 
     let guard = match call.operation {
-        Operation::PutObjectRetention => Guard::Retention(read_retention(ctx, &mut call).await?),
-        Operation::PutObjectLegalHold => Guard::LegalHold(read_legal_hold(ctx, &mut call).await?),
+        S3Operation::PutObjectRetention => Guard::Retention(read_retention(ctx, &mut call).await?),
+        S3Operation::PutObjectLegalHold => Guard::LegalHold(read_legal_hold(ctx, &mut call).await?),
         _ => return shown(ctx, &call, &bucket).await,
     };
     set(ctx, &call, &bucket, guard).await
@@ -90,7 +90,7 @@ async fn shown(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<Reply, Err
 /// The response to GetObjectRetention or GetObjectLegalHold.
 pub fn show(call: &Call, guards: &Guards) -> Result<Reply, Error> {
     let mut xml = Markup::new();
-    if call.operation == Operation::GetObjectLegalHold {
+    if call.operation == S3Operation::GetObjectLegalHold {
         let status = if guards.legal_hold { "ON" } else { "OFF" };
         xml.open_root("LegalHold").element("Status", status).close("LegalHold");
         return Ok(reply::raw_xml(xml.finish()));

@@ -13,7 +13,7 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::markup::Markup;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
 use crate::{access, object_lock};
@@ -24,7 +24,7 @@ const YEARS_MAX: u32 = 100;
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
-    if call.operation == Operation::GetObjectLockConfiguration {
+    if call.operation == S3Operation::GetObjectLockConfiguration {
         return match bucket.rules.lock {
             Some(lock) => Ok(shown(lock)),
             None => {

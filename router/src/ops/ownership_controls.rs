@@ -14,7 +14,7 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::markup::Markup;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
 use crate::{access, acl, commit};
@@ -22,13 +22,13 @@ use crate::{access, acl, commit};
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let (ownership, status) = match call.operation {
-        Operation::PutBucketOwnershipControls => {
+        S3Operation::PutBucketOwnershipControls => {
             let asked: dto::OwnershipControls = xml::required(ctx, &mut call).await?;
             let [rule] = asked.rules.as_slice() else { return Err(Error::new(Code::MalformedXML)) };
             let ownership = parse(rule.object_ownership.as_str());
             (ownership.ok_or_else(|| Error::new(Code::MalformedXML))?, StatusCode::OK)
         }
-        Operation::DeleteBucketOwnershipControls => {
+        S3Operation::DeleteBucketOwnershipControls => {
             (ObjectOwnership::Deleted, StatusCode::NO_CONTENT)
         }
         _ => {

@@ -13,14 +13,14 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::markup::Markup;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let (block, status) = match call.operation {
-        Operation::PutPublicAccessBlock => {
+        S3Operation::PutPublicAccessBlock => {
             let asked: dto::PublicAccessBlockConfiguration = xml::required(ctx, &mut call).await?;
             let block = PublicAccessBlock {
                 block_acls: asked.block_public_acls.unwrap_or(false),
@@ -31,7 +31,9 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             };
             (block, StatusCode::OK)
         }
-        Operation::DeletePublicAccessBlock => (PublicAccessBlock::REMOVED, StatusCode::NO_CONTENT),
+        S3Operation::DeletePublicAccessBlock => {
+            (PublicAccessBlock::REMOVED, StatusCode::NO_CONTENT)
+        }
         _ => {
             let block = rules::extras(ctx, bucket.id)
                 .await?

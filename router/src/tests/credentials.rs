@@ -97,7 +97,7 @@ async fn disabling_a_user_ends_keys_sessions_and_work_in_progress() {
     let user = row.user;
     let session = sts(&world, &world.ann, "GetSessionToken").await.expect(200);
     let console = world.local().acting_as(Identity::of(row));
-    let inventory = world.local().with_rights_of(user).await.unwrap();
+    let inventory = world.local().with_permissions_of(user).await.unwrap();
 
     for (is_disabled, status) in [(false, 200), (true, 403)] {
         world.apply(IdentityChange::SetUserStatus { user, is_disabled }).await;
@@ -186,7 +186,7 @@ async fn a_user_with_a_home_folder_sees_its_bucket() {
     for (count, is_refused) in [("10", false), ("11", true)] {
         let parameters = [("prefix", "bob/"), ("max-keys", count)];
         let refusal =
-            client.listing_refusal(operation::Operation::ListObjectsV2, &bucket, &parameters);
+            client.listing_refusal(operation::S3Operation::ListObjectsV2, &bucket, &parameters);
         assert_eq!(refusal.await.unwrap().is_some(), is_refused);
     }
 }

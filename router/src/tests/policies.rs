@@ -226,7 +226,7 @@ async fn a_policy_can_demand_encryption() {
 
 /// What a header gives to an object needs the right to give it, however the object is written.
 #[tokio::test]
-async fn a_write_with_headers_needs_the_rights_to_what_they_set() {
+async fn a_write_with_headers_needs_the_permissions_to_what_they_set() {
     let world = World::new().await;
     let create = world.put("/photos").header("x-amz-bucket-object-lock-enabled", "true");
     create.await.expect(200);

@@ -151,7 +151,7 @@ async fn what_was_revoked_during_a_long_upload_counts_for_it() {
 }
 
 #[tokio::test]
-async fn a_new_bucket_needs_the_rights_to_what_its_headers_set() {
+async fn a_new_bucket_needs_the_permissions_to_what_its_headers_set() {
     let world = World::new().await;
     let user = bob(&world).await;
     let locks = r#""s3:PutBucketObjectLockConfiguration", "s3:PutBucketVersioning""#;

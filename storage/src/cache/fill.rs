@@ -42,7 +42,7 @@ struct Progress {
     received: Vec<u8>,
 }
 
-pub(super) enum Outcome {
+pub(super) enum FillOutcome {
     /// Bytes from the offset on that this read has taken from the response. They are not empty.
     Fetched(Bytes),
     /// The same, but another read has taken them.
@@ -78,37 +78,37 @@ impl Fill {
         })
     }
 
-    pub async fn read(&self, offset: u64) -> Outcome {
+    pub async fn read(&self, offset: u64) -> FillOutcome {
         if !(self.position.load(Ordering::Acquire)..self.range.end).contains(&offset) {
-            return Outcome::Elsewhere;
+            return FillOutcome::Elsewhere;
         }
         let Ok(mut progress) = timeout(JOIN_WAIT_MAX, self.progress.lock()).await else {
-            return Outcome::Unavailable;
+            return FillOutcome::Unavailable;
         };
         if offset < progress.piece.start {
-            return Outcome::Elsewhere;
+            return FillOutcome::Elsewhere;
         }
 
         let place = progress.piece.place_of(offset);
         if place < progress.received.len() {
-            return Outcome::Buffered(Bytes::copy_from_slice(&progress.received[place..]));
+            return FillOutcome::Buffered(Bytes::copy_from_slice(&progress.received[place..]));
         }
         self.receive_until(&mut progress, offset).await
     }
 
     /// Continues the response until the byte at `offset` has arrived.
-    async fn receive_until(&self, progress: &mut Progress, offset: u64) -> Outcome {
+    async fn receive_until(&self, progress: &mut Progress, offset: u64) -> FillOutcome {
         loop {
             if progress.surplus.is_empty() {
                 let Some(response) = &mut progress.response else {
-                    return Outcome::Unavailable;
+                    return FillOutcome::Unavailable;
                 };
                 match response.next().await.unwrap_or_else(|| Err(too_short())) {
                     Ok(chunk) => progress.surplus = chunk,
                     Err(error) => {
                         progress.response = None;
                         self.cache.fills.advance(self, progress.piece, None);
-                        return Outcome::Failed(error);
+                        return FillOutcome::Failed(error);
                     }
                 }
             }
@@ -116,7 +116,7 @@ impl Fill {
             let chunk_start = progress.piece.start + progress.received.len() as u64;
             let chunk = self.consume_surplus(progress);
             if offset < chunk_start + chunk.len() as u64 {
-                return Outcome::Fetched(chunk.slice((offset - chunk_start) as usize..));
+                return FillOutcome::Fetched(chunk.slice((offset - chunk_start) as usize..));
             }
         }
     }

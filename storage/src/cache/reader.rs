@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use futures::{StreamExt, TryFutureExt, stream};
 
-use super::fill::{Fill, Outcome};
+use super::fill::{Fill, FillOutcome};
 use super::hold::Hold;
 use super::piece::{Content, Piece};
 use super::{Fetch, ReadCache};
@@ -116,11 +116,11 @@ impl Reader {
             // An open response comes before the cache, or its connection would idle and time out.
             if let Some((fill, role)) = self.fill.clone() {
                 match (fill.read(self.offset).await, role) {
-                    (Outcome::Fetched(bytes), _) => return Ok((bytes, false)),
-                    (Outcome::Buffered(bytes), _) => return Ok((bytes, true)),
-                    (Outcome::Elsewhere, _) => {}
-                    (Outcome::Failed(error), Role::Started) => return Err(error),
-                    (Outcome::Failed(_), Role::Joined) | (Outcome::Unavailable, _) => {
+                    (FillOutcome::Fetched(bytes), _) => return Ok((bytes, false)),
+                    (FillOutcome::Buffered(bytes), _) => return Ok((bytes, true)),
+                    (FillOutcome::Elsewhere, _) => {}
+                    (FillOutcome::Failed(error), Role::Started) => return Err(error),
+                    (FillOutcome::Failed(_), Role::Joined) | (FillOutcome::Unavailable, _) => {
                         self.fill = None;
                         self.may_share = false;
                     }

@@ -11,7 +11,7 @@ use reqwest::Url;
 use super::Found;
 use super::document::Document;
 use super::environment::Environment;
-use super::fetch::{self, Answer, Outcome, Patience};
+use super::fetch::{self, Answer, FetchResult, Patience};
 use super::places::Places;
 
 const ECS_AGENT: IpAddr = IpAddr::V4(Ipv4Addr::new(169, 254, 170, 2));
@@ -37,7 +37,7 @@ pub async fn look_up(places: &Places) -> Found {
         .map_err(|why| CredentialsError::provider_error(format!("the container's agent: {why}")))
 }
 
-fn may_pass(outcome: &Outcome) -> bool {
+fn may_pass(outcome: &FetchResult) -> bool {
     match outcome {
         Ok(Answer { status, body }) if status.is_success() => Document::parse(body).is_err(),
         Ok(answer) => answer.is_transient(),

@@ -28,11 +28,11 @@ pub struct Patience {
     pub attempt_max: Duration,
     pub attempts_max: usize,
     /// Whether another attempt may end better.
-    pub may_pass: fn(&Outcome) -> bool,
+    pub may_pass: fn(&FetchResult) -> bool,
 }
 
 /// An answer, or why there is none.
-pub type Outcome = Result<Answer, String>;
+pub type FetchResult = Result<Answer, String>;
 
 pub struct Answer {
     pub status: StatusCode,
@@ -66,7 +66,7 @@ pub fn client() -> ClientBuilder {
         .pool_max_idle_per_host(0)
 }
 
-pub async fn send(request: RequestBuilder, patience: &Patience) -> Outcome {
+pub async fn send(request: RequestBuilder, patience: &Patience) -> FetchResult {
     let request = request.timeout(patience.attempt_max);
     for pause in BACKOFF.delays().take(patience.attempts_max.saturating_sub(1)) {
         // Only a malformed request has no copy, and the last attempt says what is wrong with it.
@@ -80,7 +80,7 @@ pub async fn send(request: RequestBuilder, patience: &Patience) -> Outcome {
     attempt(request).await
 }
 
-async fn attempt(request: RequestBuilder) -> Outcome {
+async fn attempt(request: RequestBuilder) -> FetchResult {
     // The URL of a container's credentials is itself a secret.
     let failed = |error: reqwest::Error| told(&error.without_url());
     let mut response = request.send().await.map_err(failed)?;

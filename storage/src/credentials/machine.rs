@@ -10,7 +10,7 @@ use tracing::warn;
 use super::Found;
 use super::document::Document;
 use super::environment::{Environment, is_true};
-use super::fetch::{self, Answer, Outcome, Patience};
+use super::fetch::{self, Answer, FetchResult, Patience};
 use super::places::Places;
 use super::profile_files::Profile;
 
@@ -67,7 +67,7 @@ async fn document(places: &Places, endpoint: &str) -> Found<Document> {
 }
 
 /// Silence is not tried again: it is what every machine outside EC2 gets.
-fn may_pass(outcome: &Outcome) -> bool {
+fn may_pass(outcome: &FetchResult) -> bool {
     outcome.as_ref().is_ok_and(|answer| answer.is_transient() || answer.status == 401)
 }
 

@@ -20,7 +20,7 @@ use crate::credentials::{Found, Source, container, machine, profiles, sts, told}
 pub struct Absent(Vec<String>);
 
 impl Absent {
-    /// A place that fails ends the search, too: the next one would give somebody else's rights.
+    /// A place that fails ends the search, too: the next one would give somebody else's permissions.
     fn ends_with(&mut self, found: Found) -> Option<Found> {
         let Err(error @ CredentialsError::CredentialsNotLoaded(_)) = &found else {
             return Some(found);

@@ -15,7 +15,7 @@ use serde::Deserialize;
 
 use super::document::expiration;
 use super::environment::{Environment, is_true};
-use super::fetch::{self, Answer, Outcome, Patience};
+use super::fetch::{self, Answer, FetchResult, Patience};
 use super::places::Places;
 use super::profile_files::{Profile, shown};
 use super::{Found, usable};
@@ -225,7 +225,7 @@ async fn ask(request: reqwest::RequestBuilder, role: &Role<'_>, token: Option<&s
     usable(&keys.access_key_id, &keys.secret_access_key, Some(&keys.session_token), Some(expires))
 }
 
-fn may_pass(outcome: &Outcome) -> bool {
+fn may_pass(outcome: &FetchResult) -> bool {
     let Ok(answer) = outcome else { return true };
     answer.is_transient()
         || refusal(answer).is_some_and(|refusal| PASSING_CODES.contains(&refusal.code.as_str()))

@@ -172,7 +172,7 @@ impl Container<'_> {
     }
 }
 
-/// Azure takes a backslash for a slash, and drops the dots at the end of each part. Rights are checked for the
+/// Azure takes a backslash for a slash, and drops the dots at the end of each part. Permissions are checked for the
 /// key as it was sent, so such a key could reach what its sender may not.
 fn is_ambiguous(key: &str) -> bool {
     key.contains('\\') || key.split('/').any(|part| part.ends_with('.'))

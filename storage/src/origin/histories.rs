@@ -12,7 +12,7 @@ use super::listing::{
 };
 use super::refusal::OriginError;
 use super::tags::Original;
-use super::{OriginClient, deed};
+use super::{OriginClient, ownership_marker};
 use crate::origin::xml::{children, elements};
 use crate::provider::Provider;
 
@@ -55,7 +55,9 @@ impl<'a> HistoryListing<'a> {
     pub async fn next_page(&mut self) -> Result<Option<Vec<History>>, OriginError> {
         while let Some(markers) = self.next.take() {
             let (mut entries, next) = page(self.client, "", &markers).await?;
-            entries.retain(|entry| entry.key.as_str() > self.after && entry.key != deed::KEY);
+            entries.retain(|entry| {
+                entry.key.as_str() > self.after && entry.key != ownership_marker::KEY
+            });
             correct_etags(self.client, &mut entries).await?;
 
             let mut histories = Vec::from_iter(self.unfinished.take());

@@ -1,5 +1,5 @@
-//! Finds out how an origin normalizes keys, by asking for the deed under other spellings. A versioned bucket
-//! has no deed, and a lock could keep a probe object there for years. So it is probed with a multipart upload
+//! Finds out how an origin normalizes keys, by asking for the ownership marker under other spellings. A versioned bucket
+//! has no ownership marker, and a lock could keep a probe object there for years. So it is probed with a multipart upload
 //! that is then aborted.
 
 use http::{HeaderMap, StatusCode};
@@ -8,25 +8,28 @@ use vaultaire_proto::row::key_rules::KeyRules;
 use super::refusal::OriginError;
 use super::tags::Original;
 use super::writes::OriginUpload;
-use super::{OriginClient, deed};
+use super::{OriginClient, ownership_marker};
 use crate::provider::{Provider, Support};
 
-/// What the store has under the key of the deed.
+/// What the store has under the key of the ownership marker.
 enum Probe<'a> {
-    Deed { client: &'a OriginClient, etag: &'a str },
+    OwnershipMarker { client: &'a OriginClient, etag: &'a str },
     Upload(&'a OriginUpload<'a>),
 }
 
-/// Only reads. Fails if the bucket has no deed.
+/// Only reads. Fails if the bucket has no ownership marker.
 pub async fn rules_of(client: &OriginClient) -> Result<KeyRules, OriginError> {
-    let Some(etag) = etag_of(client, deed::KEY).await? else {
-        return Err(OriginError::Unreachable(format!("it does not have {}", deed::KEY)));
+    let Some(etag) = etag_of(client, ownership_marker::KEY).await? else {
+        return Err(OriginError::Unreachable(format!(
+            "it does not have {}",
+            ownership_marker::KEY
+        )));
     };
     if client.capabilities().exact_keys == Support::Yes {
         return Ok(KeyRules::default());
     }
 
-    Probe::Deed { client, etag: &etag }.rules().await
+    Probe::OwnershipMarker { client, etag: &etag }.rules().await
 }
 
 /// Creates no object and no version.
@@ -35,7 +38,7 @@ pub async fn rules_by_upload(client: &OriginClient) -> Result<KeyRules, OriginEr
         return Ok(KeyRules::default());
     }
 
-    let object = Original { client, key: deed::KEY, version: None };
+    let object = Original { client, key: ownership_marker::KEY, version: None };
     let upload = object.begin_upload(HeaderMap::new()).await?;
     let probed = rules_of_upload(&upload).await;
     upload.abort().await;
@@ -48,11 +51,11 @@ pub async fn rules_by_upload(client: &OriginClient) -> Result<KeyRules, OriginEr
 }
 
 async fn rules_of_upload(upload: &OriginUpload<'_>) -> Result<KeyRules, OriginError> {
-    upload.list_parts_as(deed::KEY).await?;
+    upload.list_parts_as(ownership_marker::KEY).await?;
 
     // A store that finds an upload by its ID alone tells nothing about keys.
     let probe = Probe::Upload(upload);
-    if probe.is_found(format!("{}.other", deed::KEY)).await? {
+    if probe.is_found(format!("{}.other", ownership_marker::KEY)).await? {
         return Ok(KeyRules::default());
     }
     probe.rules().await
@@ -61,16 +64,16 @@ async fn rules_of_upload(upload: &OriginUpload<'_>) -> Result<KeyRules, OriginEr
 impl Probe<'_> {
     async fn rules(&self) -> Result<KeyRules, OriginError> {
         Ok(KeyRules {
-            strips_leading_slashes: self.is_found(format!("/{}", deed::KEY)).await?,
-            merges_slashes: self.is_found(deed::KEY.replace('/', "//")).await?,
-            resolves_dots: self.is_found(deed::KEY.replace('/', "/./")).await?,
-            converts_backslashes: self.is_found(deed::KEY.replace('/', "\\")).await?,
+            strips_leading_slashes: self.is_found(format!("/{}", ownership_marker::KEY)).await?,
+            merges_slashes: self.is_found(ownership_marker::KEY.replace('/', "//")).await?,
+            resolves_dots: self.is_found(ownership_marker::KEY.replace('/', "/./")).await?,
+            converts_backslashes: self.is_found(ownership_marker::KEY.replace('/', "\\")).await?,
         })
     }
 
     async fn is_found(&self, spelling: String) -> Result<bool, OriginError> {
         let outcome = match *self {
-            Self::Deed { client, etag } => {
+            Self::OwnershipMarker { client, etag } => {
                 etag_of(client, &spelling).await.map(|found| found.as_deref() == Some(etag))
             }
             Self::Upload(upload) => upload.list_parts_as(&spelling).await.map(|()| true),

@@ -4,8 +4,8 @@ use futures::future::join_all;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::deed::Deed;
 use super::documents::texts;
+use super::ownership_marker::OwnershipMarker;
 use super::refusal::OriginError;
 use super::{OriginClient, OriginRequest, lifecycle};
 use crate::identity;
@@ -33,7 +33,7 @@ pub struct Survey {
     /// The identity of a backend, of this cluster or of another.
     pub backend: Option<String>,
     /// That of the cluster which owns the bucket.
-    pub deed: Option<Deed>,
+    pub ownership_marker: Option<OwnershipMarker>,
 }
 
 /// Fails unless the key may list the bucket.
@@ -61,7 +61,7 @@ pub async fn of(client: &OriginClient) -> Result<Survey, OriginError> {
         requester_pays: payer.map(|texts| texts == ["Requester"]),
         tag_listeners: tag_listeners(client).await,
         backend: backend(client).await?,
-        deed: Deed::read(client).await.ok().flatten(),
+        ownership_marker: OwnershipMarker::read(client).await.ok().flatten(),
     };
     let is_versioned = survey.versioning.as_ref().is_some_and(|status| !status.is_empty());
     if is_versioned && rules.as_ref().is_some_and(lifecycle::expires_versions) {

@@ -123,7 +123,7 @@ impl Original<'_> {
         found(self.client.send(request).await).map(drop)
     }
 
-    /// Whether others than its owner have rights by its access control list, which a copy would lose.
+    /// Whether others than its owner have permissions by its access control list, which a copy would lose.
     pub async fn is_shared(self) -> Result<bool, OriginError> {
         let document = self.read("acl").await?;
         let owner = documents::texts(&document, &["Owner", "ID"])?;

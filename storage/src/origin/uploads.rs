@@ -10,7 +10,7 @@ use vaultaire_proto::TimeMs;
 use super::documents::{garbled, records, texts};
 use super::listing::key_decoder;
 use super::refusal::OriginError;
-use super::{OriginClient, deed, histories};
+use super::{OriginClient, histories, ownership_marker};
 
 /// Each listed upload costs a request.
 const CONFIRMATIONS_MAX: usize = 2000;
@@ -131,9 +131,9 @@ async fn if_open(
 }
 
 fn parse(document: &[u8], since: TimeMs) -> Result<Vec<OpenUpload>, OriginError> {
-    // An upload of the deed is the cluster's own probe for keys.
+    // An upload of the ownership marker is the cluster's own probe for keys.
     let recent = all(document)?.into_iter().filter(|(upload, begun)| {
-        upload.key != deed::KEY && begun.is_none_or(|begun| begun >= since)
+        upload.key != ownership_marker::KEY && begun.is_none_or(|begun| begun >= since)
     });
     Ok(recent.map(|(upload, _)| upload).collect())
 }

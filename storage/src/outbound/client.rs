@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use super::body::{Incoming, Outgoing};
 use super::endpoint::{Endpoint, EndpointError};
 use super::retry::{Idempotency, RetryPolicy};
-use super::traffic::{self, Attempt, Outcome, Role, StoreCounters};
+use super::traffic::{self, Attempt, AttemptOutcome, Role, StoreCounters};
 use super::transport::{Chunks, Network, RequestBody, Transport};
 use crate::failure::{Failure, Verdict, element};
 use crate::outbound::body::Body;
@@ -130,7 +130,7 @@ impl HttpClient {
         if head.extensions.get::<Retried>().is_some() {
             counters.add_retry();
         }
-        let mut attempt = Attempt { counters: &counters, outcome: Outcome::NoResponse };
+        let mut attempt = Attempt { counters: &counters, outcome: AttemptOutcome::NoResponse };
 
         let progress = Arc::new(Mutex::new(Instant::now()));
         let body = Outgoing::new(body, Arc::clone(&progress), Arc::clone(&counters));
@@ -144,7 +144,7 @@ impl HttpClient {
             }
         };
 
-        attempt.outcome = Outcome::of(response.status());
+        attempt.outcome = AttemptOutcome::of(response.status());
         drop(attempt);
         Ok(response.map(|chunks| Incoming::new(chunks, idle_max, counters).boxed()))
     }

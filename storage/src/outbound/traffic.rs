@@ -29,7 +29,7 @@ pub enum Role {
 
 /// How an attempt ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum AttemptOutcome {
     /// Any status below 400.
     Success,
     ClientError,
@@ -46,7 +46,7 @@ pub struct Usage {
     pub role: Role,
     pub store: String,
     pub operation: &'static str,
-    pub requests: [(Outcome, u64); Outcome::ALL.len()],
+    pub requests: [(AttemptOutcome, u64); AttemptOutcome::ALL.len()],
     /// The requests that repeated a failed one.
     pub retries: u64,
     /// Bytes of bodies, without headers.
@@ -62,7 +62,7 @@ pub(super) struct StoreCounters(Mutex<BTreeMap<&'static str, Arc<Counters>>>);
 
 #[derive(Debug, Default)]
 pub(super) struct Counters {
-    requests: [AtomicU64; Outcome::ALL.len()],
+    requests: [AtomicU64; AttemptOutcome::ALL.len()],
     retries: AtomicU64,
     sent_bytes: AtomicU64,
     received_bytes: AtomicU64,
@@ -71,7 +71,7 @@ pub(super) struct Counters {
 /// Counts an attempt when dropped, so that a cancelled attempt counts too.
 pub(super) struct Attempt<'a> {
     pub counters: &'a Counters,
-    pub outcome: Outcome,
+    pub outcome: AttemptOutcome,
 }
 
 /// The current counts of all stores.
@@ -103,7 +103,7 @@ impl Role {
     }
 }
 
-impl Outcome {
+impl AttemptOutcome {
     const ALL: [Self; 5] =
         [Self::Success, Self::ClientError, Self::Throttled, Self::ServerError, Self::NoResponse];
 
@@ -155,13 +155,14 @@ impl Counters {
     }
 
     fn read(&self, role: Role, store: &str, operation: &'static str) -> Usage {
-        let requests =
-            |outcome: Outcome| (outcome, self.requests[outcome as usize].load(Ordering::Relaxed));
+        let requests = |outcome: AttemptOutcome| {
+            (outcome, self.requests[outcome as usize].load(Ordering::Relaxed))
+        };
         Usage {
             role,
             store: store.to_owned(),
             operation,
-            requests: Outcome::ALL.map(requests),
+            requests: AttemptOutcome::ALL.map(requests),
             retries: self.retries.load(Ordering::Relaxed),
             sent_bytes: self.sent_bytes.load(Ordering::Relaxed),
             received_bytes: self.received_bytes.load(Ordering::Relaxed),

@@ -3,7 +3,7 @@
 use tokio::time::{Instant, sleep};
 use vaultaire_cluster::error::Error;
 use vaultaire_data::buckets::object_pages::ObjectPages;
-use vaultaire_migration::custody::Estate;
+use vaultaire_migration::custody::MigrationState;
 use vaultaire_migration::custody::orders::OwnOptions;
 use vaultaire_proto::catalog::{ListItem, ListUploads, queries};
 use vaultaire_proto::command::custody::Occasion;
@@ -31,25 +31,25 @@ pub async fn run(world: &World, dice: Dice, until: Instant) {
 }
 
 async fn order(world: &World, dice: &Dice) -> Result<&'static str, Error> {
-    let estate = estate(world).await?;
-    resolve(world, &estate).await?;
-    match (estate.mode, dice.below(20)) {
+    let migration = migration(world).await?;
+    resolve(world, &migration).await?;
+    match (migration.mode, dice.below(20)) {
         (AdoptionMode::Shared, _) => {
             let keeps_originals = Some(dice.permille(200));
-            estate
+            migration
                 .own(OwnOptions { keeps_originals, ..OwnOptions::default() })
                 .await
                 .map(|()| "taken over")
         }
-        (_, 0) => estate.own(OwnOptions::default()).await.map(|()| "claimed again"),
-        (_, 1) | (AdoptionMode::Owned, 2..=4) => estate.go_home().await.map(|()| "sent home"),
-        (_, 5) => estate.compare().await.map(|()| "compared"),
+        (_, 0) => migration.own(OwnOptions::default()).await.map(|()| "claimed again"),
+        (_, 1) | (AdoptionMode::Owned, 2..=4) => migration.go_home().await.map(|()| "sent home"),
+        (_, 5) => migration.compare().await.map(|()| "compared"),
         (_, 6) if world.is_rough => {
             clients::write_directly(world, DIRECT[dice.below(3) as usize], dice).await;
             Ok("waited")
         }
         (AdoptionMode::Owned, _) => {
-            send_originals(world, &estate, dice).await.map(|()| "sent to a tier")
+            send_originals(world, &migration, dice).await.map(|()| "sent to a tier")
         }
         _ => Ok("waited"),
     }
@@ -59,11 +59,11 @@ async fn order(world: &World, dice: &Dice) -> Result<&'static str, Error> {
 pub async fn conclude<'a>(world: &'a World, dice: &Dice) -> Vec<&'a S3Service> {
     let goes_home = dice.permille(500);
     loop {
-        match estate(world).await {
-            Ok(estate) if goes_home && estate.mode == AdoptionMode::Shared => {
+        match migration(world).await {
+            Ok(migration) if goes_home && migration.mode == AdoptionMode::Shared => {
                 return vec![&world.store, &world.cluster];
             }
-            Ok(estate) => _ = push_on(world, &estate, goes_home, dice).await,
+            Ok(migration) => _ = push_on(world, &migration, goes_home, dice).await,
             Err(Error::Rejected { rejection: Rejection::NotAdopted, .. }) => break,
             Err(_) => {}
         }
@@ -80,52 +80,52 @@ pub async fn conclude<'a>(world: &'a World, dice: &Dice) -> Vec<&'a S3Service> {
 
 async fn push_on(
     world: &World,
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     goes_home: bool,
     dice: &Dice,
 ) -> Result<(), Error> {
-    let is_claimed = !estate.custody.obstacle.contains("--mode own");
-    resolve(world, estate).await?;
-    match estate.mode {
-        _ if !is_claimed => estate.own(OwnOptions::default()).await,
-        _ if goes_home => estate.go_home().await,
+    let is_claimed = !migration.custody.obstacle.contains("--mode own");
+    resolve(world, migration).await?;
+    match migration.mode {
+        _ if !is_claimed => migration.own(OwnOptions::default()).await,
+        _ if goes_home => migration.go_home().await,
         AdoptionMode::Indexing | AdoptionMode::Parting | AdoptionMode::Parted => Ok(()),
         AdoptionMode::Owned => {
-            estate.keep_originals(false).await?;
-            send_originals(world, estate, dice).await?;
-            estate.finish(false).await
+            migration.keep_originals(false).await?;
+            send_originals(world, migration, dice).await?;
+            migration.finish(false).await
         }
-        _ => estate.own(OwnOptions::default()).await,
+        _ => migration.own(OwnOptions::default()).await,
     }
 }
 
 pub async fn state(world: &World) -> String {
-    match estate(world).await {
-        Ok(estate) => format!(
+    match migration(world).await {
+        Ok(migration) => format!(
             "{:?} {:?} {:?}",
-            estate.mode,
-            estate.totals().await.ok(),
-            estate.custody.obstacle
+            migration.mode,
+            migration.totals().await.ok(),
+            migration.custody.obstacle
         ),
         Err(error) => error.to_string(),
     }
 }
 
-async fn estate(world: &World) -> Result<Estate<'_>, Error> {
-    Estate::read(&world.context.proposer, &world.cluster.custodian(), world.bucket).await
+async fn migration(world: &World) -> Result<MigrationState<'_>, Error> {
+    MigrationState::read(&world.context.proposer, &world.cluster.custodian(), world.bucket).await
 }
 
 /// Each key belongs to the side of its writer. Uploads that a client has given up are aborted.
-async fn resolve(world: &World, estate: &Estate<'_>) -> Result<(), Error> {
-    if world.is_rough && estate.mode.has_rows() {
-        for stray in estate.strays("", "", usize::MAX).await? {
+async fn resolve(world: &World, migration: &MigrationState<'_>) -> Result<(), Error> {
+    if world.is_rough && migration.mode.has_rows() {
+        for stray in migration.strays("", "", usize::MAX).await? {
             let decision = if DIRECT.contains(&stray.key.as_str()) {
                 Occasion::StoreWins
             } else {
                 Occasion::ClusterWins
             };
             world.trace.add(format_args!("{decision:?}: {stray:?}"));
-            estate.resolve(&[stray], decision).await?;
+            migration.resolve(&[stray], decision).await?;
         }
     }
     let (proposer, list) = (
@@ -150,7 +150,11 @@ async fn resolve(world: &World, estate: &Estate<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-async fn send_originals(world: &World, estate: &Estate<'_>, dice: &Dice) -> Result<(), Error> {
+async fn send_originals(
+    world: &World,
+    migration: &MigrationState<'_>,
+    dice: &Dice,
+) -> Result<(), Error> {
     let (proposer, bucket) = (&world.context.proposer, world.bucket);
     let objects =
         ObjectPages::new(bucket, String::new()).next(proposer.catalog()).await?.unwrap_or_default();
@@ -161,7 +165,8 @@ async fn send_originals(world: &World, estate: &Estate<'_>, dice: &Dice) -> Resu
             shard_of(bucket, &object.key, SHARDS),
             object.version.tiered.map(|sent| sent.transition),
         );
-        let target = Target { bucket, bucket_generation: estate.row().generation, key: object.key };
+        let target =
+            Target { bucket, bucket_generation: migration.row().generation, key: object.key };
         let send = SendToTier {
             target,
             version: object.version.id,

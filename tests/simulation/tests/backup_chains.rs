@@ -20,7 +20,7 @@ use vaultaire_data::backup::history;
 use vaultaire_data::backup::keeper::chain::{Chain, Extension};
 use vaultaire_data::backup::keeper::plan::Plan;
 use vaultaire_data::recovery::rebuild;
-use vaultaire_data::recovery::replay::{Outcome, Replay, Scope};
+use vaultaire_data::recovery::replay::{Replay, ReplayOutcome, Scope};
 use vaultaire_data::recovery::sources::{Source, Sources};
 use vaultaire_proto::{BackendId, NodeId};
 use vaultaire_simulation::bootstrap::CLUSTER;
@@ -172,7 +172,7 @@ impl Run {
     }
 
     /// The world compares the restored rows with those of the nodes at the same entry.
-    async fn restore(&self) -> (Outcome, Vec<u64>) {
+    async fn restore(&self) -> (ReplayOutcome, Vec<u64>) {
         let sources = Sources { examined: vec![self.source().await], failures: Vec::new() };
         let newest = sources.backups()[0];
         let file = rebuild::download(newest, &std::env::temp_dir()).await.expect("a download");

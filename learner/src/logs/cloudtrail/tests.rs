@@ -44,7 +44,7 @@ fn with(mut event: Value, pointer: &str, value: Value) -> Value {
 }
 
 /// The operation, second, size and bytes sent of each access to a key.
-fn of(log: &Log, key: &str) -> Vec<(Operation, u64, Option<u64>, Option<u64>)> {
+fn of(log: &Log, key: &str) -> Vec<(LoggedOperation, u64, Option<u64>, Option<u64>)> {
     let own = log.accesses.to_vec().into_iter().filter(|one| log.names.key(one.object) == key);
     own.map(|one| (one.operation, one.at_s() % 60, one.size_bytes(), one.sent_bytes())).collect()
 }
@@ -67,10 +67,10 @@ fn a_put_tells_the_size_and_reads_what_was_sent() {
     assert_eq!(
         of(&log, "sitemap.xml"),
         [
-            (Operation::Put, 10, size, None),
-            (Operation::Get, 20, size, size),
-            (Operation::Get, 30, size, Some(4_096)),
-            (Operation::Delete, 40, size, None),
+            (LoggedOperation::Put, 10, size, None),
+            (LoggedOperation::Get, 20, size, size),
+            (LoggedOperation::Get, 30, size, Some(4_096)),
+            (LoggedOperation::Delete, 40, size, None),
         ]
     );
     assert_eq!((log.stats.lines, log.stats.ignored), (5, 1));
@@ -119,13 +119,13 @@ fn a_copy_reads_one_object_and_writes_another() {
         event(6, "GetObject", "the copy", (0, 1_000)),
         event(7, "GetObject", "whole", (0, 900)),
     ]);
-    let (size, get) = (Some(1_000), Operation::Get);
-    let read = [(Operation::Put, 1, size, None), (get, 2, size, None), (get, 3, size, size)];
+    let (size, get) = (Some(1_000), LoggedOperation::Get);
+    let read = [(LoggedOperation::Put, 1, size, None), (get, 2, size, None), (get, 3, size, size)];
     assert_eq!(of(&log, "the source"), read);
     assert_eq!(log.accesses.to_vec().iter().filter(|one| one.requests() == 2).count(), 1);
     // The size is unknown if the object was not written by a single PUT.
-    assert_eq!(of(&log, "the copy")[0], (Operation::Put, 2, size, None));
-    assert_eq!(of(&log, "whole")[0], (Operation::Put, 5, Some(900), None));
+    assert_eq!(of(&log, "the copy")[0], (LoggedOperation::Put, 2, size, None));
+    assert_eq!(of(&log, "whole")[0], (LoggedOperation::Put, 5, Some(900), None));
     assert_eq!(log.stats.guessed, 2);
 }
 

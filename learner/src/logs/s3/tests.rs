@@ -28,7 +28,7 @@ fn done(operation: &str, status: &str, sent: &str, size: &str) -> String {
 }
 
 /// Each operation with its size and bytes sent.
-fn accesses(log: &Log) -> Vec<(Operation, Option<u64>, Option<u64>)> {
+fn accesses(log: &Log) -> Vec<(LoggedOperation, Option<u64>, Option<u64>)> {
     let all = log.accesses.to_vec().into_iter();
     all.map(|access| (access.operation, access.size_bytes(), access.sent_bytes())).collect()
 }
@@ -43,7 +43,7 @@ fn taken(lines: &str) -> Log {
 fn the_example_of_the_guide_is_one_put_and_four_requests_that_do_not_matter() {
     let log = read_text(EXAMPLE);
     assert_eq!((log.stats.lines, log.stats.ignored, log.stats.garbage), (5, 4, 0));
-    assert_eq!(accesses(&log), [(Operation::Put, Some(4_406_583), None)]);
+    assert_eq!(accesses(&log), [(LoggedOperation::Put, Some(4_406_583), None)]);
     assert_eq!(
         (log.first_s, log.last_s),
         (1_549_411_238, 1_549_411_317),
@@ -52,7 +52,10 @@ fn the_example_of_the_guide_is_one_put_and_four_requests_that_do_not_matter() {
     assert_eq!((log.names.bucket(0), log.names.key(0)), ("amzn-s3-demo-bucket1", "s3-dg.pdf"));
     assert_eq!(log.stats.warnings(), [""; 0]);
     let old = r#"314159b66967d86f031c7249d1d9a80249109428335cd0ef1cdc487b4566cb1b mybucket [04/Aug/2006:22:34:02 +0000] 72.21.206.5 - 3E57427F33A59F07 REST.GET.OBJECT photos/2006/08/puppy.jpg "GET /mybucket/photos/2006/08/puppy.jpg?x-foo=bar" 200 - 2662992 3462992 70 10 "http://www.amazon.com/webservices" "curl/7.15.1""#;
-    assert_eq!(accesses(&read_text(old)), [(Operation::Get, Some(3_462_992), Some(2_662_992))]);
+    assert_eq!(
+        accesses(&read_text(old)),
+        [(LoggedOperation::Get, Some(3_462_992), Some(2_662_992))]
+    );
 }
 
 #[test]
@@ -123,16 +126,16 @@ fn bytes_are_those_of_the_columns() {
         let log = taken(&done(operation, "200", sent, size));
         *accesses(&log).iter().find(|one| one.1 != Some(1)).unwrap()
     };
-    assert_eq!(of("REST.GET.OBJECT", "5", "9"), (Operation::Get, Some(9), Some(5)));
+    assert_eq!(of("REST.GET.OBJECT", "5", "9"), (LoggedOperation::Get, Some(9), Some(5)));
     // The client closed the connection before anything was sent.
-    assert_eq!(of("REST.GET.OBJECT", "-", "9"), (Operation::Get, Some(9), Some(0)));
-    assert_eq!(of("REST.COPY.OBJECT_GET", "-", "9"), (Operation::Get, Some(9), None));
-    assert_eq!(of("REST.PUT.OBJECT", "-", "-"), (Operation::Put, Some(0), None));
-    assert_eq!(of("REST.POST.UPLOAD", "303", "9"), (Operation::Put, Some(9), None));
+    assert_eq!(of("REST.GET.OBJECT", "-", "9"), (LoggedOperation::Get, Some(9), Some(0)));
+    assert_eq!(of("REST.COPY.OBJECT_GET", "-", "9"), (LoggedOperation::Get, Some(9), None));
+    assert_eq!(of("REST.PUT.OBJECT", "-", "-"), (LoggedOperation::Put, Some(0), None));
+    assert_eq!(of("REST.POST.UPLOAD", "303", "9"), (LoggedOperation::Put, Some(9), None));
     let select = line(
         r#"REST.POST.OBJECT k "POST /k?select&select-type=2 HTTP/1.1" 200 - 5 9 7 5 "-" "a" -"#,
     );
-    assert_eq!(accesses(&taken(&select))[1], (Operation::Get, Some(9), None));
+    assert_eq!(accesses(&taken(&select))[1], (LoggedOperation::Get, Some(9), None));
 }
 
 #[test]
@@ -178,7 +181,7 @@ fn a_delete_of_a_former_version_ends_nothing() {
     // A line about S3's own action.
     let own =
         "BATCH.DELETE.OBJECT k - 204 - - 9 - - - - - host SigV4 cipher AuthHeader s3 TLSv1.2 - -";
-    assert_eq!(accesses(&taken(&line(own)))[1], (Operation::Delete, Some(9), None));
+    assert_eq!(accesses(&taken(&line(own)))[1], (LoggedOperation::Delete, Some(9), None));
     let own = "S3.EXPIRE.OBJECT k - - - - 9 - - - - 3HL4kqtJvjVBH40Nrjfkd -";
     assert_eq!(taken(&line(own)).stats.ignored, 1);
 }

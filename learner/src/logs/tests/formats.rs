@@ -16,7 +16,7 @@ fn tells_the_story(text: &str) {
     let found: Vec<_> = found.map(|(.., size, sent)| (size, sent.or(size))).collect();
     assert_eq!(found, [(Some(SIZE), Some(SIZE)); 3], "{text}");
     let found: Vec<_> = content(&log).into_iter().map(|one| (one.0, one.1, one.2, one.3)).collect();
-    let operations = [Operation::Put, Operation::Get, Operation::Get];
+    let operations = [LoggedOperation::Put, LoggedOperation::Get, LoggedOperation::Get];
     let story = [0, 1, 2].map(|place| ("photos", "a.raw", TIMES[place], operations[place]));
     assert_eq!(found, story, "{text}");
     assert_eq!(log.stats.warnings(), [""; 0], "{text}");
@@ -57,7 +57,7 @@ fn tables_are_read_as_people_save_them() {
     tells_the_story(&text.replace("GET", "get").replace("bucket,key", "Bucket,KEY"));
     tells_the_story(&format!("sep=,\nmy log\n,,,,,\n{text}"));
     tells_the_story(&lines(|place, operation, time| {
-        let header = "Size,Host,Operation,Key,Bucket,Timestamp,Bytes\n";
+        let header = "Size,Host,LoggedOperation,Key,Bucket,Timestamp,Bytes\n";
         let header = if place == 0 { header } else { "" };
         let sent = if place == 0 { "" } else { "100000000000" };
         let time = time.replace('T', " ");
@@ -182,5 +182,8 @@ fn requests_for_what_belongs_to_an_object_are_no_accesses_of_it() {
     let header = "time_micros,cs_method,cs_uri,sc_status,cs_bytes,sc_bytes,cs_bucket,cs_object";
     let log = read(&folder.file("log", format!("{header}\n{rows}").as_bytes())).unwrap();
     let found: Vec<_> = log.accesses.to_vec().iter().map(|one| one.operation).collect();
-    assert_eq!((found, log.stats.ignored), (vec![Operation::Put, Operation::Delete], 6));
+    assert_eq!(
+        (found, log.stats.ignored),
+        (vec![LoggedOperation::Put, LoggedOperation::Delete], 6)
+    );
 }

@@ -18,7 +18,8 @@ fn reads(lines: &str) -> Vec<(u64, u32, Option<u64>)> {
     let folder = Folder::new();
     let put = line(0, "REST.PUT.OBJECT", "k", 0, SIZE);
     let log = read(&folder.file("a", format!("{put}{lines}").as_bytes())).unwrap();
-    let gets = log.accesses.to_vec().into_iter().filter(|one| one.operation == Operation::Get);
+    let gets =
+        log.accesses.to_vec().into_iter().filter(|one| one.operation == LoggedOperation::Get);
     gets.map(|one| (one.at_s() - START_S, one.requests(), one.sent_bytes())).collect()
 }
 
@@ -64,8 +65,8 @@ fn parts_that_are_copied_are_at_most_the_object() {
 
 #[test]
 fn requests_are_counted_as_far_as_they_can_be() {
-    let put = Access::new(0, 0, Operation::Put, 0).with_bytes(Some(SIZE), None);
-    let get = |line| Access::new(9, 0, Operation::Get, line).with_bytes(None, Some(0));
+    let put = Access::new(0, 0, LoggedOperation::Put, 0).with_bytes(Some(SIZE), None);
+    let get = |line| Access::new(9, 0, LoggedOperation::Get, line).with_bytes(None, Some(0));
     let mut accesses: Vec<Access> = [put].into_iter().chain((1..70_000).map(get)).collect();
     ranges::fold(&mut accesses);
     let requests: Vec<u32> = accesses.iter().map(Access::requests).collect();

@@ -28,7 +28,7 @@ use vaultaire_cluster::error::Error;
 
 use self::identities::{IdentityArgs, Import};
 use self::plan::Plan;
-use self::report::{Outcome, Report};
+use self::report::{MigrationOutcome, Report};
 use self::session::Session;
 use self::source::{SourceArgs, SourceServer};
 use crate::applied;
@@ -104,10 +104,10 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let plan = Plan::make(&session, &args).await?;
     let mut report = Report::new(&session, &plan);
     if report.has_blockers() {
-        return report.print(Outcome::Blocked, output);
+        return report.print(MigrationOutcome::Blocked, output);
     }
     if args.dry_run {
-        return report.print(Outcome::Planned, output);
+        return report.print(MigrationOutcome::Planned, output);
     }
 
     prepare_and_serve(&session, &args, &plan, &mut report).await.inspect_err(|_| {
@@ -117,7 +117,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
 
     if !args.cut_over {
         report.update_stages(&session, &plan).await?;
-        return report.print(Outcome::Serving, output);
+        return report.print(MigrationOutcome::Serving, output);
     }
 
     report.add_results(cutover::run(&session, &args, &plan).await);
@@ -126,7 +126,11 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     report.add_problems(plan.outdated_identities(&session, &args).await);
     report.add_problems(plan.new_buckets(&session, &args).await);
 
-    let outcome = if report.has_problems() { Outcome::Incomplete } else { Outcome::Complete };
+    let outcome = if report.has_problems() {
+        MigrationOutcome::Incomplete
+    } else {
+        MigrationOutcome::Complete
+    };
 
     // The report gives the stage and the next step of each bucket.
     applied::clear();

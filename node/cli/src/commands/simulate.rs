@@ -38,7 +38,7 @@ use vaultaire_learner::pricing::Mover;
 use vaultaire_learner::progress::Progress;
 use vaultaire_learner::report::Report;
 use vaultaire_learner::simulator::findings::Findings;
-use vaultaire_learner::simulator::simulate::{self, Outcome};
+use vaultaire_learner::simulator::simulate::{self, SimulationResult};
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
 
@@ -261,7 +261,7 @@ fn run_simulation(
     options: &Options,
     keep: RecordingOptions<'_>,
     output: Output,
-) -> Result<Outcome, Error> {
+) -> Result<SimulationResult, Error> {
     let bars = Bars::new(output, log.accesses.len());
     let progress = Progress::default();
     let outcome = thread::scope(|scope| {

@@ -33,14 +33,14 @@ const PART_BYTES: u64 = 8 * 1024 * 1024;
 
 /// What is asked of a store, apart from deletions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Operation {
+enum RequestKind {
     Write,
     Read,
     /// Sizes and names of blobs, not their bytes.
     Look,
 }
 
-impl Operation {
+impl RequestKind {
     fn name(self) -> &'static str {
         match self {
             Self::Write => "write",
@@ -141,12 +141,12 @@ pub fn cap(
 
 impl Capped {
     /// Counts a request that is about to be sent, or refuses it if a cap was reached.
-    fn admit(&self, operation: Operation) -> Result<(), Error> {
+    fn admit(&self, operation: RequestKind) -> Result<(), Error> {
         let reached = {
             let mut counted = self.ledger.counted.lock();
             counted.now.turn_to(chrono::Utc::now().format("%Y-%m").to_string());
             let (used, MonthlyCaps { requests, read }) = (&counted.now, self.caps);
-            let read = read.filter(|_| operation == Operation::Read);
+            let read = read.filter(|_| operation == RequestKind::Read);
             match (requests, read) {
                 (Some(most), _) if used.requests >= most => format!("{most} requests"),
                 (_, Some(most)) if used.read_bytes >= most.as_u64() => format!("{most} read"),
@@ -195,7 +195,7 @@ impl Layer for Capped {
         size_hint: Option<u64>,
         body: ByteStream,
     ) -> Result<StoredBlob, Error> {
-        self.admit(Operation::Write)?;
+        self.admit(RequestKind::Write)?;
         let stored = self.inner.put(key, attributes, size_hint, body).await?;
         // Beside its parts, an upload has a beginning and an end.
         if stored.size_bytes > PART_BYTES {
@@ -206,7 +206,7 @@ impl Layer for Capped {
     }
 
     async fn get(&self, key: &BackendKey, range: Option<Range<u64>>) -> Result<BlobReader, Error> {
-        self.admit(Operation::Read)?;
+        self.admit(RequestKind::Read)?;
         let blob = self.inner.get(key, range).await?;
         let length = blob.range.end.saturating_sub(blob.range.start);
         self.count(&mut self.ledger.counted.lock(), 0, length);
@@ -214,7 +214,7 @@ impl Layer for Capped {
     }
 
     async fn head(&self, key: &BackendKey) -> Result<BlobInfo, Error> {
-        self.admit(Operation::Look)?;
+        self.admit(RequestKind::Look)?;
         self.inner.head(key).await
     }
 
@@ -224,7 +224,7 @@ impl Layer for Capped {
         after: Option<&BackendKey>,
         limit: usize,
     ) -> Result<Vec<ListedBlob>, Error> {
-        self.admit(Operation::Look)?;
+        self.admit(RequestKind::Look)?;
         self.inner.list(prefix, after, limit).await
     }
 
@@ -234,23 +234,23 @@ impl Layer for Capped {
         to: &BackendKey,
         attributes: &BlobAttributes,
     ) -> Result<StoredBlob, Error> {
-        self.admit(Operation::Write)?;
+        self.admit(RequestKind::Write)?;
         self.inner.copy(from, to, attributes).await
     }
 
     async fn restore(&self, key: &BackendKey, order: RestoreOrder) -> Result<RestoreStatus, Error> {
-        self.admit(Operation::Write)?;
+        self.admit(RequestKind::Write)?;
         self.inner.restore(key, order).await
     }
 
     async fn prove_writable(&self) -> Result<(), Error> {
-        self.admit(Operation::Write)?;
+        self.admit(RequestKind::Write)?;
         self.inner.prove_writable().await
     }
 
     /// A backend that refuses writes is probed every few seconds, which must not add to its bill.
     async fn space(&self) -> Result<Option<Space>, Error> {
-        if self.admit(Operation::Look).is_err() {
+        if self.admit(RequestKind::Look).is_err() {
             return Ok(None);
         }
         self.inner.space().await

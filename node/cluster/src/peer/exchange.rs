@@ -36,7 +36,7 @@ pub enum Unanswered {
     Failed(Status),
 }
 
-type Outcome = Result<Answer, Unanswered>;
+type ExchangeResult = Result<Answer, Unanswered>;
 
 pub struct Exchange {
     channel: Channel,
@@ -50,7 +50,7 @@ struct State {
     is_open: bool,
     attempted_at: Option<Instant>,
     next_id: u64,
-    waiting: BTreeMap<u64, oneshot::Sender<Outcome>>,
+    waiting: BTreeMap<u64, oneshot::Sender<ExchangeResult>>,
 }
 
 /// Forgets a call when its caller stops waiting.
@@ -94,7 +94,7 @@ impl Exchange {
         false
     }
 
-    pub async fn call(&self, call: Call, deadline: Duration) -> Outcome {
+    pub async fn call(&self, call: Call, deadline: Duration) -> ExchangeResult {
         let (reply, answer) = oneshot::channel();
         let id = self.state.lock().send(call, reply).ok_or(Unanswered::NotMade)?;
         let _waiting = Waiting { state: &self.state, id };
@@ -108,7 +108,7 @@ impl Exchange {
 }
 
 impl State {
-    fn send(&mut self, call: Call, reply: oneshot::Sender<Outcome>) -> Option<u64> {
+    fn send(&mut self, call: Call, reply: oneshot::Sender<ExchangeResult>) -> Option<u64> {
         if !self.is_open || self.waiting.len() >= CALLS_MAX {
             return None;
         }

@@ -12,13 +12,13 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BucketName, Consistency, ObjectKey, TimeMs};
 use vaultaire_router::headers::class_of;
 use vaultaire_router::http_date::iso8601;
-use vaultaire_router::operation::Operation;
+use vaultaire_router::operation::S3Operation;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::{self, BUCKETS};
 
 use crate::graphql::context::{QueryContext, Resolved, length, plain, text, time};
 use crate::html::words::bare;
-use crate::problem::{Outcome, Problem, optional};
+use crate::problem::{PageResult, Problem, optional};
 use crate::s3::lists::ListScope;
 
 /// A cursor is this and the last key that was looked at, so that it is never empty.
@@ -27,7 +27,7 @@ const CURSOR: &str = "after:";
 pub struct BucketNode<'a> {
     ctx: &'a QueryContext<'a>,
     row: Bucket,
-    sums: OnceCell<Outcome<admin::Bucket>>,
+    sums: OnceCell<PageResult<admin::Bucket>>,
 }
 
 struct ObjectPage<'a> {
@@ -43,7 +43,7 @@ struct ObjectNode<'a>(&'a BucketNode<'a>, &'a ObjectFacts);
 
 impl<'a> BucketNode<'a> {
     /// As in S3, anybody may learn that a name is taken.
-    pub fn find(ctx: &'a QueryContext<'a>, name: &str) -> Outcome<Option<Self>> {
+    pub fn find(ctx: &'a QueryContext<'a>, name: &str) -> PageResult<Option<Self>> {
         let row = optional(ctx.wait(names::find_any_bucket(
             &ctx.visit.console.admin.proposer,
             &format!("{BUCKETS}{name}"),
@@ -51,7 +51,7 @@ impl<'a> BucketNode<'a> {
         Ok(row.map(|row| Self { ctx, row, sums: OnceCell::new() }))
     }
 
-    pub fn page(ctx: &'a QueryContext<'a>, after: &str, first: usize) -> Outcome<Vec<Self>> {
+    pub fn page(ctx: &'a QueryContext<'a>, after: &str, first: usize) -> PageResult<Vec<Self>> {
         let visit = ctx.visit;
         if visit.may_view() {
             let after = (!after.is_empty())
@@ -79,12 +79,12 @@ impl<'a> BucketNode<'a> {
         names.iter().take(first).filter_map(|name| Self::find(ctx, name).transpose()).collect()
     }
 
-    fn may(&self, operation: Operation, key: Option<&ObjectKey>) -> Outcome<bool> {
+    fn may(&self, operation: S3Operation, key: Option<&ObjectKey>) -> PageResult<bool> {
         let refusal = self.ctx.visit.s3.0.refusal(operation, &self.row, key.cloned());
         Ok(self.ctx.wait(refusal)?.is_none())
     }
 
-    fn require(&self, operation: Operation, key: Option<&ObjectKey>) -> Outcome<()> {
+    fn require(&self, operation: S3Operation, key: Option<&ObjectKey>) -> PageResult<()> {
         let refused = || {
             Problem::forbidden(format!(
                 "Access denied: you need permission for {}.",
@@ -95,12 +95,12 @@ impl<'a> BucketNode<'a> {
     }
 
     /// Authorizes a search like the equivalent ListObjectsV2 request.
-    fn require_listing(&self, prefix: &str, max_keys: usize) -> Outcome<()> {
+    fn require_listing(&self, prefix: &str, max_keys: usize) -> PageResult<()> {
         key_of(prefix)?;
         let max_keys = max_keys.to_string();
         let parameters = [("prefix", prefix), ("max-keys", max_keys.as_str())];
         let refusal =
-            self.ctx.visit.s3.0.listing_refusal(Operation::ListObjectsV2, &self.row, &parameters);
+            self.ctx.visit.s3.0.listing_refusal(S3Operation::ListObjectsV2, &self.row, &parameters);
 
         match self.ctx.wait(refusal)? {
             None => Ok(()),
@@ -110,10 +110,10 @@ impl<'a> BucketNode<'a> {
         }
     }
 
-    fn sums(&self) -> Outcome<&admin::Bucket> {
+    fn sums(&self) -> PageResult<&admin::Bucket> {
         let read = || {
             if !self.ctx.visit.may_view() {
-                self.require(Operation::ListObjectsV2, None)?;
+                self.require(S3Operation::ListObjectsV2, None)?;
             }
             let request = admin::GetBucketRequest { name: format!("{BUCKETS}{}", self.row.name) };
             Ok(self.ctx.wait(self.ctx.visit.ask_about_own(request))?.bucket.unwrap_or_default())
@@ -121,7 +121,7 @@ impl<'a> BucketNode<'a> {
         self.sums.get_or_init(read).as_ref().map_err(Clone::clone)
     }
 
-    fn month_usd(&self) -> Outcome<Option<f64>> {
+    fn month_usd(&self) -> PageResult<Option<f64>> {
         let (ctx, sums) = (self.ctx, self.sums()?);
         if sums.is_adopted {
             return Ok(None);
@@ -139,7 +139,7 @@ impl<'a> BucketNode<'a> {
             .map(dollars))
     }
 
-    fn objects(&'a self, field: &ResolveInfo<'_>) -> Outcome<ObjectPage<'a>> {
+    fn objects(&'a self, field: &ResolveInfo<'_>) -> PageResult<ObjectPage<'a>> {
         let (ctx, prefix, first) = (self.ctx, text(field, "prefix"), length(field, "first"));
         let (filter, after) = (filter(field)?, position(text(field, "after"))?);
         self.require_listing(prefix, first)?;
@@ -171,7 +171,7 @@ impl<'a> BucketNode<'a> {
             ctx.count_rows(read.scanned);
             for (number, facts) in read.found {
                 let key = facts.key.as_str().to_owned();
-                if !asks_for_tags || self.may(Operation::GetObjectTagging, Some(&facts.key))? {
+                if !asks_for_tags || self.may(S3Operation::GetObjectTagging, Some(&facts.key))? {
                     page.found.push(facts);
                 }
                 if page.found.len() == first {
@@ -264,8 +264,8 @@ impl ObjectValue for ObjectNode<'_> {
             "monthUsd" => json!(facts.month_usd()),
             "lastRead" => json!(facts.reads.and_then(|reads| reads.last()).map(iso8601)),
             "reads30d" => json!(facts.reads.map(|reads| reads.recent)),
-            "contentType" => json!(attributes(Operation::HeadObject)?.headers.content_type),
-            "tags" => attributes(Operation::GetObjectTagging)?
+            "contentType" => json!(attributes(S3Operation::HeadObject)?.headers.content_type),
+            "tags" => attributes(S3Operation::GetObjectTagging)?
                 .tags
                 .iter()
                 .map(|(name, value)| json!({ "name": name, "value": value }))
@@ -286,7 +286,7 @@ impl ObjectNode<'_> {
         Some(costs.collect())
     }
 
-    fn versions(&self, limit: usize) -> Outcome<Value> {
+    fn versions(&self, limit: usize) -> PageResult<Value> {
         let (BucketNode { ctx, row, .. }, key) = (self.0, self.1.key.as_str());
         let listed = ctx.wait(
             ctx.visit
@@ -300,7 +300,7 @@ impl ObjectNode<'_> {
     }
 }
 
-fn filter(field: &ResolveInfo<'_>) -> Outcome<ObjectFilter> {
+fn filter(field: &ResolveInfo<'_>) -> PageResult<ObjectFilter> {
     let given = serde_json::from_value::<Option<_>>(json!(field.arguments().get("where")));
     Ok(given
         .map_err(|_| Problem::input("Sizes and days in `where` must be non-negative integers."))?
@@ -309,7 +309,7 @@ fn filter(field: &ResolveInfo<'_>) -> Outcome<ObjectFilter> {
 
 /// Refuses a name that no backend has ever had as its tier. Objects can still name the tier of a
 /// draining, lost or removed backend, so these stay searchable.
-fn require_tier(ctx: &QueryContext<'_>, name: &str) -> Outcome<()> {
+fn require_tier(ctx: &QueryContext<'_>, name: &str) -> PageResult<()> {
     let console = &ctx.visit.console.admin;
     let mut tiers = console.analytics.targets.tiers();
     if tiers.iter().any(|tier| tier == name) {
@@ -332,7 +332,7 @@ fn require_tier(ctx: &QueryContext<'_>, name: &str) -> Outcome<()> {
     Err(Problem::input(format!("There is no tier {name:?}. {advice}")))
 }
 
-fn position(cursor: &str) -> Outcome<String> {
+fn position(cursor: &str) -> PageResult<String> {
     let key = cursor
         .strip_prefix(CURSOR)
         .filter(|key| key.len() <= ObjectKey::LEN_MAX)
@@ -341,7 +341,7 @@ fn position(cursor: &str) -> Outcome<String> {
         .ok_or_else(|| Problem::input("`after` must be the `endCursor` of the previous page."))
 }
 
-fn key_of(prefix: &str) -> Outcome<Option<ObjectKey>> {
+fn key_of(prefix: &str) -> PageResult<Option<ObjectKey>> {
     (!prefix.is_empty())
         .then(|| ObjectKey::parse(prefix))
         .transpose()

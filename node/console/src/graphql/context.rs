@@ -12,7 +12,7 @@ use vaultaire_proto::TimeMs;
 use vaultaire_router::http_date::iso8601;
 
 use crate::graphql::limits::{REST_PER_ROW, ROWS_MAX, SEARCH_MAX, TIME_MAX};
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::visit::Visit;
 
 pub type Resolved<'a> = Result<ResolvedValue<'a>, FieldError>;
@@ -22,7 +22,7 @@ pub struct QueryContext<'a> {
     runtime: Handle,
     began: Instant,
     rows_read: Cell<usize>,
-    savings: OnceCell<Outcome<Savings>>,
+    savings: OnceCell<PageResult<Savings>>,
 }
 
 /// An object all of whose fields are at hand.
@@ -43,7 +43,7 @@ impl<'a> QueryContext<'a> {
     pub fn wait<T, E: Into<Problem>>(
         &self,
         work: impl Future<Output = Result<T, E>>,
-    ) -> Outcome<T> {
+    ) -> PageResult<T> {
         let late = || {
             Problem::input(format!(
                 "The query took more than {} seconds. Request less data at a time.",
@@ -81,7 +81,7 @@ impl<'a> QueryContext<'a> {
         self.runtime.block_on(self.visit.console.admin.stop.run_until_cancelled(rest));
     }
 
-    pub fn savings(&self) -> Outcome<&Savings> {
+    pub fn savings(&self) -> PageResult<&Savings> {
         let read =
             || self.wait(self.visit.console.admin.planner.savings()).map(Option::unwrap_or_default);
         self.savings.get_or_init(read).as_ref().map_err(Clone::clone)

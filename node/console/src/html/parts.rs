@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use crate::address::link;
 use crate::html::words::folder_of;
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::request::PageRequest;
 
 pub const REVISION: &str = "seen";
@@ -170,6 +170,6 @@ pub fn prose(message: &str) -> Markup {
 }
 
 /// A part of a page, or why it is missing. The other parts are still of use.
-pub fn or_why_not(part: Outcome<Markup>) -> Markup {
+pub fn or_why_not(part: PageResult<Markup>) -> Markup {
     part.unwrap_or_else(|problem| html! { p { (prose(&problem.message)) } })
 }

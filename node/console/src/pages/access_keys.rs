@@ -12,7 +12,7 @@ use crate::html::parts::{
 use crate::html::words::{DAY_MS, bare, last_use, quoted, time};
 use crate::pages::{links, share};
 use crate::person::ClusterRight;
-use crate::problem::{Outcome, Problem, optional};
+use crate::problem::{PageResult, Problem, optional};
 use crate::s3::lists::SHOWN_MAX;
 use crate::visit::Visit;
 
@@ -29,7 +29,7 @@ struct KeyOwner {
 }
 
 impl KeyOwner {
-    async fn of(visit: &Visit<'_>) -> Outcome<Self> {
+    async fn of(visit: &Visit<'_>) -> PageResult<Self> {
         if !visit.path().starts_with("/account") {
             visit.require(if visit.head.method.is_safe() {
                 ClusterRight::View
@@ -68,7 +68,7 @@ impl KeyOwner {
         })
     }
 
-    async fn key(&self, visit: &Visit<'_>, id: &str) -> Outcome<admin::Key> {
+    async fn key(&self, visit: &Visit<'_>, id: &str) -> PageResult<admin::Key> {
         let request = admin::GetKeyRequest { name: format!("{KEYS}{id}") };
         let key = optional(visit.ask_about_own(request).await)?.and_then(|found| found.key);
 
@@ -86,7 +86,7 @@ impl KeyOwner {
     }
 }
 
-pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
+pub async fn section(visit: &Visit<'_>) -> PageResult<Markup> {
     let owner = KeyOwner::of(visit).await?;
     let request = admin::ListKeysRequest {
         user: owner.user.clone(),
@@ -133,7 +133,7 @@ fn row(visit: &Visit<'_>, owner: &KeyOwner, key: &admin::Key) -> Markup {
     }
 }
 
-pub async fn create(visit: &Visit<'_>) -> Outcome {
+pub async fn create(visit: &Visit<'_>) -> PageResult {
     let owner = KeyOwner::of(visit).await?;
     let old =
         if visit.has("old") { Some(owner.key(visit, visit.field("old")).await?) } else { None };
@@ -171,7 +171,7 @@ fn lifetime_max_ms(visit: &Visit<'_>) -> Option<u64> {
     Some(expires.0.saturating_sub(visit.now_ms() + EXPIRY_MARGIN_MS).max(1))
 }
 
-fn from_form(visit: &Visit<'_>, owner: &KeyOwner) -> Outcome<admin::CreateKeyRequest> {
+fn from_form(visit: &Visit<'_>, owner: &KeyOwner) -> PageResult<admin::CreateKeyRequest> {
     let days = visit.number::<std::num::NonZeroU16>("days").map_err(|_| {
         Problem::input(
             "Enter 1 to 65,535 days, or leave the field empty for a key that does not expire.",
@@ -200,7 +200,7 @@ fn replacement(old: &admin::Key) -> admin::CreateKeyRequest {
     }
 }
 
-pub async fn activate(visit: &Visit<'_>) -> Outcome {
+pub async fn activate(visit: &Visit<'_>) -> PageResult {
     let owner = KeyOwner::of(visit).await?;
     let key = owner.key(visit, visit.field("id")).await?;
     if !visit.may_operate() {
@@ -213,7 +213,7 @@ pub async fn activate(visit: &Visit<'_>) -> Outcome {
     visit.done(&owner.page, "The key is active.")
 }
 
-pub async fn deactivate(visit: &Visit<'_>) -> Outcome {
+pub async fn deactivate(visit: &Visit<'_>) -> PageResult {
     let owner = KeyOwner::of(visit).await?;
     let key = owner.key(visit, visit.field("id")).await?;
     if !visit.is_confirmed() {
@@ -224,7 +224,7 @@ pub async fn deactivate(visit: &Visit<'_>) -> Outcome {
     visit.done(&owner.page, "The key is inactive.")
 }
 
-pub async fn delete(visit: &Visit<'_>) -> Outcome {
+pub async fn delete(visit: &Visit<'_>) -> PageResult {
     let owner = KeyOwner::of(visit).await?;
     let key = owner.key(visit, visit.field("id")).await?;
     if !visit.is_confirmed() {
@@ -237,7 +237,7 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
     visit.done(&owner.page, "The key is deleted.")
 }
 
-fn confirm(visit: &Visit<'_>, verb: &str, key: &admin::Key) -> Outcome {
+fn confirm(visit: &Visit<'_>, verb: &str, key: &admin::Key) -> PageResult {
     let session = visit.s3.0.identity().session.as_ref();
 
     visit.confirm(&format!("{verb} the key {}?", key.access_key), verb, html! {

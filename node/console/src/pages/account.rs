@@ -8,10 +8,10 @@ use crate::html::parts::{button, copyable, facts, or_why_not};
 use crate::html::words::{bare, time};
 use crate::pages::access_keys::{self, exports};
 use crate::person::ClusterRight;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::visit::Visit;
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let request = admin::GetUserRequest { user: visit.person.user.clone() };
     let user = visit.ask_about_own(request).await?.user.unwrap_or_default();
     let sso = user.sso.unwrap_or_default();
@@ -35,7 +35,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     })
 }
 
-pub async fn show_key(visit: &Visit<'_>) -> Outcome {
+pub async fn show_key(visit: &Visit<'_>) -> PageResult {
     let ctx = &visit.console.admin;
     let row = sign_in::session(&ctx.identity, &visit.s3.0.identity().access_key)
         .await?

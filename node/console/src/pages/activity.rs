@@ -5,7 +5,7 @@ use vaultaire_runtime::admin;
 
 use crate::html::parts::{button, form, input, named_link, table, tabs, unit};
 use crate::html::words::{counted, grouped, size, variant};
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::visit::Visit;
 
 const PAGES: [(&str, &str); 4] = [
@@ -19,7 +19,7 @@ pub fn heading(visit: &Visit<'_>) -> Markup {
     html! { h1 { "Activity" } (tabs(visit.path(), &PAGES)) }
 }
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let (tiers, info) =
         (visit.ask(admin::ListTiersRequest {}).await?, visit.ask(admin::GetInfoRequest {}).await?);
     let (underway, webhooks) =
@@ -51,7 +51,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
 }
 
 /// Empty if nothing is.
-pub async fn underway(visit: &Visit<'_>, tiers: &admin::ListTiersResponse) -> Outcome<Markup> {
+pub async fn underway(visit: &Visit<'_>, tiers: &admin::ListTiersResponse) -> PageResult<Markup> {
     let operations = visit.ask(admin::ListOperationsRequest {}).await?.operations;
     Ok(html! {
         @if tiers.moving_objects > 0 { p { "Transitions in progress: " (counted(tiers.moving_objects, "object")) " (" (size(tiers.moving_bytes)) ")." } }
@@ -71,7 +71,7 @@ fn operation_name(kind: admin::OperationKind) -> String {
     variant(kind.as_str_name())
 }
 
-pub async fn pause_moves(visit: &Visit<'_>) -> Outcome {
+pub async fn pause_moves(visit: &Visit<'_>) -> PageResult {
     visit.ask(admin::PauseTransitionsRequest { paused: visit.has("paused") }).await?;
     visit.done(
         "/activity",
@@ -83,7 +83,7 @@ pub async fn pause_moves(visit: &Visit<'_>) -> Outcome {
     )
 }
 
-pub async fn pause_deletions(visit: &Visit<'_>) -> Outcome {
+pub async fn pause_deletions(visit: &Visit<'_>) -> PageResult {
     visit.ask(admin::PauseDeletionsRequest { paused: visit.has("paused") }).await?;
     visit.done(
         "/activity",
@@ -95,7 +95,7 @@ pub async fn pause_deletions(visit: &Visit<'_>) -> Outcome {
     )
 }
 
-pub async fn put_webhook(visit: &Visit<'_>) -> Outcome {
+pub async fn put_webhook(visit: &Visit<'_>) -> PageResult {
     visit
         .ask(admin::PutWebhookRequest {
             name: visit.text("name"),
@@ -110,7 +110,7 @@ pub async fn put_webhook(visit: &Visit<'_>) -> Outcome {
     )
 }
 
-pub async fn delete_webhook(visit: &Visit<'_>) -> Outcome {
+pub async fn delete_webhook(visit: &Visit<'_>) -> PageResult {
     let name = visit.text("name");
     if !visit.is_confirmed() {
         return visit.confirm(

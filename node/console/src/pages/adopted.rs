@@ -7,10 +7,10 @@ use crate::address::link;
 use crate::html::parts::{button, facts, figure, folder_link, or_why_not, prose};
 use crate::html::words::{bare, money, size, time, variant};
 use crate::pages::{settings, storage};
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::visit::Visit;
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let mut sections = Vec::new();
     for adoption in visit.ask(admin::ListAdoptionsRequest::default()).await?.adoptions {
         sections.push(section(
@@ -48,7 +48,7 @@ fn section(visit: &Visit<'_>, adoption: &admin::Adoption, tiering: Markup) -> Ma
     }
 }
 
-pub async fn give_back(visit: &Visit<'_>) -> Outcome {
+pub async fn give_back(visit: &Visit<'_>) -> PageResult {
     if !visit.is_confirmed() {
         return visit.confirm(&format!("End the adoption of {}?", visit.bucket()), "End adoption", html! {
             p { "The cluster stops serving the bucket, and deletes its local policy and share links. The objects stay in the source bucket, in their current storage classes." }

@@ -10,7 +10,7 @@ use vaultaire_runtime::health::Problem as HealthProblem;
 use crate::html::parts::{button, named_link, prose};
 use crate::html::words::{bare, counted, time};
 use crate::pages::inventories;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::visit::Visit;
 
 struct Alarm {
@@ -82,8 +82,8 @@ impl Alarm {
 pub async fn section(
     visit: &Visit<'_>,
     info: &admin::GetInfoResponse,
-    status: &Outcome<admin::GetStatusResponse>,
-    tiers: &Outcome<admin::ListTiersResponse>,
+    status: &PageResult<admin::GetStatusResponse>,
+    tiers: &PageResult<admin::ListTiersResponse>,
 ) -> Markup {
     let backends = status.as_ref().map_or(&[][..], |status| status.backends.as_slice());
     let problems = info.problems.iter().map(HealthProblem::from_admin);
@@ -148,10 +148,10 @@ fn paused_deletions(visit: &Visit<'_>, info: &admin::GetInfoResponse) -> Option<
 
 async fn add_services(
     visit: &Visit<'_>,
-    status: &Outcome<admin::GetStatusResponse>,
-    tiers: &Outcome<admin::ListTiersResponse>,
+    status: &PageResult<admin::GetStatusResponse>,
+    tiers: &PageResult<admin::ListTiersResponse>,
     alarms: &mut Vec<Alarm>,
-) -> Outcome<()> {
+) -> PageResult<()> {
     let events_lost = status.as_ref().map_err(Problem::clone)?.events_lost;
     if events_lost > 0 {
         let title = format!("Webhooks or databases have missed {}", counted(events_lost, "event"));

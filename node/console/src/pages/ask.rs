@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 use crate::address::link;
 use crate::html::parts::{editor, form, or_why_not, prose};
 use crate::html::words::quoted;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::query_types::{Question, SCHEMA_TEXT};
 use crate::visit::Visit;
 
@@ -33,7 +33,7 @@ const NOT_BUILT: &str = "This program was built without GraphQL. Install a relea
 
 const QUESTION_BYTES_MAX: usize = 64 * 1024;
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let (_, query) = EXAMPLES
         .into_iter()
         .find(|(name, _)| *name == visit.field("example"))
@@ -41,7 +41,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     page(visit, query, html! {})
 }
 
-pub async fn send(visit: &Visit<'_>) -> Outcome {
+pub async fn send(visit: &Visit<'_>) -> PageResult {
     let query = visit.text("query");
     if query.len() > QUESTION_BYTES_MAX {
         return Err(too_long());
@@ -61,7 +61,7 @@ pub async fn send(visit: &Visit<'_>) -> Outcome {
     page(visit, &query, html! { h2 #answer { "Result" } (or_why_not(shown)) })
 }
 
-fn page(visit: &Visit<'_>, query: &str, answer: Markup) -> Outcome {
+fn page(visit: &Visit<'_>, query: &str, answer: Markup) -> PageResult {
     let command = format!(
         "curl -u KEY:SECRET {}/graphql --json {}",
         visit.console.admin.console_url,
@@ -111,6 +111,6 @@ fn not_built() -> Problem {
 }
 
 #[cfg(not(feature = "graphql"))]
-async fn answer(_: &Visit<'_>, _: Question) -> Outcome<Answer> {
+async fn answer(_: &Visit<'_>, _: Question) -> PageResult<Answer> {
     Err(not_built())
 }

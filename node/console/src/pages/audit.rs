@@ -7,11 +7,11 @@ use vaultaire_runtime::grpc::names::USERS;
 use crate::html::parts::{input, next_page, question, table};
 use crate::html::words::{bare, quoted, time};
 use crate::pages::{activity, pickers};
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::s3::lists::SHOWN_MAX;
 use crate::visit::Visit;
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let (name, text) = (visit.text("name"), visit.text("text"));
     let user = if name.is_empty() { String::new() } else { format!("{USERS}{name}") };
     let page = visit

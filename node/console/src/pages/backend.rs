@@ -9,11 +9,11 @@ use crate::html::parts::{button, facts, hidden, input, prose, table};
 use crate::html::words::{counted, quoted, size, time, variant};
 use crate::pages::storage;
 use crate::person::ClusterRight;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::lists::SHOWN_MAX;
 use crate::visit::Visit;
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let (backend, name) = (find(visit).await?, visit.field("name"));
     let step = |change: BackendChange, label| {
         visit.for_operators(button(
@@ -53,7 +53,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     })
 }
 
-pub async fn check(visit: &Visit<'_>) -> Outcome {
+pub async fn check(visit: &Visit<'_>) -> PageResult {
     visit.require(ClusterRight::Operate)?;
     let (probes, name) = (
         visit.ask(admin::CheckBackendRequest { name: resource(visit) }).await?.probes,
@@ -69,7 +69,7 @@ pub async fn check(visit: &Visit<'_>) -> Outcome {
     })
 }
 
-pub async fn change(visit: &Visit<'_>) -> Outcome {
+pub async fn change(visit: &Visit<'_>) -> PageResult {
     let change = BackendChange::from_str_name(visit.field("change")).unwrap_or_default();
     let validate_only = change == BackendChange::Drain && !visit.is_confirmed();
     let request = admin::ChangeBackendRequest {
@@ -95,7 +95,7 @@ pub async fn change(visit: &Visit<'_>) -> Outcome {
     )
 }
 
-pub async fn lose(visit: &Visit<'_>) -> Outcome {
+pub async fn lose(visit: &Visit<'_>) -> PageResult {
     visit.require(ClusterRight::Operate)?;
     let (backend, name) = (find(visit).await?, visit.field("name"));
     if visit.is_confirmed() {
@@ -151,7 +151,7 @@ pub async fn lose(visit: &Visit<'_>) -> Outcome {
     }
 }
 
-pub async fn release(visit: &Visit<'_>) -> Outcome {
+pub async fn release(visit: &Visit<'_>) -> PageResult {
     if !visit.is_confirmed() {
         return visit.confirm("Allow the held deletions?", "Allow deletions", html! {
             p { "For one hour, this node erases the data of all deleted objects on this backend. This cannot be undone." }
@@ -164,7 +164,7 @@ pub async fn release(visit: &Visit<'_>) -> Outcome {
     )
 }
 
-async fn find(visit: &Visit<'_>) -> Outcome<admin::Backend> {
+async fn find(visit: &Visit<'_>) -> PageResult<admin::Backend> {
     let found =
         storage::backends(visit).await?.into_iter().find(|backend| backend.name == resource(visit));
     found.ok_or_else(|| {

@@ -7,7 +7,7 @@ use maud::html;
 use crate::html::parts::{folder_link, prose, table};
 use crate::html::words::{counted, grouped, size};
 use crate::pages::confirmed::ConfirmedObjects;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::lists::Listed;
 use crate::visit::Visit;
 
@@ -17,7 +17,7 @@ const FAILURES_SHOWN_MAX: usize = 20;
 /// How many objects are counted before somebody is asked.
 pub const COUNTED_MAX: usize = 10_000;
 
-pub type Work<'a> = BoxFuture<'a, Outcome<()>>;
+pub type Work<'a> = BoxFuture<'a, PageResult<()>>;
 
 /// A key, with what is done to it.
 pub type Job<'a> = (&'a str, Work<'a>);
@@ -36,7 +36,7 @@ pub struct Progress {
 pub async fn run_confirmed<'a>(
     visit: &Visit<'_>,
     all: Vec<(&'a Listed, Work<'a>)>,
-) -> Outcome<Progress> {
+) -> PageResult<Progress> {
     let confirmed = ConfirmedObjects::of(visit)?;
     let mut jobs = Vec::new();
     let mut changed = 0;
@@ -53,7 +53,7 @@ pub async fn run_confirmed<'a>(
     Ok(progress)
 }
 
-pub async fn run(visit: &Visit<'_>, jobs: Vec<Job<'_>>) -> Outcome<Progress> {
+pub async fn run(visit: &Visit<'_>, jobs: Vec<Job<'_>>) -> PageResult<Progress> {
     let before = |name| visit.number::<u32>(name).map(|count| u64::from(count.unwrap_or(0)));
     let mut progress = Progress {
         done: before("done")?,
@@ -75,7 +75,7 @@ pub async fn run(visit: &Visit<'_>, jobs: Vec<Job<'_>>) -> Outcome<Progress> {
 
 impl Progress {
     /// `next` is the key after which the next batch begins, if there is one. It waits after a failure.
-    pub fn answer(&self, visit: &Visit<'_>, verb: &str, next: Option<&str>) -> Outcome {
+    pub fn answer(&self, visit: &Visit<'_>, verb: &str, next: Option<&str>) -> PageResult {
         let mut said = format!("{verb} {}.", counted(self.done, "object"));
         said.extend((self.skipped > 0).then(|| format!(" Failed: {}.", grouped(self.skipped))));
         if self.changed > 0 {

@@ -4,35 +4,35 @@ use maud::{Markup, html};
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::identity::bucket_revision;
-use vaultaire_router::operation::Operation;
+use vaultaire_router::operation::S3Operation;
 use vaultaire_runtime::grpc::names;
 
 use crate::address::link;
 use crate::html::parts::{breadcrumbs, tabs};
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::visit::Visit;
 
 /// Each of these operations makes a part of the page useful.
-const OPERATIONS: [Operation; 14] = [
-    Operation::GetBucketVersioning,
-    Operation::GetBucketEncryption,
-    Operation::GetPublicAccessBlock,
-    Operation::GetBucketOwnershipControls,
-    Operation::GetObjectLockConfiguration,
-    Operation::GetBucketLifecycleConfiguration,
-    Operation::GetBucketTagging,
-    Operation::GetBucketWebsite,
-    Operation::GetBucketPolicy,
-    Operation::GetBucketCors,
-    Operation::GetBucketNotificationConfiguration,
-    Operation::GetBucketReplication,
-    Operation::ListBucketInventoryConfigurations,
-    Operation::DeleteBucket,
+const OPERATIONS: [S3Operation; 14] = [
+    S3Operation::GetBucketVersioning,
+    S3Operation::GetBucketEncryption,
+    S3Operation::GetPublicAccessBlock,
+    S3Operation::GetBucketOwnershipControls,
+    S3Operation::GetObjectLockConfiguration,
+    S3Operation::GetBucketLifecycleConfiguration,
+    S3Operation::GetBucketTagging,
+    S3Operation::GetBucketWebsite,
+    S3Operation::GetBucketPolicy,
+    S3Operation::GetBucketCors,
+    S3Operation::GetBucketNotificationConfiguration,
+    S3Operation::GetBucketReplication,
+    S3Operation::ListBucketInventoryConfigurations,
+    S3Operation::DeleteBucket,
 ];
 
 /// Whether the page has anything for this user.
-pub async fn is_offered(visit: &Visit<'_>, permissions: &Permissions<'_>) -> Outcome<bool> {
+pub async fn is_offered(visit: &Visit<'_>, permissions: &Permissions<'_>) -> PageResult<bool> {
     if visit.may_view() {
         return Ok(true);
     }
@@ -50,7 +50,7 @@ pub fn address(visit: &Visit<'_>) -> String {
 }
 
 /// The revision of all S3 settings of the page's bucket.
-pub async fn revision(visit: &Visit<'_>) -> Outcome<u64> {
+pub async fn revision(visit: &Visit<'_>) -> PageResult<u64> {
     let ctx = &visit.console.admin;
     let bucket = names::find_any_bucket(&ctx.proposer, &visit.bucket_resource()).await?;
     let extras =
@@ -60,7 +60,10 @@ pub async fn revision(visit: &Visit<'_>) -> Outcome<u64> {
 }
 
 /// The name that the form gives to a new rule, or else the first free one of `rule-1`, `rule-2` and so on.
-pub fn new_rule_id<'a>(visit: &Visit<'_>, taken: impl Iterator<Item = &'a str>) -> Outcome<String> {
+pub fn new_rule_id<'a>(
+    visit: &Visit<'_>,
+    taken: impl Iterator<Item = &'a str>,
+) -> PageResult<String> {
     let taken: Vec<_> = taken.collect();
     let id = visit.text("id");
     if taken.contains(&id.as_str()) {
@@ -74,7 +77,7 @@ pub fn new_rule_id<'a>(visit: &Visit<'_>, taken: impl Iterator<Item = &'a str>) 
     Ok(names.find(|name| !taken.contains(&name.as_str())).unwrap_or_default())
 }
 
-pub fn saved(visit: &Visit<'_>) -> Outcome {
+pub fn saved(visit: &Visit<'_>) -> PageResult {
     visit.done(&address(visit), "Saved.")
 }
 
@@ -84,7 +87,7 @@ pub fn document_address(visit: &Visit<'_>, part: &str) -> String {
 }
 
 /// The heading of all pages about a bucket, with the tabs that the user can open.
-pub async fn heading(visit: &Visit<'_>) -> Outcome<Markup> {
+pub async fn heading(visit: &Visit<'_>) -> PageResult<Markup> {
     let prefix = visit.field("prefix");
     let permissions = Permissions::of(visit).await?;
     let has_versions = permissions.lists_versions(prefix).await?;

@@ -12,11 +12,11 @@ use crate::html::parts::{
 use crate::html::words::{bare, counted, grouped, size};
 use crate::pages::confirmed::{self, ConfirmedObjects};
 use crate::pages::{batch, settings};
-use crate::problem::{Outcome, Problem, optional};
+use crate::problem::{PageResult, Problem, optional};
 use crate::s3::lists::{ListScope, PAGE_MAX, SHOWN_MAX};
 use crate::visit::Visit;
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let list = list(visit, 1).await;
     let may_create =
         visit.has("creator") || visit.s3.0.may_on_account("s3:CreateBucket", "*").await?;
@@ -47,7 +47,7 @@ pub async fn list(visit: &Visit<'_>, scale: u32) -> Markup {
     }
 }
 
-async fn visible(visit: &Visit<'_>) -> Outcome<admin::ListBucketsResponse> {
+async fn visible(visit: &Visit<'_>) -> PageResult<admin::ListBucketsResponse> {
     let page_token = visit.text("after");
     if visit.may_view() {
         return visit
@@ -102,7 +102,7 @@ fn creation_form(visit: &Visit<'_>) -> Markup {
     form("/buckets", "Create bucket", fields)
 }
 
-pub async fn create(visit: &Visit<'_>) -> Outcome {
+pub async fn create(visit: &Visit<'_>) -> PageResult {
     if let Err(problem) = create_empty(visit).await {
         return visit.retry("New bucket", &problem, creation_form(visit));
     }
@@ -113,7 +113,7 @@ pub async fn create(visit: &Visit<'_>) -> Outcome {
     visit.done(&folder_link(visit.bucket(), ""), "The bucket is created.")
 }
 
-async fn create_empty(visit: &Visit<'_>) -> Outcome<()> {
+async fn create_empty(visit: &Visit<'_>) -> PageResult<()> {
     // S3 lets owners create a bucket twice.
     if visit.s3.bucket(Method::HEAD, visit.bucket(), "").send().await.is_ok() {
         return Err(Problem::new(StatusCode::CONFLICT, "A bucket with this name already exists."));
@@ -121,7 +121,7 @@ async fn create_empty(visit: &Visit<'_>) -> Outcome<()> {
     visit.s3.bucket(Method::PUT, visit.bucket(), "").send().await.map(drop)
 }
 
-pub async fn delete(visit: &Visit<'_>) -> Outcome {
+pub async fn delete(visit: &Visit<'_>) -> PageResult {
     let name = visit.bucket();
     let page = visit.s3.versions(ListScope::tree(name, "", ""), "").await?;
     let mut versions = page.entries.clone();

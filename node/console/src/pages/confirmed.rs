@@ -11,7 +11,7 @@ use ring::digest::{SHA256, digest};
 use vaultaire_router::attributes::url_encode;
 
 use crate::html::parts::hidden;
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::s3::lists::Listed;
 use crate::visit::Visit;
 
@@ -29,7 +29,7 @@ pub struct ConfirmedObjects<'form> {
 }
 
 impl<'form> ConfirmedObjects<'form> {
-    pub fn of(visit: &'form Visit<'_>) -> Outcome<Self> {
+    pub fn of(visit: &'form Visit<'_>) -> PageResult<Self> {
         let uncounted_from = percent_decode_str(visit.field(UNCOUNTED_FROM)).decode_utf8_lossy();
 
         Ok(Self {

@@ -12,12 +12,12 @@ use crate::html::parts::{button, object_link, table, tabs, unit};
 use crate::html::words::{money, s3_url, size};
 use crate::pages::{bucket_frame, tiers};
 use crate::person::ClusterRight;
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::visit::Visit;
 
 const PAGES: [(&str, &str); 2] = [("Storage costs", "/costs"), ("Savings", "/costs/savings")];
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let (bucket, prefix, is_in_bucket) =
         (visit.bucket(), visit.field("prefix"), visit.has("bucket"));
     let request = is_in_bucket.then(|| admin::MeasureCostsRequest {
@@ -58,7 +58,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     })
 }
 
-pub async fn savings(visit: &Visit<'_>) -> Outcome {
+pub async fn savings(visit: &Visit<'_>) -> PageResult {
     visit.require(ClusterRight::View)?;
     let content = savings_page(&visit.console.admin.planner, content).await?;
     visit.page(
@@ -72,7 +72,7 @@ pub async fn savings(visit: &Visit<'_>) -> Outcome {
     )
 }
 
-pub async fn plan(visit: &Visit<'_>) -> Outcome {
+pub async fn plan(visit: &Visit<'_>) -> PageResult {
     visit.ask(admin::RunLearnerRequest { compare: false }).await?;
     visit.done("/costs/savings", "The tiering plan is updated.")
 }

@@ -2,7 +2,7 @@
 
 use axum::http::Method;
 use maud::{Markup, html};
-use vaultaire_router::operation::Operation;
+use vaultaire_router::operation::S3Operation;
 
 use crate::address::link;
 use crate::html::parts::{enabled_if, form, table};
@@ -10,7 +10,7 @@ use crate::pages::bucket_frame::{self, document_address};
 use crate::pages::edit::{self, StoredText};
 use crate::pages::{lifecycle, replication, why};
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem, optional};
+use crate::problem::{PageResult, Problem, optional};
 use crate::s3::cors;
 use crate::s3::xml::Element;
 use crate::visit::Visit;
@@ -18,7 +18,7 @@ use crate::visit::Visit;
 struct Document {
     /// S3's sub-resource.
     part: &'static str,
-    put: Operation,
+    put: S3Operation,
     title: &'static str,
     /// What follows `aws s3api get-` and `put-`.
     command: &'static str,
@@ -28,7 +28,7 @@ struct Document {
 
 #[rustfmt::skip]
 const DOCUMENTS: [Document; 11] = [
-    Document { part: "policy", put: Operation::PutBucketPolicy, title: "Bucket policy", command: "bucket-policy", examples: &[
+    Document { part: "policy", put: S3Operation::PutBucketPolicy, title: "Bucket policy", command: "bucket-policy", examples: &[
         ("Read access for another user", r#"{"Version": "2012-10-17", "Statement": [{
   "Effect": "Allow",
   "Principal": {"AWS": "arn:aws:iam:::user/NAME"},
@@ -54,40 +54,40 @@ const DOCUMENTS: [Document; 11] = [
   "Resource": "arn:aws:s3:::BUCKET/*"
 }]}"#),
     ] },
-    Document { part: "publicAccessBlock", put: Operation::PutPublicAccessBlock, title: "Block Public Access", command: "public-access-block", examples: &[
+    Document { part: "publicAccessBlock", put: S3Operation::PutPublicAccessBlock, title: "Block Public Access", command: "public-access-block", examples: &[
         ("Allow a public bucket policy", "<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls>\
             <IgnorePublicAcls>true</IgnorePublicAcls><BlockPublicPolicy>false</BlockPublicPolicy>\
             <RestrictPublicBuckets>false</RestrictPublicBuckets></PublicAccessBlockConfiguration>"),
     ] },
-    Document { part: "ownershipControls", put: Operation::PutBucketOwnershipControls, title: "Object Ownership", command: "bucket-ownership-controls", examples: &[
+    Document { part: "ownershipControls", put: S3Operation::PutBucketOwnershipControls, title: "Object Ownership", command: "bucket-ownership-controls", examples: &[
         ("Bucket owner enforced", "<OwnershipControls><Rule><ObjectOwnership>BucketOwnerEnforced</ObjectOwnership></Rule></OwnershipControls>"),
     ] },
-    Document { part: "cors", put: Operation::PutBucketCors, title: "CORS", command: "bucket-cors", examples: &[
+    Document { part: "cors", put: S3Operation::PutBucketCors, title: "CORS", command: "bucket-cors", examples: &[
         ("Read access for one origin", r#"[{
   "AllowedOrigins": ["https://app.example.com"],
   "AllowedMethods": ["GET"],
   "AllowedHeaders": ["*"]
 }]"#),
     ] },
-    Document { part: "encryption", put: Operation::PutBucketEncryption, title: "Default encryption", command: "bucket-encryption", examples: &[
+    Document { part: "encryption", put: S3Operation::PutBucketEncryption, title: "Default encryption", command: "bucket-encryption", examples: &[
         ("SSE-S3", "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
             <SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"),
     ] },
-    Document { part: "object-lock", put: Operation::PutObjectLockConfiguration, title: "Object Lock", command: "object-lock-configuration", examples: &[
+    Document { part: "object-lock", put: S3Operation::PutObjectLockConfiguration, title: "Object Lock", command: "object-lock-configuration", examples: &[
         ("Enable Object Lock permanently", "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"),
     ] },
-    Document { part: "notification", put: Operation::PutBucketNotificationConfiguration, title: "Event notifications", command: "bucket-notification-configuration", examples: &[
+    Document { part: "notification", put: S3Operation::PutBucketNotificationConfiguration, title: "Event notifications", command: "bucket-notification-configuration", examples: &[
         ("Send new objects to a webhook", "<NotificationConfiguration><QueueConfiguration><Queue>arn:vaultaire:sqs::NAME:webhook</Queue>\
             <Event>s3:ObjectCreated:*</Event></QueueConfiguration></NotificationConfiguration>"),
     ] },
-    Document { part: "website", put: Operation::PutBucketWebsite, title: "Static website hosting", command: "bucket-website", examples: &[
+    Document { part: "website", put: S3Operation::PutBucketWebsite, title: "Static website hosting", command: "bucket-website", examples: &[
         ("Index document", "<WebsiteConfiguration><IndexDocument><Suffix>index.html</Suffix></IndexDocument></WebsiteConfiguration>"),
     ] },
-    Document { part: "tagging", put: Operation::PutBucketTagging, title: "Tags", command: "bucket-tagging", examples: &[
+    Document { part: "tagging", put: S3Operation::PutBucketTagging, title: "Tags", command: "bucket-tagging", examples: &[
         ("One tag", "<Tagging><TagSet><Tag><Key>team</Key><Value>web</Value></Tag></TagSet></Tagging>"),
     ] },
-    Document { part: "replication", put: Operation::PutBucketReplication, title: "Replication", command: "bucket-replication", examples: &[] },
-    Document { part: "lifecycle", put: Operation::PutBucketLifecycleConfiguration, title: "Lifecycle configuration", command: "bucket-lifecycle-configuration", examples: &[] },
+    Document { part: "replication", put: S3Operation::PutBucketReplication, title: "Replication", command: "bucket-replication", examples: &[] },
+    Document { part: "lifecycle", put: S3Operation::PutBucketLifecycleConfiguration, title: "Lifecycle configuration", command: "bucket-lifecycle-configuration", examples: &[] },
 ];
 
 /// The settings page has forms for the other documents, and links to their editors where a form has limits.
@@ -121,7 +121,7 @@ pub async fn list(visit: &Visit<'_>) -> Option<Markup> {
     Some(table(&["Configuration", "Status"], "", rows))
 }
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let (document, target) = (named(visit)?, visit.sibling("/settings/document"));
     let revision = bucket_frame::revision(visit).await?;
     let stored = stored(visit, document).await?;
@@ -152,7 +152,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     })
 }
 
-pub async fn save(visit: &Visit<'_>) -> Outcome {
+pub async fn save(visit: &Visit<'_>) -> PageResult {
     let document = named(visit)?;
     let problem = match replace(visit, document).await {
         Ok(reply) => return Ok(reply),
@@ -164,7 +164,7 @@ pub async fn save(visit: &Visit<'_>) -> Outcome {
     edit::again(visit, &StoredText { revision, text }, &problem, html! {})
 }
 
-async fn replace(visit: &Visit<'_>, document: &Document) -> Outcome {
+async fn replace(visit: &Visit<'_>, document: &Document) -> PageResult {
     let request = |method| visit.s3.bucket(method, visit.bucket(), document.part);
     let request = match (document.part, edit::draft(visit)?.as_str()) {
         ("notification", "") => {
@@ -181,7 +181,7 @@ async fn replace(visit: &Visit<'_>, document: &Document) -> Outcome {
     bucket_frame::saved(visit)
 }
 
-async fn stored(visit: &Visit<'_>, document: &Document) -> Outcome<String> {
+async fn stored(visit: &Visit<'_>, document: &Document) -> PageResult<String> {
     if document.part == replication::PART {
         let root = replication::Configuration::load(visit).await?.document;
         return Ok(if root.children.is_empty() { String::new() } else { root.indented(0) });
@@ -204,7 +204,7 @@ fn readable(text: String) -> String {
     }
 }
 
-fn named(visit: &Visit<'_>) -> Outcome<&'static Document> {
+fn named(visit: &Visit<'_>) -> PageResult<&'static Document> {
     DOCUMENTS
         .iter()
         .find(|document| document.part == visit.field("name"))

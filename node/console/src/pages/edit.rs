@@ -5,7 +5,7 @@ use vaultaire_proto::policy::Policy;
 
 use crate::html::frame;
 use crate::html::parts::{editor, form, prose, revision};
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::visit::Visit;
 
 /// What the cluster has now.
@@ -28,7 +28,7 @@ pub fn policy_warnings(text: &str, bucket: Option<&str>) -> Markup {
 }
 
 /// The text that was sent. It is never saved without a revision.
-pub fn draft(visit: &Visit<'_>) -> Outcome<String> {
+pub fn draft(visit: &Visit<'_>) -> PageResult<String> {
     visit.revision()?.map(|_| visit.text("text")).ok_or_else(Problem::stale)
 }
 
@@ -38,7 +38,7 @@ pub fn again(
     stored: &StoredText,
     problem: &Problem,
     other_fields: Markup,
-) -> Outcome {
+) -> PageResult {
     // Only an author who is told of a conflict can overwrite the other change.
     let seen = visit.revision().ok().flatten().unwrap_or_default();
     let revision = if problem.is_stale() { stored.revision } else { seen };

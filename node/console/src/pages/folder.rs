@@ -10,11 +10,11 @@ use crate::html::words::{bare, folder_of, s3_url, size, time};
 use crate::pages::sorting::{Column, Order};
 use crate::pages::{bucket_frame, moves, search, share, upload, urls};
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::lists::Listing;
 use crate::visit::Visit;
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let bucket = visit.bucket();
     let prefix = visit.field("prefix");
     let permissions = Permissions::of(visit).await?;
@@ -62,7 +62,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
 }
 
 /// For a user who may only upload here, or only list other folders.
-fn unlisted(visit: &Visit<'_>, heading: Markup, folders: &[String], upload: Markup) -> Outcome {
+fn unlisted(visit: &Visit<'_>, heading: Markup, folders: &[String], upload: Markup) -> PageResult {
     visit.page(visit.bucket(), "", html! {
         (heading)
         p #unlisted { "You do not have permission to list this folder." }
@@ -81,7 +81,7 @@ async fn toolbar(
     permissions: &Permissions<'_>,
     listing: &Listing,
     may_upload: bool,
-) -> Outcome<Markup> {
+) -> PageResult<Markup> {
     let objects = listing.entries.iter().map(|object| object.key.as_str());
     let keys: Vec<_> = listing.folders.iter().map(String::as_str).chain(objects).collect();
     let may_read = permissions.on_any(&["s3:GetObject"], &keys).await?;
@@ -163,7 +163,7 @@ fn creation_form(visit: &Visit<'_>) -> Markup {
     )
 }
 
-pub async fn create(visit: &Visit<'_>) -> Outcome {
+pub async fn create(visit: &Visit<'_>) -> PageResult {
     match put_marker(visit).await {
         Ok(key) => visit.done(&folder_link(visit.bucket(), &key), "The folder is created."),
         Err(problem) => visit.retry("New folder", &problem, creation_form(visit)),
@@ -171,7 +171,7 @@ pub async fn create(visit: &Visit<'_>) -> Outcome {
 }
 
 /// S3 has no folders. An empty object whose key ends with a slash keeps one in lists.
-async fn put_marker(visit: &Visit<'_>) -> Outcome<String> {
+async fn put_marker(visit: &Visit<'_>) -> PageResult<String> {
     let key = match visit.text("folder").trim_matches('/') {
         "" => return Err(Problem::input("Enter a folder name.")),
         name => format!("{}{name}/", folder_of(visit.field("prefix"))),

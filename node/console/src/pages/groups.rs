@@ -9,7 +9,7 @@ use vaultaire_runtime::admin;
 use crate::html::parts::{button, button_at, checkbox, facts, form, hidden, input, named_link};
 use crate::pages::edit::StoredText;
 use crate::pages::{edit, people, pickers};
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::visit::Visit;
 
 const HERE: &str = "/people/groups";
@@ -23,7 +23,7 @@ const EXAMPLE: &str = r#"{"Version": "2012-10-17", "Statement": [{
   "Resource": ["arn:aws:s3:::BUCKET", "arn:aws:s3:::BUCKET/*"]
 }]}"#;
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let groups = visit.ask(admin::ListUserGroupsRequest {}).await?;
     let roles = visit.ask(admin::ListRolesRequest {}).await?;
     let all_users = pickers::user_names(visit).await;
@@ -83,7 +83,7 @@ fn revision_of(revisions: &HashMap<String, u64>, name: &str) -> u64 {
     revisions.get(name).copied().unwrap_or_default()
 }
 
-pub async fn save(visit: &Visit<'_>) -> Outcome {
+pub async fn save(visit: &Visit<'_>) -> PageResult {
     let name = visit.text("name");
     let saved = async {
         let group = admin::UserGroup { name: name.clone(), policy: edit::draft(visit)? };
@@ -97,7 +97,7 @@ pub async fn save(visit: &Visit<'_>) -> Outcome {
     edit::again(visit, &stored, &problem, hidden("name", &name))
 }
 
-pub async fn save_role(visit: &Visit<'_>) -> Outcome {
+pub async fn save_role(visit: &Visit<'_>) -> PageResult {
     let name = visit.text("name");
     let users: Vec<_> = visit
         .fields("users")
@@ -130,13 +130,13 @@ pub async fn save_role(visit: &Visit<'_>) -> Outcome {
     )
 }
 
-async fn find_role(visit: &Visit<'_>, name: &str) -> Outcome<(admin::AccessRole, u64)> {
+async fn find_role(visit: &Visit<'_>, name: &str) -> PageResult<(admin::AccessRole, u64)> {
     let all = visit.ask(admin::ListRolesRequest {}).await?;
     let role = all.roles.into_iter().find(|role| role.name == name).unwrap_or_default();
     Ok((role, revision_of(&all.revisions, name)))
 }
 
-pub async fn delete(visit: &Visit<'_>) -> Outcome {
+pub async fn delete(visit: &Visit<'_>) -> PageResult {
     let name = visit.text("name");
     if !visit.is_confirmed() {
         return visit.confirm(
@@ -149,7 +149,7 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
     visit.done(HERE, "The group is deleted.")
 }
 
-pub async fn delete_role(visit: &Visit<'_>) -> Outcome {
+pub async fn delete_role(visit: &Visit<'_>) -> PageResult {
     let name = visit.text("name");
     if !visit.is_confirmed() {
         return visit.confirm(

@@ -12,12 +12,12 @@ use crate::html::parts::{card, copyable, figure, or_why_not};
 use crate::html::words::{counted, grouped, size};
 use crate::minutes;
 use crate::pages::{activity, alarms, buckets, costs, search, share, traffic};
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::visit::Visit;
 
 const REFRESH_S: u32 = 30;
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     if !visit.may_view() {
         let buckets = buckets::list(visit, demo::scale(demo::current(visit))).await;
         return visit.page(
@@ -70,7 +70,7 @@ fn heading(visit: &Visit<'_>, title: &str) -> Markup {
     }
 }
 
-async fn cluster(visit: &Visit<'_>, savings: Markup, scale: u32) -> Outcome<Markup> {
+async fn cluster(visit: &Visit<'_>, savings: Markup, scale: u32) -> PageResult<Markup> {
     let info = visit.ask(admin::GetInfoRequest {}).await?;
     let status = visit.ask(admin::GetStatusRequest {}).await;
     let tiers = visit.ask(admin::ListTiersRequest {}).await;

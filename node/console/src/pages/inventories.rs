@@ -4,7 +4,7 @@ use axum::http::Method;
 use maud::{Markup, html};
 use vaultaire_analytics::inventory::ALL;
 use vaultaire_analytics::inventory::columns::RARE;
-use vaultaire_router::operation::Operation;
+use vaultaire_router::operation::S3Operation;
 use vaultaire_router::ops::bucket_inventory::FIELDS;
 use vaultaire_runtime::admin;
 
@@ -14,12 +14,12 @@ use crate::html::words::{bare, counted, grouped, time};
 use crate::pages::pickers::BucketPicker;
 use crate::pages::{activity, bucket_frame};
 use crate::permissions::Permissions;
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::visit::Visit;
 
 pub const PATH: &str = "/activity/tables";
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let inventories = visit.ask(admin::ListInventoriesRequest::default()).await?.inventories;
     let databases = visit.ask(admin::ListDatabasesRequest {}).await?.databases;
     let buckets = BucketPicker::load(visit).await;
@@ -47,7 +47,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
 }
 
 /// Sentences about those of the cluster that fail. The owners of buckets look after theirs.
-pub async fn troubles(visit: &Visit<'_>) -> Outcome<Vec<String>> {
+pub async fn troubles(visit: &Visit<'_>) -> PageResult<Vec<String>> {
     let has_failed =
         |run: &Option<admin::NightlyRun>| run.iter().any(|run| !run.problem.is_empty());
     let mut inventories = visit.ask(admin::ListInventoriesRequest::default()).await?.inventories;
@@ -63,14 +63,16 @@ pub async fn troubles(visit: &Visit<'_>) -> Outcome<Vec<String>> {
 }
 
 /// For the settings of a bucket.
-pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
+pub async fn section(visit: &Visit<'_>) -> PageResult<Markup> {
     visit.s3.bucket(Method::GET, visit.bucket(), "inventory").send().await?;
     let inventories = visit
         .ask_about_own(admin::ListInventoriesRequest { bucket: visit.bucket_resource() })
         .await?
         .inventories;
-    let may_change =
-        Permissions::of(visit).await?.on_bucket(Operation::PutBucketInventoryConfiguration).await?;
+    let may_change = Permissions::of(visit)
+        .await?
+        .on_bucket(S3Operation::PutBucketInventoryConfiguration)
+        .await?;
 
     let buckets = BucketPicker::load(visit).await;
 
@@ -80,7 +82,7 @@ pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
     })
 }
 
-pub async fn add(visit: &Visit<'_>) -> Outcome {
+pub async fn add(visit: &Visit<'_>) -> PageResult {
     let document = html! { InventoryConfiguration {
         Id { "daily" } IsEnabled { "true" } IncludedObjectVersions { "Current" } Schedule { Frequency { "Daily" } }
         Destination { S3BucketDestination { Bucket { "arn:aws:s3:::" (visit.text("to")) } Format { "Parquet" } } }
@@ -95,7 +97,7 @@ pub async fn add(visit: &Visit<'_>) -> Outcome {
     visit.done(&bucket_frame::address(visit), "The first inventory is being written.")
 }
 
-pub async fn set_for_cluster(visit: &Visit<'_>) -> Outcome {
+pub async fn set_for_cluster(visit: &Visit<'_>) -> PageResult {
     // An empty destination would end it.
     let mut destination = format!("s3://{}", visit.text("to").trim_start_matches("s3://"));
     if visit.has("to_prefix") {
@@ -112,7 +114,7 @@ pub async fn set_for_cluster(visit: &Visit<'_>) -> Outcome {
     visit.done(PATH, "The first inventory is being written. Anyone who can read the destination can see the object keys of all buckets.")
 }
 
-pub async fn end(visit: &Visit<'_>) -> Outcome {
+pub async fn end(visit: &Visit<'_>) -> PageResult {
     let (id, notice) = (visit.text("name"), "The inventory configuration is deleted.");
     if !visit.is_confirmed() {
         return visit.confirm(

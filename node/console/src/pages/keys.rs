@@ -6,12 +6,12 @@ use vaultaire_runtime::admin;
 use crate::html::parts::{button, form, input, prose, table};
 use crate::html::words::time;
 use crate::pages::storage;
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::visit::Visit;
 
 const HERE: &str = "/storage/keys";
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let ring = visit.ask(admin::GetKeyRingRequest {}).await?;
     visit.page("Encryption keys", "vaultaire encryption rotate\nvaultaire encryption export FILE", html! {
         (storage::heading(visit))
@@ -33,12 +33,12 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     })
 }
 
-pub async fn rotate(visit: &Visit<'_>) -> Outcome {
+pub async fn rotate(visit: &Visit<'_>) -> PageResult {
     let number = visit.ask(admin::AddRingKeyRequest::default()).await?.number;
     visit.done(HERE, &format!("Key {number} is used once it is exported."))
 }
 
-pub async fn create(visit: &Visit<'_>) -> Outcome {
+pub async fn create(visit: &Visit<'_>) -> PageResult {
     visit.ask(admin::CreateNamedKeyRequest { name: visit.text("name"), manager: None }).await?;
     visit.done(HERE, "The key is created. Export the keys again, so that it cannot be lost.")
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
 use maud::{Markup, html};
-use vaultaire_router::operation::Operation;
+use vaultaire_router::operation::S3Operation;
 use vaultaire_runtime::admin;
 
 use crate::address::link;
@@ -17,7 +17,7 @@ use crate::html::words::{counted, grouped, money, size};
 use crate::pages::bucket_frame;
 use crate::permissions::Permissions;
 use crate::person::ClusterRight;
-use crate::problem::{Outcome, Problem, optional};
+use crate::problem::{PageResult, Problem, optional};
 use crate::request::header;
 use crate::s3::lists::ListScope;
 use crate::s3::xml::Element;
@@ -35,7 +35,7 @@ const EFFECTS: [(&str, &str); 4] = [
     ("move", "Transition to a storage class"),
 ];
 
-pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
+pub async fn section(visit: &Visit<'_>) -> PageResult<Markup> {
     let seen = bucket_frame::revision(visit).await?;
     let rules = stored(visit).await?;
     let bucket = visit
@@ -87,7 +87,7 @@ fn rule_form(visit: &Visit<'_>, seen: Option<u64>) -> Markup {
     )
 }
 
-pub async fn add(visit: &Visit<'_>) -> Outcome {
+pub async fn add(visit: &Visit<'_>) -> PageResult {
     let problem = match propose_new(visit).await {
         Ok(reply) => return Ok(reply),
         Err(problem) => problem,
@@ -100,11 +100,11 @@ pub async fn add(visit: &Visit<'_>) -> Outcome {
     visit.retry("New lifecycle rule", &problem, rule_form(visit, visit.revision()?))
 }
 
-async fn may_change(visit: &Visit<'_>) -> Outcome<bool> {
-    Permissions::of(visit).await?.on_bucket(Operation::PutBucketLifecycleConfiguration).await
+async fn may_change(visit: &Visit<'_>) -> PageResult<bool> {
+    Permissions::of(visit).await?.on_bucket(S3Operation::PutBucketLifecycleConfiguration).await
 }
 
-async fn propose_new(visit: &Visit<'_>) -> Outcome {
+async fn propose_new(visit: &Visit<'_>) -> PageResult {
     let days: u32 =
         visit.number("days")?.ok_or_else(|| Problem::input("Enter the number of days."))?;
     let rules = stored(visit).await?;
@@ -127,7 +127,7 @@ async fn propose_new(visit: &Visit<'_>) -> Outcome {
     propose(visit, document(&rules, &new)).await
 }
 
-pub async fn remove(visit: &Visit<'_>) -> Outcome {
+pub async fn remove(visit: &Visit<'_>) -> PageResult {
     let mut rules = stored(visit).await?;
     rules.retain(|rule| rule.text("ID") != visit.field("id"));
     if !rules.is_empty() {
@@ -138,7 +138,7 @@ pub async fn remove(visit: &Visit<'_>) -> Outcome {
 }
 
 /// Shows what rules would do, and saves them once that is confirmed.
-pub async fn propose(visit: &Visit<'_>, rules_xml: String) -> Outcome {
+pub async fn propose(visit: &Visit<'_>, rules_xml: String) -> PageResult {
     if visit.is_confirmed() {
         return put(visit, rules_xml).await;
     }
@@ -150,7 +150,7 @@ pub async fn propose(visit: &Visit<'_>, rules_xml: String) -> Outcome {
     visit.confirm("Save these rules?", "Save rules", effects(visit, &rules_xml).await?)
 }
 
-pub async fn release(visit: &Visit<'_>) -> Outcome {
+pub async fn release(visit: &Visit<'_>) -> PageResult {
     visit.require(ClusterRight::Operate)?;
     if !visit.is_confirmed() {
         return visit.confirm(
@@ -163,7 +163,7 @@ pub async fn release(visit: &Visit<'_>) -> Outcome {
     bucket_frame::saved(visit)
 }
 
-async fn effects(visit: &Visit<'_>, rules_xml: &str) -> Outcome<Markup> {
+async fn effects(visit: &Visit<'_>, rules_xml: &str) -> PageResult<Markup> {
     let _turn = visit.turn_to_scan().await?;
     let mut previews = Vec::new();
     for (when, days) in [("Immediately", 0), ("Within a year", 366)] {
@@ -199,7 +199,7 @@ async fn effects(visit: &Visit<'_>, rules_xml: &str) -> Outcome<Markup> {
     })
 }
 
-async fn put(visit: &Visit<'_>, rules_xml: String) -> Outcome {
+async fn put(visit: &Visit<'_>, rules_xml: String) -> PageResult {
     let request = |method| visit.s3.bucket(method, visit.bucket(), "lifecycle");
     let former = optional(request(Method::GET).send().await)?.unwrap_or_default();
     request(Method::PUT)
@@ -210,7 +210,7 @@ async fn put(visit: &Visit<'_>, rules_xml: String) -> Outcome {
     bucket_frame::saved(visit)
 }
 
-async fn stored(visit: &Visit<'_>) -> Outcome<Vec<Element>> {
+async fn stored(visit: &Visit<'_>) -> PageResult<Vec<Element>> {
     Ok(optional(visit.s3.bucket(Method::GET, visit.bucket(), "lifecycle").xml().await)?
         .unwrap_or_default()
         .children)

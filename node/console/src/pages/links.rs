@@ -1,7 +1,7 @@
 //! Listing, revoking and restoring share links, and their settings for a bucket or the cluster.
 
 use maud::{Markup, html};
-use vaultaire_router::operation::Operation;
+use vaultaire_router::operation::S3Operation;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::USERS;
 
@@ -12,7 +12,7 @@ use crate::html::parts::{
 use crate::html::words::{bare, lifetime, quoted, rounded_lifetime, time};
 use crate::pages::bucket_frame;
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::lists::SHOWN_MAX;
 use crate::visit::Visit;
 
@@ -40,13 +40,13 @@ impl Authority {
     }
 
     /// On the bucket of the request, or else on the cluster.
-    async fn of(visit: &Visit<'_>) -> Outcome<Self> {
+    async fn of(visit: &Visit<'_>) -> PageResult<Self> {
         if !visit.has("bucket") || visit.may_operate() || visit.is_narrowed() {
             return Ok(Self::on_cluster(visit));
         }
 
         let permissions = Permissions::of(visit).await?;
-        Ok(if permissions.on_bucket(Operation::PutBucketPolicy).await? {
+        Ok(if permissions.on_bucket(S3Operation::PutBucketPolicy).await? {
             Self::Configure
         } else if visit.s3.0.identity().user == Some(permissions.bucket.owner) {
             Self::Revoke
@@ -55,7 +55,7 @@ impl Authority {
         })
     }
 
-    fn require(self, needed: Self) -> Outcome<()> {
+    fn require(self, needed: Self) -> PageResult<()> {
         if self >= needed {
             return Ok(());
         }
@@ -66,7 +66,7 @@ impl Authority {
 }
 
 /// The links of a bucket, or of the cluster. Users without authority see only their own.
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let authority = Authority::of(visit).await?;
     let sees_all = authority >= Authority::List;
     if !sees_all && visit.is_narrowed() {
@@ -145,7 +145,7 @@ pub fn revocation(share: &admin::Share, bucket: &str) -> Markup {
     button(&target("/links/withdraw", share, bucket), "Revoke")
 }
 
-pub async fn revoke(visit: &Visit<'_>) -> Outcome {
+pub async fn revoke(visit: &Visit<'_>) -> PageResult {
     if !is_own(visit, &resource(visit)) {
         Authority::of(visit).await?.require(Authority::Revoke)?;
     }
@@ -155,7 +155,7 @@ pub async fn revoke(visit: &Visit<'_>) -> Outcome {
     visit.done(&address(visit), "The link is revoked.")
 }
 
-pub async fn restore(visit: &Visit<'_>) -> Outcome {
+pub async fn restore(visit: &Visit<'_>) -> PageResult {
     Authority::of(visit).await?.require(Authority::Configure)?;
 
     let share = find(visit).await?;
@@ -185,7 +185,7 @@ fn settings_form(visit: &Visit<'_>, stored: &admin::GetShareSettingsResponse) ->
     }
 }
 
-pub async fn configure(visit: &Visit<'_>) -> Outcome {
+pub async fn configure(visit: &Visit<'_>) -> PageResult {
     Authority::of(visit).await?.require(Authority::Configure)?;
 
     let lifetime_max_ms = match visit.text("lifetime").as_str() {
@@ -208,7 +208,7 @@ pub async fn configure(visit: &Visit<'_>) -> Outcome {
 }
 
 /// Looks only within the request's scope, so that authority on one bucket reaches no other.
-async fn find(visit: &Visit<'_>) -> Outcome<admin::Share> {
+async fn find(visit: &Visit<'_>) -> PageResult<admin::Share> {
     let request = admin::ListSharesRequest { user: resource(visit), bucket: scope(visit) };
     let shares = visit.ask_about_own(request).await?.shares;
 

@@ -8,7 +8,7 @@ use vaultaire_runtime::grpc::names::TIERS;
 use crate::html::parts::{form, hidden, select_name};
 use crate::html::words::{bare, counted, money, size};
 use crate::pages::object_request::on_object;
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::visit::{Visit, result_of};
 
 /// How long restored copies are kept.
@@ -27,7 +27,7 @@ pub async fn tier_form(visit: &Visit<'_>) -> Markup {
     }
 }
 
-pub async fn send(visit: &Visit<'_>) -> Outcome {
+pub async fn send(visit: &Visit<'_>) -> PageResult {
     let ((key, is_prefix), tier) = (subject(visit), visit.field("tier"));
     let request = admin::SendToTierRequest {
         bucket: visit.bucket_resource(),
@@ -63,7 +63,7 @@ pub async fn restore_form(visit: &Visit<'_>) -> Markup {
 }
 
 /// It goes through S3, so that it needs no right to the cluster.
-pub async fn restore_object(visit: &Visit<'_>) -> Outcome {
+pub async fn restore_object(visit: &Visit<'_>) -> PageResult {
     let speed = ["Bulk", "Standard", "Expedited"]
         .into_iter()
         .find(|name| name.eq_ignore_ascii_case(visit.field("speed")));
@@ -72,7 +72,7 @@ pub async fn restore_object(visit: &Visit<'_>) -> Outcome {
     visit.done(&visit.sibling("/object"), "The restore has started.")
 }
 
-pub async fn restore_folder(visit: &Visit<'_>) -> Outcome {
+pub async fn restore_folder(visit: &Visit<'_>) -> PageResult {
     let found = result_of(visit.ask(restore_request(visit, visit.field("speed"))).await?).await?;
     let amount = format!("{} ({})", counted(found.objects, "object"), size(found.size_bytes));
     match (found.objects, visit.has("speed")) {

@@ -7,10 +7,10 @@ use vaultaire_runtime::admin::{self, MemberPhase, MemberRole};
 use crate::address::link;
 use crate::html::parts::{button, checkbox, copyable, named_link, prose, table};
 use crate::html::words::{bare, duration, quoted, size, time, variant};
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::visit::Visit;
 
-pub async fn list(visit: &Visit<'_>) -> Outcome<Markup> {
+pub async fn list(visit: &Visit<'_>) -> PageResult<Markup> {
     let admin::GetInfoResponse { nodes, redundancy, .. } =
         visit.ask(admin::GetInfoRequest {}).await?;
     let role = |node: &admin::NodeInfo, role: MemberRole, label| {
@@ -52,7 +52,7 @@ fn role_name(role: MemberRole) -> String {
     variant(role.as_str_name())
 }
 
-pub async fn invite(visit: &Visit<'_>) -> Outcome {
+pub async fn invite(visit: &Visit<'_>) -> PageResult {
     let invitation = visit.ask(admin::CreateJoinTokenRequest::default()).await?;
     let members = visit.ask(admin::ListMembersRequest {}).await?.members;
     let member = members
@@ -71,7 +71,7 @@ pub async fn invite(visit: &Visit<'_>) -> Outcome {
     })
 }
 
-pub async fn set_role(visit: &Visit<'_>) -> Outcome {
+pub async fn set_role(visit: &Visit<'_>) -> PageResult {
     let (name, role) =
         (visit.text("name"), MemberRole::from_str_name(visit.field("role")).unwrap_or_default());
     if !visit.is_confirmed() {
@@ -83,7 +83,7 @@ pub async fn set_role(visit: &Visit<'_>) -> Outcome {
     visit.done("/storage", "The role change has started.")
 }
 
-pub async fn remove(visit: &Visit<'_>) -> Outcome {
+pub async fn remove(visit: &Visit<'_>) -> PageResult {
     let name = visit.text("name");
     if !visit.is_confirmed() {
         return visit.confirm(&format!("Permanently remove node {}?", bare(&name)), "Remove", html! {

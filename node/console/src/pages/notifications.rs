@@ -3,7 +3,7 @@
 //! A change sends the other rules back as S3 returned them, so it keeps what the form cannot express.
 
 use maud::{Markup, html};
-use vaultaire_router::operation::Operation;
+use vaultaire_router::operation::S3Operation;
 use vaultaire_runtime::admin;
 
 use crate::address::link;
@@ -11,7 +11,7 @@ use crate::html::parts::{button_at, checkbox, enabled_if, form, input, prose, re
 use crate::pages::protection::{put, stored};
 use crate::pages::{bucket_frame, pickers};
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::xml::Element;
 use crate::visit::Visit;
 
@@ -59,7 +59,7 @@ const EVENT_TYPES: [(&str, &[(&str, &str)]); 4] = [
     ),
 ];
 
-pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
+pub async fn section(visit: &Visit<'_>) -> PageResult<Markup> {
     let seen = bucket_frame::revision(visit).await?;
     let rules = stored(visit, PART).await?.children;
     let may_change = may_change(visit).await?;
@@ -85,7 +85,7 @@ pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
     })
 }
 
-pub async fn show_form(visit: &Visit<'_>) -> Outcome {
+pub async fn show_form(visit: &Visit<'_>) -> PageResult {
     let seen = bucket_frame::revision(visit).await?;
     let heading = bucket_frame::heading(visit).await?;
     let form = rule_form(visit, seen).await?;
@@ -95,7 +95,7 @@ pub async fn show_form(visit: &Visit<'_>) -> Outcome {
     visit.page(TITLE, &command, html! { (heading) h2 { (TITLE) } (form) })
 }
 
-pub async fn add(visit: &Visit<'_>) -> Outcome {
+pub async fn add(visit: &Visit<'_>) -> PageResult {
     let problem = match save_new(visit).await {
         Ok(reply) => return Ok(reply),
         Err(problem) => problem,
@@ -109,7 +109,7 @@ pub async fn add(visit: &Visit<'_>) -> Outcome {
     visit.retry(TITLE, &problem, rule_form(visit, seen).await?)
 }
 
-pub async fn remove(visit: &Visit<'_>) -> Outcome {
+pub async fn remove(visit: &Visit<'_>) -> PageResult {
     let mut rules = stored(visit, PART).await?.children;
     let index = rules.iter().position(|rule| rule.text("Id") == visit.field("id"));
     rules.remove(index.ok_or_else(Problem::stale)?);
@@ -117,11 +117,11 @@ pub async fn remove(visit: &Visit<'_>) -> Outcome {
     put(visit, PART, document(&rules, &html! {})).await
 }
 
-async fn may_change(visit: &Visit<'_>) -> Outcome<bool> {
-    Permissions::of(visit).await?.on_bucket(Operation::PutBucketNotificationConfiguration).await
+async fn may_change(visit: &Visit<'_>) -> PageResult<bool> {
+    Permissions::of(visit).await?.on_bucket(S3Operation::PutBucketNotificationConfiguration).await
 }
 
-async fn rule_form(visit: &Visit<'_>, seen: u64) -> Outcome<Markup> {
+async fn rule_form(visit: &Visit<'_>, seen: u64) -> PageResult<Markup> {
     // Only users who may view the cluster see the names of its webhooks.
     let listed = visit.ask(admin::ListWebhooksRequest {}).await.ok();
     let webhooks: Option<Vec<_>> =
@@ -154,7 +154,7 @@ async fn rule_form(visit: &Visit<'_>, seen: u64) -> Outcome<Markup> {
     Ok(enabled_if(may_change(visit).await?, form(&visit.sibling(PATH), "Save", fields)))
 }
 
-async fn save_new(visit: &Visit<'_>) -> Outcome {
+async fn save_new(visit: &Visit<'_>) -> PageResult {
     let rules = stored(visit, PART).await?.children;
     let webhook = visit.text("webhook");
     let events = visit.fields("events");

@@ -17,11 +17,11 @@ use crate::html::words::{folder_of, s3_url, size, time};
 use crate::pages::object_request::on_object;
 use crate::pages::{moves, share, urls};
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, optional};
+use crate::problem::{PageResult, optional};
 use crate::request::header;
 use crate::visit::Visit;
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let (bucket, key) = (visit.bucket(), visit.field("key"));
     let head = match on_object(visit, Method::HEAD, "").send().await {
         Ok(reply) => Ok(reply.into_parts().0.headers),
@@ -47,7 +47,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     })
 }
 
-pub async fn bytes(visit: &Visit<'_>) -> Outcome {
+pub async fn bytes(visit: &Visit<'_>) -> PageResult {
     download::object(&visit.s3, visit, (visit.bucket(), visit.field("key"), visit.field("version")))
         .await
 }
@@ -56,7 +56,7 @@ async fn about(
     visit: &Visit<'_>,
     permissions: &Permissions<'_>,
     headers: &HeaderMap,
-) -> Outcome<Markup> {
+) -> PageResult<Markup> {
     let (key, is_current) = (visit.field("key"), !visit.has("version"));
     let shown_as = download::shown_as(key, header(headers, "content-type"));
     let preview = match shown_as.filter(|_| visit.has("preview")) {

@@ -10,12 +10,12 @@ use crate::html::words::{folder_of, parse_time, quoted, size, time};
 use crate::pages::batch::{self, COUNTED_MAX, Work};
 use crate::pages::{bucket_frame, confirmed};
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::history::{Fate, KeyHistory};
 use crate::s3::lists::{ListScope, Listed, Listing, PAGE_MAX};
 use crate::visit::Visit;
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let (bucket, prefix, at) = (visit.bucket(), visit.field("prefix"), visit.field("at"));
     let listing = visit
         .s3
@@ -57,7 +57,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     })
 }
 
-pub async fn bring_back(visit: &Visit<'_>) -> Outcome {
+pub async fn bring_back(visit: &Visit<'_>) -> PageResult {
     visit.s3.require_versioning(visit.bucket()).await?;
     if !visit.is_confirmed() {
         return ask(visit).await;
@@ -80,7 +80,7 @@ pub async fn bring_back(visit: &Visit<'_>) -> Outcome {
     batch::run_confirmed(visit, jobs).await?.answer(visit, "Restored", next)
 }
 
-async fn ask(visit: &Visit<'_>) -> Outcome {
+async fn ask(visit: &Visit<'_>) -> PageResult {
     let (mut deleted, mut replaced, mut after) = (Vec::new(), Vec::new(), String::new());
     let mut current = Vec::new();
     for _ in 0..COUNTED_MAX / PAGE_MAX {
@@ -108,14 +108,14 @@ async fn ask(visit: &Visit<'_>) -> Outcome {
     })
 }
 
-async fn page(visit: &Visit<'_>, after: &str) -> Outcome<Listing<KeyHistory>> {
+async fn page(visit: &Visit<'_>, after: &str) -> PageResult<Listing<KeyHistory>> {
     visit
         .s3
         .history(ListScope::tree(visit.bucket(), visit.field("prefix"), after), at_ms(visit)?)
         .await
 }
 
-fn at_ms(visit: &Visit<'_>) -> Outcome<Option<u64>> {
+fn at_ms(visit: &Visit<'_>) -> PageResult<Option<u64>> {
     visit
         .has("at")
         .then(|| {

@@ -9,11 +9,11 @@ use crate::html::parts::{card, checkbox, form, input, named_link, next_page, sel
 use crate::html::words::{bare, last_use};
 use crate::pages::pickers::BucketPicker;
 use crate::pages::{access_keys, links};
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::lists::SHOWN_MAX;
 use crate::visit::Visit;
 
-const RIGHTS: [(&str, &str); 6] = [
+const PERMISSIONS: [(&str, &str); 6] = [
     ("read", "Read-only on one bucket"),
     ("write", "Read and write on one bucket"),
     ("none", "No permissions"),
@@ -26,7 +26,7 @@ pub fn heading(visit: &Visit<'_>, title: &str) -> Markup {
     html! { h1 { (title) } (tabs(visit.path(), &[("Users", "/people"), ("Groups and roles", "/people/groups"), ("Access check", "/people/why")])) }
 }
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let page = visit
         .ask(admin::ListUsersRequest {
             page_size: SHOWN_MAX as u32,
@@ -60,14 +60,14 @@ async fn creation_form(visit: &Visit<'_>) -> Markup {
         "Create user",
         html! {
             (input("Name", "name", visit.field("name")))
-            (select("Permissions", "rights", visit.field("rights"), &RIGHTS))
+            (select("Permissions", "rights", visit.field("rights"), &PERMISSIONS))
             (buckets.field("Bucket", "bucket", visit.bucket()))
             (checkbox("Allow share links", "shares", "yes", visit.has("shares")))
         },
     )
 }
 
-pub async fn add(visit: &Visit<'_>) -> Outcome {
+pub async fn add(visit: &Visit<'_>) -> PageResult {
     let created = async {
         let request = admin::CreateUserRequest {
             user: links::resource(visit),
@@ -84,7 +84,7 @@ pub async fn add(visit: &Visit<'_>) -> Outcome {
     access_keys::create(visit).await
 }
 
-async fn ready_policy(visit: &Visit<'_>) -> Outcome<String> {
+async fn ready_policy(visit: &Visit<'_>) -> PageResult<String> {
     let allow = |actions: &[&str], resources: &[&str]| json!({ "Effect": "Allow", "Action": actions, "Resource": resources });
     let statements = match visit.field("rights") {
         "own" | "none" => return Ok(String::new()),
@@ -93,7 +93,7 @@ async fn ready_policy(visit: &Visit<'_>) -> Outcome<String> {
         _ if !visit.has("bucket") => {
             return Err(Problem::input("Choose the bucket that the user may access."));
         }
-        rights => {
+        permissions => {
             visit.ask(admin::GetBucketRequest { name: visit.bucket_resource() }).await?;
             let mut actions = vec![
                 "s3:ListBucket",
@@ -107,7 +107,7 @@ async fn ready_policy(visit: &Visit<'_>) -> Outcome<String> {
                 "s3:GetObjectTagging",
                 "s3:GetObjectVersionTagging",
             ]);
-            if rights == "write" {
+            if permissions == "write" {
                 actions.extend([
                     "s3:PutObject",
                     "s3:PutObjectTagging",

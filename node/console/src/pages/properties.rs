@@ -3,14 +3,14 @@
 
 use axum::http::StatusCode;
 use maud::{Markup, html};
-use vaultaire_router::operation::Operation;
+use vaultaire_router::operation::S3Operation;
 
 use crate::html::parts::{enabled_if, form, hidden, input, revision, select, switch};
 use crate::pages::bucket_frame;
 use crate::pages::object::guards::{submitted_tags, tag_fields, tagging_document};
 use crate::pages::protection::{delete, put, stored};
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::xml::Element;
 use crate::visit::Visit;
 
@@ -22,11 +22,11 @@ const OWNERSHIPS: [(&str, &str); 3] = [
 
 const DEFAULT_INDEX: &str = "index.html";
 
-pub async fn ownership(visit: &Visit<'_>) -> Outcome<Markup> {
+pub async fn ownership(visit: &Visit<'_>) -> PageResult<Markup> {
     let seen = bucket_frame::revision(visit).await?;
     let stored = stored(visit, "ownershipControls").await?;
     let may_change =
-        Permissions::of(visit).await?.on_bucket(Operation::PutBucketOwnershipControls).await?;
+        Permissions::of(visit).await?.on_bucket(S3Operation::PutBucketOwnershipControls).await?;
 
     let current = stored.text("Rule/ObjectOwnership");
     let mut options = OWNERSHIPS.to_vec();
@@ -43,7 +43,7 @@ pub async fn ownership(visit: &Visit<'_>) -> Outcome<Markup> {
     })
 }
 
-pub async fn set_ownership(visit: &Visit<'_>) -> Outcome {
+pub async fn set_ownership(visit: &Visit<'_>) -> PageResult {
     if !visit.has("ownership") {
         return Err(Problem::input("Nothing was saved. Choose an Object Ownership setting."));
     }
@@ -53,16 +53,16 @@ pub async fn set_ownership(visit: &Visit<'_>) -> Outcome {
     put(visit, "ownershipControls", document).await
 }
 
-pub async fn tags(visit: &Visit<'_>) -> Outcome<Markup> {
+pub async fn tags(visit: &Visit<'_>) -> PageResult<Markup> {
     let seen = bucket_frame::revision(visit).await?;
     let stored = stored(visit, "tagging").await?;
-    let may_change = Permissions::of(visit).await?.on_bucket(Operation::PutBucketTagging).await?;
+    let may_change = Permissions::of(visit).await?.on_bucket(S3Operation::PutBucketTagging).await?;
 
     let fields = html! { (revision(seen)) (tag_fields(&stored)) };
     Ok(enabled_if(may_change, form(&visit.sibling("/settings/tags"), "Save tags", fields)))
 }
 
-pub async fn set_tags(visit: &Visit<'_>) -> Outcome {
+pub async fn set_tags(visit: &Visit<'_>) -> PageResult {
     let tags = submitted_tags(visit);
     if tags.is_empty() {
         return delete(visit, "tagging").await;
@@ -70,7 +70,7 @@ pub async fn set_tags(visit: &Visit<'_>) -> Outcome {
     put(visit, "tagging", tagging_document(&tags)).await
 }
 
-pub async fn website(visit: &Visit<'_>) -> Outcome<Markup> {
+pub async fn website(visit: &Visit<'_>) -> PageResult<Markup> {
     let seen = bucket_frame::revision(visit).await?;
     let stored = stored(visit, "website").await?;
     let editor = bucket_frame::document_address(visit, "website");
@@ -81,8 +81,8 @@ pub async fn website(visit: &Visit<'_>) -> Outcome<Markup> {
     }
 
     let permissions = Permissions::of(visit).await?;
-    let may_change = permissions.on_bucket(Operation::PutBucketWebsite).await?;
-    let may_disable = permissions.on_bucket(Operation::DeleteBucketWebsite).await?;
+    let may_change = permissions.on_bucket(S3Operation::PutBucketWebsite).await?;
+    let may_disable = permissions.on_bucket(S3Operation::DeleteBucketWebsite).await?;
 
     let stored_index = stored.text("IndexDocument/Suffix");
     let is_enabled = !stored_index.is_empty();
@@ -103,7 +103,7 @@ pub async fn website(visit: &Visit<'_>) -> Outcome<Markup> {
     })
 }
 
-pub async fn set_website(visit: &Visit<'_>) -> Outcome {
+pub async fn set_website(visit: &Visit<'_>) -> PageResult {
     let stored = stored(visit, "website").await?;
     if has_redirects(&stored) {
         return Err(Problem::new(

@@ -3,7 +3,7 @@
 
 use axum::http::Method;
 use maud::{Markup, html};
-use vaultaire_router::operation::Operation;
+use vaultaire_router::operation::S3Operation;
 use vaultaire_runtime::admin;
 
 use crate::html::parts::{enabled_if, form, hidden, input, prose, revision, select, switch};
@@ -11,7 +11,7 @@ use crate::html::words::counted;
 use crate::pages::bucket_frame;
 use crate::pages::object::guards::{MODES, MODES_EXPLAINED, mode_name};
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem, optional};
+use crate::problem::{PageResult, Problem, optional};
 use crate::s3::xml::Element;
 use crate::visit::Visit;
 
@@ -29,11 +29,11 @@ const PUBLIC_ACCESS: [(&str, &str); 4] = [
 
 const UNITS: [(&str, &str); 2] = [("days", "Days"), ("years", "Years")];
 
-pub async fn encryption(visit: &Visit<'_>) -> Outcome<Markup> {
+pub async fn encryption(visit: &Visit<'_>) -> PageResult<Markup> {
     let seen = bucket_frame::revision(visit).await?;
     let stored = stored(visit, "encryption").await?;
     let permissions = Permissions::of(visit).await?;
-    let may_change = permissions.on_bucket(Operation::PutBucketEncryption).await?;
+    let may_change = permissions.on_bucket(S3Operation::PutBucketEncryption).await?;
 
     // S3 reports the cluster's default as if it were the bucket's rule.
     let effective = stored.text("Rule/ApplyServerSideEncryptionByDefault/SSEAlgorithm");
@@ -80,7 +80,7 @@ async fn key_field(visit: &Visit<'_>, current: &str) -> Markup {
     select(LABEL, "kms_key", current, &options)
 }
 
-pub async fn set_encryption(visit: &Visit<'_>) -> Outcome {
+pub async fn set_encryption(visit: &Visit<'_>) -> PageResult {
     let algorithm = visit.field("algorithm");
     let key = visit.text("kms_key");
     if algorithm != KMS && !key.is_empty() && key != visit.text("stored_kms_key") {
@@ -109,11 +109,11 @@ pub async fn set_encryption(visit: &Visit<'_>) -> Outcome {
     put(visit, "encryption", document).await
 }
 
-pub async fn public_access(visit: &Visit<'_>) -> Outcome<Markup> {
+pub async fn public_access(visit: &Visit<'_>) -> PageResult<Markup> {
     let seen = bucket_frame::revision(visit).await?;
     let stored = stored(visit, "publicAccessBlock").await?;
     let may_change =
-        Permissions::of(visit).await?.on_bucket(Operation::PutPublicAccessBlock).await?;
+        Permissions::of(visit).await?.on_bucket(S3Operation::PutPublicAccessBlock).await?;
 
     let fields = html! {
         (revision(seen))
@@ -122,7 +122,7 @@ pub async fn public_access(visit: &Visit<'_>) -> Outcome<Markup> {
     Ok(enabled_if(may_change, form(&visit.sibling("/settings/public-access"), "Save", fields)))
 }
 
-pub async fn set_public_access(visit: &Visit<'_>) -> Outcome {
+pub async fn set_public_access(visit: &Visit<'_>) -> PageResult {
     let flags = PUBLIC_ACCESS.map(|(name, _)| Element {
         name: name.to_owned(),
         content: visit.has(name).to_string(),
@@ -132,11 +132,11 @@ pub async fn set_public_access(visit: &Visit<'_>) -> Outcome {
     put(visit, "publicAccessBlock", document).await
 }
 
-pub async fn object_lock(visit: &Visit<'_>) -> Outcome<Markup> {
+pub async fn object_lock(visit: &Visit<'_>) -> PageResult<Markup> {
     let seen = bucket_frame::revision(visit).await?;
     let stored = stored(visit, "object-lock").await?;
     let permissions = Permissions::of(visit).await?;
-    let may_change = permissions.on_bucket(Operation::PutObjectLockConfiguration).await?;
+    let may_change = permissions.on_bucket(S3Operation::PutObjectLockConfiguration).await?;
 
     let is_enabled = stored.text("ObjectLockEnabled") == "Enabled";
     let modes = [("", "None"), MODES[0], MODES[1]];
@@ -160,7 +160,7 @@ pub async fn object_lock(visit: &Visit<'_>) -> Outcome<Markup> {
     })
 }
 
-pub async fn set_object_lock(visit: &Visit<'_>) -> Outcome {
+pub async fn set_object_lock(visit: &Visit<'_>) -> PageResult {
     if !visit.has("enabled") {
         return Err(Problem::input("Nothing was saved. Turn on \"Enable Object Lock\" first."));
     }
@@ -201,24 +201,24 @@ pub async fn set_object_lock(visit: &Visit<'_>) -> Outcome {
 }
 
 /// Empty if the bucket has no such configuration.
-pub async fn stored(visit: &Visit<'_>, part: &str) -> Outcome<Element> {
+pub async fn stored(visit: &Visit<'_>, part: &str) -> PageResult<Element> {
     let document = visit.s3.bucket(Method::GET, visit.bucket(), part).xml().await;
     Ok(optional(document)?.unwrap_or_default())
 }
 
-pub async fn put(visit: &Visit<'_>, part: &str, document: Markup) -> Outcome {
+pub async fn put(visit: &Visit<'_>, part: &str, document: Markup) -> PageResult {
     let request = visit.s3.bucket(Method::PUT, visit.bucket(), part).body(document.into_string());
     request.send_if(Some(required_revision(visit)?)).await?;
     bucket_frame::saved(visit)
 }
 
-pub async fn delete(visit: &Visit<'_>, part: &str) -> Outcome {
+pub async fn delete(visit: &Visit<'_>, part: &str) -> PageResult {
     let request = visit.s3.bucket(Method::DELETE, visit.bucket(), part);
     request.send_if(Some(required_revision(visit)?)).await?;
     bucket_frame::saved(visit)
 }
 
 /// An absent switch means "off", so a request without its form must change nothing.
-fn required_revision(visit: &Visit<'_>) -> Outcome<u64> {
+fn required_revision(visit: &Visit<'_>) -> PageResult<u64> {
     visit.revision()?.ok_or_else(Problem::stale)
 }

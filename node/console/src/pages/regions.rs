@@ -7,12 +7,12 @@ use crate::address::link;
 use crate::html::parts::{button, prose, table};
 use crate::html::words::{bare, counted, duration, size, time};
 use crate::pages::{sites, storage, switchovers};
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::visit::Visit;
 
 const HERE: &str = "/storage/regions";
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let remotes = visit.ask(admin::ListRemotesRequest {}).await?.remotes;
     let status = visit.ask(admin::GetReplicationStatusRequest::default()).await?;
     let site_status = visit.ask(admin::GetSiteStatusRequest {}).await?;
@@ -64,14 +64,14 @@ fn arrived(until_ms: Option<u64>, except: u64) -> Markup {
     html! { @match until_ms { Some(ms) => { "Complete up to " (time(ms)) @if except > 0 { ", except " (counted(except, "change")) } } None => "Not established" } }
 }
 
-pub async fn pause(visit: &Visit<'_>) -> Outcome {
+pub async fn pause(visit: &Visit<'_>) -> PageResult {
     visit
         .ask(admin::PauseRemoteRequest { name: visit.text("name"), paused: visit.has("paused") })
         .await?;
     visit.done(HERE, "Done.")
 }
 
-pub async fn requeue(visit: &Visit<'_>) -> Outcome {
+pub async fn requeue(visit: &Visit<'_>) -> PageResult {
     if let Some(held) = visit.number("held")?.filter(|_| !visit.is_confirmed()) {
         return visit.confirm(&format!("Replicate {}?", counted(held, "deletion")), "Allow deletions", html! {
             p { "The mass-deletion guard held these delete markers. Replicating them hides the objects in the other regions too. Their versions are kept." }
@@ -87,7 +87,7 @@ pub async fn requeue(visit: &Visit<'_>) -> Outcome {
     visit.done(HERE, &format!("Queued {}.", counted(count, "change")))
 }
 
-pub async fn hand_over(visit: &Visit<'_>) -> Outcome {
+pub async fn hand_over(visit: &Visit<'_>) -> PageResult {
     let duration_ms = u64::from(visit.number::<u32>("minutes")?.unwrap_or(0)) * 60_000;
     visit
         .ask(admin::HandOverBucketRequest { bucket: visit.bucket_resource(), duration_ms })

@@ -7,7 +7,7 @@ use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Versioning;
 use vaultaire_proto::row::replication::ReplicationRule;
-use vaultaire_router::operation::Operation;
+use vaultaire_router::operation::S3Operation;
 use vaultaire_router::ops::bucket_replication::{role_name, role_of};
 use vaultaire_runtime::admin;
 
@@ -16,7 +16,7 @@ use crate::html::parts::{button_at, enabled_if, form, input, prose, revision, sw
 use crate::pages::protection::{self, delete, put};
 use crate::pages::{bucket_frame, lifecycle, pickers};
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::xml::Element;
 use crate::visit::Visit;
 
@@ -35,7 +35,7 @@ pub struct Configuration {
 
 impl Configuration {
     /// S3 decides whether the user may read the rules.
-    pub async fn load(visit: &Visit<'_>) -> Outcome<Self> {
+    pub async fn load(visit: &Visit<'_>) -> PageResult<Self> {
         let mut document = protection::stored(visit, PART).await?;
         let bucket = Permissions::of(visit).await?.bucket.id;
         let catalog = visit.console.admin.proposer.catalog();
@@ -52,11 +52,11 @@ impl Configuration {
     }
 }
 
-pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
+pub async fn section(visit: &Visit<'_>) -> PageResult<Markup> {
     let seen = bucket_frame::revision(visit).await?;
     let configuration = Configuration::load(visit).await?;
     let permissions = Permissions::of(visit).await?;
-    let may_change = permissions.on_bucket(Operation::PutBucketReplication).await?;
+    let may_change = permissions.on_bucket(S3Operation::PutBucketReplication).await?;
     let remove = visit.sibling("/settings/replication/remove");
 
     Ok(html! {
@@ -86,7 +86,7 @@ pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
     })
 }
 
-pub async fn show_form(visit: &Visit<'_>) -> Outcome {
+pub async fn show_form(visit: &Visit<'_>) -> PageResult {
     let seen = bucket_frame::revision(visit).await?;
     let heading = bucket_frame::heading(visit).await?;
     let form = rule_form(visit, seen).await?;
@@ -95,7 +95,7 @@ pub async fn show_form(visit: &Visit<'_>) -> Outcome {
     visit.page(TITLE, &command, html! { (heading) h2 { (TITLE) } (form) })
 }
 
-pub async fn add(visit: &Visit<'_>) -> Outcome {
+pub async fn add(visit: &Visit<'_>) -> PageResult {
     let problem = match save_new(visit).await {
         Ok(reply) => return Ok(reply),
         Err(problem) => problem,
@@ -109,7 +109,7 @@ pub async fn add(visit: &Visit<'_>) -> Outcome {
     visit.retry(TITLE, &problem, rule_form(visit, seen).await?)
 }
 
-pub async fn remove(visit: &Visit<'_>) -> Outcome {
+pub async fn remove(visit: &Visit<'_>) -> PageResult {
     let id = visit.field("id");
     let mut configuration = Configuration::load(visit).await?;
     let index = configuration.rules.iter().position(|rule| rule.id == id);
@@ -128,7 +128,7 @@ pub async fn remove(visit: &Visit<'_>) -> Outcome {
     put(visit, PART, html! { (configuration.document) }).await
 }
 
-async fn rule_form(visit: &Visit<'_>, seen: u64) -> Outcome<Markup> {
+async fn rule_form(visit: &Visit<'_>, seen: u64) -> PageResult<Markup> {
     let remotes = remote_names(visit).await;
     if remotes.as_ref().is_some_and(Vec::is_empty) {
         return Ok(html! {
@@ -153,7 +153,7 @@ async fn rule_form(visit: &Visit<'_>, seen: u64) -> Outcome<Markup> {
     };
 
     let may_change =
-        Permissions::of(visit).await?.on_bucket(Operation::PutBucketReplication).await?;
+        Permissions::of(visit).await?.on_bucket(S3Operation::PutBucketReplication).await?;
     Ok(html! {
         p { "The destination bucket must exist, with versioning enabled and an owner of the same name. The new rule gets the highest priority." }
         (enabled_if(may_change, form(&visit.sibling(PATH), "Save", fields)))
@@ -167,7 +167,7 @@ async fn remote_names(visit: &Visit<'_>) -> Option<Vec<String>> {
     Some(regions.map(|remote| remote.name).collect())
 }
 
-async fn save_new(visit: &Visit<'_>) -> Outcome {
+async fn save_new(visit: &Visit<'_>) -> PageResult {
     let configuration = Configuration::load(visit).await?;
     let remote = visit.text("remote");
     if remote.is_empty() || visit.text("to").is_empty() {
@@ -190,7 +190,7 @@ async fn save_new(visit: &Visit<'_>) -> Outcome {
     put(visit, PART, document).await
 }
 
-fn new_rule(visit: &Visit<'_>, others: &[ReplicationRule], role: &str) -> Outcome<Markup> {
+fn new_rule(visit: &Visit<'_>, others: &[ReplicationRule], role: &str) -> PageResult<Markup> {
     let id = bucket_frame::new_rule_id(visit, others.iter().map(|rule| rule.id.as_str()))?;
     let priority = others.iter().map(|rule| rule.priority).max().unwrap_or(0).saturating_add(1);
     let class = visit.text("class");

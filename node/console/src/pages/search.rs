@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use crate::html::parts::{breadcrumbs, hidden, object_link, question, table};
 use crate::html::words::{quoted, s3_url, size, time};
 use crate::permissions::Permissions;
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::s3::lists::{ListScope, Listed, SHOWN_MAX};
 use crate::visit::Visit;
 
@@ -35,7 +35,7 @@ pub fn field(visit: &Visit<'_>) -> Markup {
     )
 }
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let Findings { objects, unread_buckets, stopped_at } = search(visit).await?;
     let place =
         s3_url(if visit.has("bucket") { visit.bucket() } else { "BUCKET" }, visit.field("prefix"));
@@ -55,7 +55,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     })
 }
 
-async fn search(visit: &Visit<'_>) -> Outcome<Findings> {
+async fn search(visit: &Visit<'_>) -> PageResult<Findings> {
     let (first, after) = visit.field("after").split_once('/').unwrap_or_default();
     let mut buckets = if visit.has("bucket") {
         vec![visit.bucket().to_owned()]
@@ -106,7 +106,7 @@ async fn search(visit: &Visit<'_>) -> Outcome<Findings> {
 }
 
 /// Where to search in a bucket, in order and without overlap. Some users may list only their home folders.
-async fn prefixes(visit: &Visit<'_>, bucket: &str) -> Outcome<Vec<String>> {
+async fn prefixes(visit: &Visit<'_>, bucket: &str) -> PageResult<Vec<String>> {
     if visit.has("prefix") {
         return Ok(vec![visit.field("prefix").to_owned()]);
     }

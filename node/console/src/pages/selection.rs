@@ -7,7 +7,7 @@ use crate::download;
 use crate::html::words::folder_of;
 use crate::pages::batch::{self, COUNTED_MAX, Work};
 use crate::pages::confirmed;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::S3;
 use crate::s3::lists::{ListScope, Listed, PAGE_MAX, SHOWN_MAX};
 use crate::visit::Visit;
@@ -25,7 +25,7 @@ impl<'a> Selection<'a> {
         Self { bucket, keys: vec![prefix.to_owned()] }
     }
 
-    pub fn of(visit: &'a Visit<'_>) -> Outcome<Self> {
+    pub fn of(visit: &'a Visit<'_>) -> PageResult<Self> {
         let names = visit.fields("chosen").into_iter().filter(|name| !name.is_empty());
         let mut keys: Vec<_> = names
             .map(|name| {
@@ -40,7 +40,7 @@ impl<'a> Selection<'a> {
     }
 
     /// Its next objects, in the order of their keys.
-    pub async fn objects(&self, s3: &S3, after: &str, limit: usize) -> Outcome<Vec<Listed>> {
+    pub async fn objects(&self, s3: &S3, after: &str, limit: usize) -> PageResult<Vec<Listed>> {
         let mut found = Vec::new();
         for key in &self.keys {
             // MinIO refuses a marker outside the prefix.
@@ -66,7 +66,7 @@ impl<'a> Selection<'a> {
     }
 
     /// The amount to show on a confirmation page, and the hidden fields that record those objects.
-    pub async fn count(&self, visit: &Visit<'_>) -> Outcome<(String, Markup)> {
+    pub async fn count(&self, visit: &Visit<'_>) -> PageResult<(String, Markup)> {
         let objects = self.objects(&visit.s3, "", COUNTED_MAX).await?;
         if objects.is_empty() {
             return Err(Problem::absent(MISSING));
@@ -77,7 +77,7 @@ impl<'a> Selection<'a> {
     }
 }
 
-pub async fn zip(visit: &Visit<'_>) -> Outcome {
+pub async fn zip(visit: &Visit<'_>) -> PageResult {
     let selection = if visit.has("chosen") {
         Selection::of(visit)?
     } else {
@@ -93,7 +93,7 @@ pub async fn zip(visit: &Visit<'_>) -> Outcome {
     .await
 }
 
-pub async fn delete(visit: &Visit<'_>) -> Outcome {
+pub async fn delete(visit: &Visit<'_>) -> PageResult {
     let selection = Selection::of(visit)?;
     if !visit.is_confirmed() {
         let afterwards = match visit.s3.versioning(visit.bucket()).await.as_deref() {

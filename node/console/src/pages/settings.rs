@@ -4,7 +4,7 @@ use axum::http::Method;
 use bytesize::ByteSize;
 use maud::{Markup, html};
 use vaultaire_proto::money::NanoUsd;
-use vaultaire_router::operation::Operation;
+use vaultaire_router::operation::S3Operation;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::{BUCKETS, TIERS, USERS};
 
@@ -19,10 +19,10 @@ use crate::pages::{
     documents, inventories, lifecycle, notifications, properties, protection, replication,
 };
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::visit::Visit;
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let permissions = Permissions::of(visit).await?;
     if !is_offered(visit, &permissions).await? {
         return Err(Problem::forbidden(
@@ -31,7 +31,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     }
 
     let heading = bucket_frame::heading(visit).await?;
-    let may_delete = permissions.on_bucket(Operation::DeleteBucket).await?;
+    let may_delete = permissions.on_bucket(S3Operation::DeleteBucket).await?;
     let public = visit
         .s3
         .bucket(Method::GET, visit.bucket(), "policyStatus")
@@ -70,10 +70,10 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     })
 }
 
-async fn versioning(visit: &Visit<'_>) -> Outcome<Markup> {
+async fn versioning(visit: &Visit<'_>) -> PageResult<Markup> {
     let seen = revision(visit).await?;
     let permissions = Permissions::of(visit).await?;
-    let may_change = permissions.on_bucket(Operation::PutBucketVersioning).await?;
+    let may_change = permissions.on_bucket(S3Operation::PutBucketVersioning).await?;
     let is_locked = permissions.bucket.rules.lock.is_some();
 
     let status = visit.s3.versioning(visit.bucket()).await?;
@@ -104,7 +104,7 @@ async fn versioning(visit: &Visit<'_>) -> Outcome<Markup> {
     })
 }
 
-pub async fn set_versioning(visit: &Visit<'_>) -> Outcome {
+pub async fn set_versioning(visit: &Visit<'_>) -> PageResult {
     let status = if visit.has("enabled") { "Enabled" } else { visit.field("status") };
     if status.is_empty() {
         return visit.done(&address(visit), "Nothing was changed.");
@@ -120,7 +120,7 @@ pub async fn set_versioning(visit: &Visit<'_>) -> Outcome {
     saved(visit)
 }
 
-pub async fn tiering(visit: &Visit<'_>, bucket: &str) -> Outcome<Markup> {
+pub async fn tiering(visit: &Visit<'_>, bucket: &str) -> PageResult<Markup> {
     let now = visit
         .ask(admin::GetTieringRequest { bucket: format!("{BUCKETS}{bucket}") })
         .await?
@@ -156,7 +156,7 @@ pub async fn tiering(visit: &Visit<'_>, bucket: &str) -> Outcome<Markup> {
     })
 }
 
-pub async fn set_tiering(visit: &Visit<'_>) -> Outcome {
+pub async fn set_tiering(visit: &Visit<'_>) -> PageResult {
     let budget = NanoUsd::from_dollars(visit.text("budget").trim_start_matches('$'))
         .and_then(|amount| amount.0.try_into().ok());
     if budget.is_none() && visit.has("budget") {
@@ -184,7 +184,7 @@ pub async fn set_tiering(visit: &Visit<'_>) -> Outcome {
     saved(visit)
 }
 
-async fn archives(visit: &Visit<'_>) -> Outcome<Markup> {
+async fn archives(visit: &Visit<'_>) -> PageResult<Markup> {
     let now =
         visit.ask(admin::GetArchiveRulesRequest { bucket: visit.bucket_resource() }).await?.rules;
     let mode = now.as_ref().map_or("never", |rules| if rules.restores { "read" } else { "ask" });
@@ -210,7 +210,7 @@ async fn archives(visit: &Visit<'_>) -> Outcome<Markup> {
     )))
 }
 
-pub async fn set_archives(visit: &Visit<'_>) -> Outcome {
+pub async fn set_archives(visit: &Visit<'_>) -> PageResult {
     let restores = visit.field("mode") == "read";
     let (days, wait_s) = (
         visit.number("days")?.unwrap_or(0),
@@ -226,7 +226,7 @@ pub async fn set_archives(visit: &Visit<'_>) -> Outcome {
     saved(visit)
 }
 
-async fn copies(visit: &Visit<'_>) -> Outcome<Markup> {
+async fn copies(visit: &Visit<'_>) -> PageResult<Markup> {
     let bucket = visit
         .ask(admin::GetBucketRequest { name: visit.bucket_resource() })
         .await?
@@ -242,7 +242,7 @@ async fn copies(visit: &Visit<'_>) -> Outcome<Markup> {
     )))
 }
 
-pub async fn set_copies(visit: &Visit<'_>) -> Outcome {
+pub async fn set_copies(visit: &Visit<'_>) -> PageResult {
     let (copies, spread) = (
         visit.number("copies")?.unwrap_or(0),
         admin::Spread::from_str_name(visit.field("spread")).unwrap_or_default().into(),
@@ -267,7 +267,7 @@ pub async fn set_copies(visit: &Visit<'_>) -> Outcome {
 }
 
 /// Of the page's bucket, or else of its user.
-pub async fn quota(visit: &Visit<'_>) -> Outcome<Markup> {
+pub async fn quota(visit: &Visit<'_>) -> PageResult<Markup> {
     let quota = visit
         .ask(admin::GetQuotaRequest { name: quota_holder(visit) })
         .await?
@@ -288,7 +288,7 @@ pub async fn quota(visit: &Visit<'_>) -> Outcome<Markup> {
     })
 }
 
-pub async fn set_quota(visit: &Visit<'_>) -> Outcome {
+pub async fn set_quota(visit: &Visit<'_>) -> PageResult {
     let (size_bytes_max, objects_max) =
         (visit.number("size")?.map(|ByteSize(bytes)| bytes), visit.number("objects")?);
     visit

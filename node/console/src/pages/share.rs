@@ -16,7 +16,7 @@ use crate::pages::batch::{self, COUNTED_MAX};
 use crate::pages::links;
 use crate::pages::selection::Selection;
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::lists::ListScope;
 use crate::visit::Visit;
 
@@ -47,7 +47,7 @@ impl<'a> Scope<'a> {
 }
 
 /// Whether the user can share at least one of these objects and folders.
-pub async fn is_offered(visit: &Visit<'_>, bucket: &Bucket, keys: &[&str]) -> Outcome<bool> {
+pub async fn is_offered(visit: &Visit<'_>, bucket: &Bucket, keys: &[&str]) -> PageResult<bool> {
     if keys.is_empty() || settings(visit).await?.is_disabled {
         return Ok(false);
     }
@@ -63,7 +63,7 @@ pub async fn is_offered(visit: &Visit<'_>, bucket: &Bucket, keys: &[&str]) -> Ou
     Ok(false)
 }
 
-pub async fn object_form(visit: &Visit<'_>, bucket: &Bucket) -> Outcome<Markup> {
+pub async fn object_form(visit: &Visit<'_>, bucket: &Bucket) -> PageResult<Markup> {
     let settings = settings(visit).await?;
     let longest = longest_lifetime(visit, bucket, &[Scope::object(visit)], &settings).await?;
     let reason = if settings.is_disabled {
@@ -79,7 +79,7 @@ pub async fn object_form(visit: &Visit<'_>, bucket: &Bucket) -> Outcome<Markup> 
     })
 }
 
-pub async fn create(visit: &Visit<'_>) -> Outcome {
+pub async fn create(visit: &Visit<'_>) -> PageResult {
     let selection = if visit.has("chosen") {
         Selection::of(visit)?
     } else {
@@ -136,7 +136,11 @@ pub async fn create(visit: &Visit<'_>) -> Outcome {
     )
 }
 
-async fn confirm(visit: &Visit<'_>, selection: &Selection<'_>, lifetime_field: Markup) -> Outcome {
+async fn confirm(
+    visit: &Visit<'_>,
+    selection: &Selection<'_>,
+    lifetime_field: Markup,
+) -> PageResult {
     let question = match selection.keys[0].as_str() {
         _ if visit.has("chosen") => "Share the selection?".to_owned(),
         "" => format!("Share the whole bucket {}?", visit.bucket()),
@@ -155,7 +159,7 @@ async fn confirm(visit: &Visit<'_>, selection: &Selection<'_>, lifetime_field: M
     })
 }
 
-async fn create_one(visit: &Visit<'_>, scope: Scope<'_>, valid_ms: u64) -> Outcome<Markup> {
+async fn create_one(visit: &Visit<'_>, scope: Scope<'_>, valid_ms: u64) -> PageResult<Markup> {
     let request = admin::CreateShareRequest {
         user: visit.person.user.clone(),
         bucket: visit.bucket_resource(),
@@ -185,7 +189,7 @@ async fn authorize(
     bucket: &Bucket,
     scope: Scope<'_>,
     valid_ms: u64,
-) -> Outcome<()> {
+) -> PageResult<()> {
     if let Some(refusal) = refusal(visit, bucket, scope, valid_ms).await? {
         return Err(Problem::forbidden(refusal.to_string()));
     }
@@ -202,7 +206,7 @@ async fn refusal(
     bucket: &Bucket,
     scope: Scope<'_>,
     valid_ms: u64,
-) -> Outcome<Option<LinkRefusal>> {
+) -> PageResult<Option<LinkRefusal>> {
     let created = TimeMs(visit.now_ms());
     let share = Share {
         user: visit.s3.0.identity().signer()?,
@@ -219,7 +223,7 @@ async fn refusal(
     Ok(visit.s3.0.link_refusal(bucket, &share).await?)
 }
 
-async fn settings(visit: &Visit<'_>) -> Outcome<admin::ShareSettings> {
+async fn settings(visit: &Visit<'_>) -> PageResult<admin::ShareSettings> {
     let request = admin::GetShareSettingsRequest { bucket: visit.bucket_resource() };
     Ok(visit.ask_about_own(request).await?.effective.unwrap_or_default())
 }
@@ -231,7 +235,7 @@ async fn longest_lifetime(
     bucket: &Bucket,
     scopes: &[Scope<'_>],
     settings: &admin::ShareSettings,
-) -> Outcome<Result<u64, LinkRefusal>> {
+) -> PageResult<Result<u64, LinkRefusal>> {
     let mut valid_ms = settings.lifetime_max_ms;
     for scope in scopes {
         while let Some(reason) = refusal(visit, bucket, *scope, valid_ms).await? {

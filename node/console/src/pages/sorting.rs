@@ -5,7 +5,7 @@ use maud::{Markup, html};
 
 use crate::html::parts::next_page;
 use crate::html::words::grouped;
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::s3::lists::{ListScope, Listing, PAGE_MAX, SHOWN_MAX};
 use crate::visit::Visit;
 
@@ -72,7 +72,7 @@ impl Order {
         html! { th scope="col" aria-sort=[is_current.then_some(state)] { a href=(target) { (label) } } }
     }
 
-    pub async fn page(self, visit: &Visit<'_>) -> Outcome<SortedPage> {
+    pub async fn page(self, visit: &Visit<'_>) -> PageResult<SortedPage> {
         let scope = ListScope::folder(visit.bucket(), visit.field("prefix"), visit.field("after"));
         if self.column == Column::Name && !self.is_descending {
             let listing = visit.s3.objects(scope).await?;
@@ -123,7 +123,7 @@ impl Order {
 }
 
 /// Up to `SORTED_MAX` names, in the order of S3.
-async fn read_group(visit: &Visit<'_>, scope: ListScope<'_>) -> Outcome<Listing> {
+async fn read_group(visit: &Visit<'_>, scope: ListScope<'_>) -> PageResult<Listing> {
     let mut group = Listing { next: scope.after.to_owned(), ..Listing::default() };
 
     for _ in 0..SORTED_MAX / PAGE_MAX {

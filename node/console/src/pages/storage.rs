@@ -6,7 +6,7 @@ use vaultaire_runtime::admin;
 use crate::html::parts::{named_link, or_why_not, prose, table, tabs};
 use crate::html::words::{bare, size, variant};
 use crate::pages::nodes;
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::visit::Visit;
 
 const PAGES: [(&str, &str); 5] = [
@@ -21,7 +21,7 @@ pub fn heading(visit: &Visit<'_>) -> Markup {
     html! { h1 { "Storage" } (tabs(visit.path(), &PAGES)) }
 }
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let (nodes, backends) = (nodes::list(visit).await?, backends(visit).await);
     visit.page("Storage", "vaultaire info\nvaultaire backend list", html! {
         (heading(visit))
@@ -39,7 +39,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     })
 }
 
-pub async fn backends(visit: &Visit<'_>) -> Outcome<Vec<admin::Backend>> {
+pub async fn backends(visit: &Visit<'_>) -> PageResult<Vec<admin::Backend>> {
     Ok(visit.ask(admin::GetStatusRequest {}).await?.backends)
 }
 

@@ -9,7 +9,7 @@ use vaultaire_runtime::grpc::names::BUCKETS;
 use crate::address::link;
 use crate::html::parts::{button, form, input, prose, select, select_name, table};
 use crate::html::words::{bare, counted, time};
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::visit::Visit;
 
 const HERE: &str = "/storage/regions";
@@ -80,7 +80,7 @@ pub fn new_form(links: &[admin::ReplicationLink], is_site: bool) -> Markup {
     }
 }
 
-pub async fn start(visit: &Visit<'_>) -> Outcome {
+pub async fn start(visit: &Visit<'_>) -> PageResult {
     let name = visit.text("bucket");
     let is_site = name == "*";
     let minutes = visit.number::<u32>("minutes")?;
@@ -96,7 +96,7 @@ pub async fn start(visit: &Visit<'_>) -> Outcome {
     visit.done(HERE, "The switchover has started. Redirect clients only after it has succeeded.")
 }
 
-pub async fn cancel_for_site(visit: &Visit<'_>) -> Outcome {
+pub async fn cancel_for_site(visit: &Visit<'_>) -> PageResult {
     visit.ask(admin::CancelSiteSwitchoverRequest {}).await?;
     visit.done(HERE, "No switchover blocks this site.")
 }

@@ -10,10 +10,10 @@ use vaultaire_runtime::grpc::names::TIERS;
 use crate::html::parts::{copyable, form, select_name, table};
 use crate::html::words::{bare, size};
 use crate::pages::storage;
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::visit::Visit;
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let (listed, book) = (visit.ask(admin::ListTiersRequest {}).await?, book(visit).await?);
     visit.page("Tiers and prices", "vaultaire tier list", html! {
         (storage::heading(visit))
@@ -48,11 +48,11 @@ fn disks(tier: &admin::Tier) -> Markup {
     }
 }
 
-pub async fn book(visit: &Visit<'_>) -> Outcome<Option<Book>> {
+pub async fn book(visit: &Visit<'_>) -> PageResult<Option<Book>> {
     Ok(Book::parse(&visit.ask(admin::GetPriceBookRequest {}).await?.text).ok())
 }
 
-pub async fn set_price(visit: &Visit<'_>) -> Outcome {
+pub async fn set_price(visit: &Visit<'_>) -> PageResult {
     visit
         .ask(admin::SetTierPriceRequest {
             name: format!("{TIERS}{}", visit.field("name")),
@@ -62,7 +62,7 @@ pub async fn set_price(visit: &Visit<'_>) -> Outcome {
     visit.done("/storage/tiers", "Saved.")
 }
 
-pub async fn set_book(visit: &Visit<'_>) -> Outcome {
+pub async fn set_book(visit: &Visit<'_>) -> PageResult {
     let former = visit.ask(admin::GetPriceBookRequest {}).await?.text;
     if !visit.is_confirmed() && !former.is_empty() {
         return visit.confirm("Replace the price book?", "Replace", html! {

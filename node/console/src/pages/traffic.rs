@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use percent_encoding::percent_decode_str;
 use vaultaire_data::buckets::owner;
 use vaultaire_proto::TimeMs;
-use vaultaire_router::operation::Operation;
+use vaultaire_router::operation::S3Operation;
 
 use crate::address::link;
 use crate::html::frame;
@@ -15,7 +15,7 @@ use crate::html::words::{bare, grouped, size, time};
 use crate::minutes::{self, Counts};
 use crate::pages::activity;
 use crate::person::ClusterRight;
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::visit::Visit;
 
 /// Positions in `Counts`.
@@ -27,7 +27,7 @@ const HOUR_MINUTES: usize = 60;
 const MINUTES_PER_POINT: usize = 5;
 const REQUESTS_SHOWN_MAX: usize = 50;
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     visit.require(ClusterRight::View)?;
     let day = if frame::is_for_script(visit) {
         Vec::new()
@@ -77,7 +77,7 @@ pub fn graph(day: &[Counts], kind: usize, meaning: &str, words: fn(u64) -> Strin
 }
 
 /// The latest requests that have all words of a filter. The caller checks the right to see them.
-pub async fn requests(visit: &Visit<'_>, filter: &str) -> Outcome<Markup> {
+pub async fn requests(visit: &Visit<'_>, filter: &str) -> PageResult<Markup> {
     let (mut rows, mut users) = (Vec::new(), BTreeMap::new());
     for request in visit.console.s3.traffic().watch(TimeMs(visit.now_ms())) {
         if let Some(id) = request.user.filter(|id| !users.contains_key(id)) {
@@ -127,9 +127,9 @@ pub async fn requests(visit: &Visit<'_>, filter: &str) -> Outcome<Markup> {
     ))
 }
 
-pub const OPERATIONS: [(Operation, &str); 4] = [
-    (Operation::GetObject, "read"),
-    (Operation::PutObject, "write"),
-    (Operation::DeleteObject, "delete"),
-    (Operation::ListObjectsV2, "list"),
+pub const OPERATIONS: [(S3Operation, &str); 4] = [
+    (S3Operation::GetObject, "read"),
+    (S3Operation::PutObject, "write"),
+    (S3Operation::DeleteObject, "delete"),
+    (S3Operation::ListObjectsV2, "list"),
 ];

@@ -10,7 +10,7 @@ use crate::pages::confirmed;
 use crate::pages::pickers::BucketPicker;
 use crate::pages::selection::{self, Selection, folder};
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::copy::CopyPurpose;
 use crate::s3::lists::Listed;
 use crate::visit::Visit;
@@ -29,7 +29,7 @@ struct Transfer<'a> {
     deletes_source: bool,
 }
 
-pub async fn copy(visit: &Visit<'_>) -> Outcome {
+pub async fn copy(visit: &Visit<'_>) -> PageResult {
     let selection = Selection::of(visit)?;
     if !visit.is_confirmed() {
         let (amount, counted) = selection.count(visit).await?;
@@ -80,7 +80,7 @@ async fn copy_form(visit: &Visit<'_>, selection: &Selection<'_>, counted: Markup
     )
 }
 
-pub async fn rename(visit: &Visit<'_>) -> Outcome {
+pub async fn rename(visit: &Visit<'_>) -> PageResult {
     let selection = Selection::of(visit)?;
     let [key] = selection.keys.as_slice() else {
         return Err(Problem::input("Select exactly one object or folder to rename."));
@@ -160,7 +160,7 @@ fn second_step(
 }
 
 impl Transfer<'_> {
-    fn check(&self, visit: &Visit<'_>, selection: &Selection<'_>) -> Outcome<()> {
+    fn check(&self, visit: &Visit<'_>, selection: &Selection<'_>) -> PageResult<()> {
         if self.to_bucket.is_empty() {
             return Err(Problem::input("Choose a destination bucket."));
         }
@@ -183,7 +183,7 @@ impl Transfer<'_> {
     }
 
     /// Transfers one batch.
-    async fn run(&self, visit: &Visit<'_>, selection: &Selection<'_>, verb: &str) -> Outcome {
+    async fn run(&self, visit: &Visit<'_>, selection: &Selection<'_>, verb: &str) -> PageResult {
         let objects = selection.objects(&visit.s3, visit.field("after"), COPIED_MAX).await?;
         if objects.is_empty() && !visit.has("after") {
             return Err(Problem::absent(selection::MISSING));
@@ -198,7 +198,7 @@ impl Transfer<'_> {
         batch::run_confirmed(visit, jobs).await?.answer(visit, verb, next)
     }
 
-    async fn run_one(&self, visit: &Visit<'_>, object: &Listed) -> Outcome<()> {
+    async fn run_one(&self, visit: &Visit<'_>, object: &Listed) -> PageResult<()> {
         let purpose = if self.deletes_source {
             CopyPurpose::Replace { now_ms: visit.now_ms() }
         } else {

@@ -9,7 +9,7 @@ use crate::html::frame;
 use crate::html::parts::{button, enabled_if, folder_link, hidden, table};
 use crate::html::words::{folder_of, time};
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::header;
 use crate::s3::S3Request;
 use crate::visit::Visit;
@@ -38,7 +38,7 @@ pub fn progress() -> Markup {
 }
 
 /// Who may not list uploads is shown none.
-pub async fn unfinished(visit: &Visit<'_>, permissions: &Permissions<'_>) -> Outcome<Markup> {
+pub async fn unfinished(visit: &Visit<'_>, permissions: &Permissions<'_>) -> PageResult<Markup> {
     let list =
         visit.s3.bucket(Method::GET, visit.bucket(), "uploads&encoding-type=url&max-uploads=10");
     let root = list.query(&[("prefix", visit.field("prefix"))]).xml().await.unwrap_or_default();
@@ -62,7 +62,7 @@ pub async fn unfinished(visit: &Visit<'_>, permissions: &Permissions<'_>) -> Out
     })
 }
 
-pub async fn from_form(visit: &Visit<'_>) -> Outcome {
+pub async fn from_form(visit: &Visit<'_>) -> PageResult {
     let post = visit
         .s3
         .bucket(Method::POST, visit.bucket(), "")
@@ -72,7 +72,7 @@ pub async fn from_form(visit: &Visit<'_>) -> Outcome {
 }
 
 /// A small file, or a slice of a large one. It answers with the ETag.
-pub async fn put(visit: &Visit<'_>) -> Outcome {
+pub async fn put(visit: &Visit<'_>) -> PageResult {
     let put = match visit.has("upload") {
         true => of_upload(visit, Method::PUT).query(&[("partNumber", visit.field("part"))]),
         false => on_key(visit, Method::PUT, "")
@@ -83,7 +83,7 @@ pub async fn put(visit: &Visit<'_>) -> Outcome {
 }
 
 /// Answers with the id of the upload.
-pub async fn begin(visit: &Visit<'_>) -> Outcome {
+pub async fn begin(visit: &Visit<'_>) -> PageResult {
     // The end would be refused too, but only after all bytes were sent.
     if !visit.has("replace") && on_key(visit, Method::HEAD, "").send().await.is_ok() {
         return Err(Problem::new(StatusCode::PRECONDITION_FAILED, crate::s3::KEPT));
@@ -95,7 +95,7 @@ pub async fn begin(visit: &Visit<'_>) -> Outcome {
     Ok(frame::plain(begun.text("UploadId").to_owned()))
 }
 
-pub async fn complete(visit: &Visit<'_>) -> Outcome {
+pub async fn complete(visit: &Visit<'_>) -> PageResult {
     let parts = html! {
         CompleteMultipartUpload { @for (place, etag) in visit.fields("etag").iter().enumerate() { Part { PartNumber { (place + 1) } ETag { (etag) } } } }
     };
@@ -107,7 +107,7 @@ pub async fn complete(visit: &Visit<'_>) -> Outcome {
     Ok(frame::plain(String::new()))
 }
 
-pub async fn discard(visit: &Visit<'_>) -> Outcome {
+pub async fn discard(visit: &Visit<'_>) -> PageResult {
     // Without an upload, the request would delete the object.
     if !visit.has("upload") {
         return Err(Problem::input("No upload is specified."));

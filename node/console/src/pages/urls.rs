@@ -6,7 +6,7 @@ use vaultaire_router::attributes::url_encode;
 use crate::html::parts::copyable;
 use crate::pages::selection::{self, Selection};
 use crate::pages::share;
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::visit::Visit;
 
 const NEEDS_CREDENTIALS: &str = "A URL needs a signed request unless the bucket is public.";
@@ -25,7 +25,7 @@ pub fn of_key(visit: &Visit<'_>, key: &str) -> Markup {
 }
 
 /// The result of "Copy URL" without JavaScript.
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let selection = if visit.has("chosen") {
         Selection::of(visit)?
     } else {

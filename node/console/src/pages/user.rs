@@ -11,13 +11,13 @@ use crate::html::words::{last_use, quoted, time};
 use crate::pages::edit::{self, StoredText};
 use crate::pages::links::{self, resource};
 use crate::pages::{access_keys, people, settings};
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::s3::lists::SHOWN_MAX;
 use crate::visit::Visit;
 
 const HERE: &str = "/people/user";
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     let name = visit.field("name");
     let user =
         visit.ask(admin::GetUserRequest { user: resource(visit) }).await?.user.unwrap_or_default();
@@ -75,7 +75,7 @@ fn summary(visit: &Visit<'_>, user: &admin::User) -> Markup {
     }
 }
 
-async fn permissions(visit: &Visit<'_>) -> Outcome<Markup> {
+async fn permissions(visit: &Visit<'_>) -> PageResult<Markup> {
     let rules = visit.ask(admin::GetUserRulesRequest { user: resource(visit) }).await?;
     let groups = visit.ask(admin::ListUserGroupsRequest {}).await?.groups;
 
@@ -96,7 +96,7 @@ async fn permissions(visit: &Visit<'_>) -> Outcome<Markup> {
     })
 }
 
-pub async fn disable(visit: &Visit<'_>) -> Outcome {
+pub async fn disable(visit: &Visit<'_>) -> PageResult {
     if !visit.is_confirmed() {
         return visit.confirm(&format!("Disable the user {}?", visit.field("name")), "Disable", html! {
             p { "The user's access keys, presigned URLs, sessions and share links stop working immediately. Buckets and objects are kept." }
@@ -108,12 +108,12 @@ pub async fn disable(visit: &Visit<'_>) -> Outcome {
     visit.done(&visit.sibling(HERE), "The user is disabled.")
 }
 
-pub async fn enable(visit: &Visit<'_>) -> Outcome {
+pub async fn enable(visit: &Visit<'_>) -> PageResult {
     visit.ask(admin::SetUserStatusRequest { user: resource(visit), is_disabled: false }).await?;
     visit.done(&visit.sibling(HERE), "The user is enabled.")
 }
 
-pub async fn delete(visit: &Visit<'_>) -> Outcome {
+pub async fn delete(visit: &Visit<'_>) -> PageResult {
     if !visit.is_confirmed() {
         return visit.confirm(&format!("Delete the user {}?", visit.field("name")), "Delete", html! {
             p { "This permanently deletes the user with all access keys, sessions, share links and group memberships." }
@@ -125,7 +125,7 @@ pub async fn delete(visit: &Visit<'_>) -> Outcome {
     visit.done("/people", "The user is deleted.")
 }
 
-pub async fn set_policy(visit: &Visit<'_>) -> Outcome {
+pub async fn set_policy(visit: &Visit<'_>) -> PageResult {
     let saved = async {
         let policy = edit::draft(visit)?;
         visit.ask(admin::SetUserPolicyRequest { user: resource(visit), policy }).await
@@ -141,14 +141,14 @@ pub async fn set_policy(visit: &Visit<'_>) -> Outcome {
     )
 }
 
-pub async fn set_groups(visit: &Visit<'_>) -> Outcome {
+pub async fn set_groups(visit: &Visit<'_>) -> PageResult {
     let groups = visit.fields("group").into_iter().map(str::to_owned).collect();
     visit.ask(admin::SetUserGroupsRequest { user: resource(visit), groups }).await?;
     visit.done(&visit.sibling("/people/user"), "Saved.")
 }
 
 /// Of a user or a role.
-pub async fn end_sessions(visit: &Visit<'_>) -> Outcome {
+pub async fn end_sessions(visit: &Visit<'_>) -> PageResult {
     visit.ask(admin::RevokeSessionsRequest { holder: visit.text("name") }).await?;
     visit.done("/people", "The sessions are revoked.")
 }

@@ -7,7 +7,7 @@ use vaultaire_proto::ObjectKey;
 use vaultaire_router::access::Refusal;
 use vaultaire_router::host::ClientConnection;
 use vaultaire_router::local::LocalClient;
-use vaultaire_router::operation::Operation;
+use vaultaire_router::operation::S3Operation;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::{self, USERS};
 
@@ -18,7 +18,7 @@ use crate::pages::people;
 use crate::pages::pickers::{self, BucketPicker};
 use crate::pages::traffic::{self, OPERATIONS};
 use crate::person::ClusterRight;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::visit::Visit;
 
 pub async fn field(visit: &Visit<'_>) -> Markup {
@@ -50,7 +50,7 @@ async fn user_field(visit: &Visit<'_>, chosen: &str) -> Markup {
     select("User", "name", chosen, &options)
 }
 
-pub async fn show(visit: &Visit<'_>) -> Outcome {
+pub async fn show(visit: &Visit<'_>) -> PageResult {
     visit.require(ClusterRight::View)?;
     let verdict = if visit.has("bucket") {
         or_why_not(verdict(visit).await)
@@ -68,7 +68,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     })
 }
 
-async fn verdict(visit: &Visit<'_>) -> Outcome<Markup> {
+async fn verdict(visit: &Visit<'_>) -> PageResult<Markup> {
     let (ctx, name) = (&visit.console.admin, visit.text("name"));
     let bucket = names::find_any_bucket(&ctx.proposer, &visit.bucket_resource()).await?;
     let (operation, verb) = OPERATIONS
@@ -76,7 +76,7 @@ async fn verdict(visit: &Visit<'_>) -> Outcome<Markup> {
         .find(|(operation, _)| operation.name() == visit.field("operation"))
         .unwrap_or(OPERATIONS[0]);
     let key = ObjectKey::parse(visit.field("key")).ok();
-    if key.is_none() && operation != Operation::ListObjectsV2 {
+    if key.is_none() && operation != S3Operation::ListObjectsV2 {
         return Err(Problem::input("Enter an object key."));
     }
     let ip = visit
@@ -93,7 +93,7 @@ async fn verdict(visit: &Visit<'_>) -> Outcome<Markup> {
         }
 
         client = client
-            .with_rights_of(names::find_user(&ctx.proposer, &format!("{USERS}{name}")).await?)
+            .with_permissions_of(names::find_user(&ctx.proposer, &format!("{USERS}{name}")).await?)
             .await?;
     }
     let refusal = client

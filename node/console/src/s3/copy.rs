@@ -10,7 +10,7 @@ use vaultaire_router::local::SOURCE_ETAG;
 use vaultaire_router::object_lock::{HOLD, LocksHidden, LocksUnconfirmed, MODE, UNTIL};
 
 use crate::address::link;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::{S3, S3Request};
 
 const KMS: &str = "aws:kms";
@@ -32,7 +32,7 @@ impl S3 {
         (bucket, key, version): (&str, &str, &str),
         (to_bucket, to_key): (&str, &str),
         purpose: CopyPurpose,
-    ) -> Outcome<S3Request<'_>> {
+    ) -> PageResult<S3Request<'_>> {
         let head = self.head_of_source(bucket, key, version).await?;
         if matches!(purpose, CopyPurpose::Replace { .. })
             && !self.shows_all_locks(&head, (bucket, key, version)).await?
@@ -78,7 +78,7 @@ impl S3 {
         &self,
         head: &Parts,
         (bucket, key, version): (&str, &str, &str),
-    ) -> Outcome<bool> {
+    ) -> PageResult<bool> {
         if head.extensions.get::<LocksHidden>().is_some() {
             return Ok(false);
         }
@@ -98,7 +98,7 @@ impl S3 {
     }
 
     /// False also for a user who may not read the default. The copy then keeps its source's encryption.
-    async fn defaults_to_kms(&self, bucket: &str) -> Outcome<bool> {
+    async fn defaults_to_kms(&self, bucket: &str) -> PageResult<bool> {
         let unknown = [StatusCode::NOT_FOUND, StatusCode::FORBIDDEN, StatusCode::NOT_IMPLEMENTED];
         match self.bucket(Method::GET, bucket, "encryption").xml().await {
             Ok(rules) => {

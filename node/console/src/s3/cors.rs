@@ -3,7 +3,7 @@
 use maud::html;
 use serde::{Deserialize, Serialize};
 
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::xml::Element;
 
 #[derive(Deserialize)]
@@ -29,7 +29,7 @@ struct Rule {
 }
 
 /// Accepts the console's list of rules, and the CLI's object with `CORSRules`.
-pub fn to_xml(json: &str) -> Outcome<String> {
+pub fn to_xml(json: &str) -> PageResult<String> {
     let rules = if json.starts_with('[') {
         serde_json::from_str(json)
     } else {

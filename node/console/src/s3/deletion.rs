@@ -5,7 +5,7 @@ use vaultaire_proto::TimeMs;
 use vaultaire_router::http_date;
 use vaultaire_router::local::{DeletionGuard, IF_SOURCE};
 
-use crate::problem::{Outcome, Problem, optional};
+use crate::problem::{PageResult, Problem, optional};
 use crate::s3::lists::Listed;
 use crate::s3::object_state::ObjectState;
 use crate::s3::{S3, S3Request};
@@ -21,7 +21,7 @@ pub struct SourceDeletion<'a> {
 }
 
 impl SourceDeletion<'_> {
-    pub async fn send(self) -> Outcome<()> {
+    pub async fn send(self) -> PageResult<()> {
         let state = optional(self.s3.object_state(self.bucket, self.key, "").await)?;
         if state != Some(self.state) {
             return Err(Problem::new(StatusCode::PRECONDITION_FAILED, "The source has changed."));
@@ -36,7 +36,7 @@ impl S3 {
         &'a self,
         bucket: &'a str,
         listed: &'a Listed,
-    ) -> Outcome<SourceDeletion<'a>> {
+    ) -> PageResult<SourceDeletion<'a>> {
         let delete =
             self.object(Method::DELETE, bucket, &listed.key, "").header("if-match", &listed.etag);
 
@@ -56,7 +56,7 @@ impl S3 {
 
     /// Deletes the listed versions of one key, the oldest first. After a failure, such as for a locked
     /// version, the newer ones stay, so no older content becomes current again.
-    pub async fn delete_versions(&self, bucket: &str, newest_first: &[Listed]) -> Outcome<()> {
+    pub async fn delete_versions(&self, bucket: &str, newest_first: &[Listed]) -> PageResult<()> {
         for listed in newest_first.iter().rev() {
             self.delete_unchanged(bucket, listed).await?;
         }
@@ -64,7 +64,7 @@ impl S3 {
     }
 
     /// Fails with 412 if a write has replaced the object, version or delete marker since it was listed.
-    pub async fn delete_unchanged(&self, bucket: &str, listed: &Listed) -> Outcome<()> {
+    pub async fn delete_unchanged(&self, bucket: &str, listed: &Listed) -> PageResult<()> {
         let delete =
             || self.object(Method::DELETE, bucket, &listed.key, "").version(&listed.version);
         let is_replaceable = matches!(listed.version.as_str(), "" | "null");

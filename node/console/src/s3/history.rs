@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use futures::future::join_all;
 use vaultaire_router::local::IF_SOURCE;
 
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::s3::S3;
 use crate::s3::copy::CopyPurpose;
 use crate::s3::lists::{ListScope, Listed, Listing, PAGE_MAX};
@@ -69,7 +69,7 @@ impl S3 {
         &self,
         scope: ListScope<'_>,
         at_ms: Option<u64>,
-    ) -> Outcome<Listing<KeyHistory>> {
+    ) -> PageResult<Listing<KeyHistory>> {
         let Listing { folders, entries, next, mut next_version } = self.versions(scope, "").await?;
         let mut keys = Vec::new();
         for versions in entries.chunk_by(|one, other| one.key == other.key) {
@@ -118,7 +118,7 @@ impl S3 {
         &self,
         bucket: &str,
         mut page: Listing<Listed>,
-    ) -> Outcome<Vec<Listed>> {
+    ) -> PageResult<Vec<Listed>> {
         let key = page.next.clone();
         for _ in 0..PAGES_OF_KEY_MAX {
             let mut older =
@@ -136,7 +136,7 @@ impl S3 {
     }
 
     /// While versioning is suspended, a copy would take the place of the null version.
-    pub async fn require_versioning(&self, bucket: &str) -> Outcome<()> {
+    pub async fn require_versioning(&self, bucket: &str) -> PageResult<()> {
         match self.versioning(bucket).await?.as_str() {
             "Enabled" => Ok(()),
             _ => Err(Problem::input(
@@ -147,7 +147,12 @@ impl S3 {
 
     /// Makes a copy of the old version the current one, unless the key was written meanwhile. Other regions
     /// get that like any write. What cannot be copied comes back by removing the delete markers above it.
-    pub async fn bring_back(&self, bucket: &str, history: &KeyHistory, now_ms: u64) -> Outcome<()> {
+    pub async fn bring_back(
+        &self,
+        bucket: &str,
+        history: &KeyHistory,
+        now_ms: u64,
+    ) -> PageResult<()> {
         let Some((then, now)) = history.then.as_ref().zip(history.since.first()) else {
             return Ok(());
         };

@@ -4,7 +4,7 @@ use axum::http::Method;
 use vaultaire_router::attributes::url_encode;
 
 use crate::address::link;
-use crate::problem::Outcome;
+use crate::problem::PageResult;
 use crate::s3::S3;
 use crate::s3::xml::Element;
 
@@ -58,7 +58,7 @@ pub struct Listing<T = Listed> {
 
 impl S3 {
     /// The names of the buckets that the person sees, and the token of the next page.
-    pub async fn buckets(&self, token: &str, limit: usize) -> Outcome<(Vec<String>, String)> {
+    pub async fn buckets(&self, token: &str, limit: usize) -> PageResult<(Vec<String>, String)> {
         let fields = [("continuation-token", token), ("max-buckets", &limit.to_string())];
         let root = self.request(Method::GET, Ok(link("/", &fields))).xml().await?;
         let names = root
@@ -68,11 +68,11 @@ impl S3 {
         Ok((names.collect(), root.text("ContinuationToken").to_owned()))
     }
 
-    pub async fn objects(&self, scope: ListScope<'_>) -> Outcome<Listing> {
+    pub async fn objects(&self, scope: ListScope<'_>) -> PageResult<Listing> {
         self.list(scope, "", &[("marker", scope.after)]).await
     }
 
-    pub async fn versions(&self, scope: ListScope<'_>, after_version: &str) -> Outcome<Listing> {
+    pub async fn versions(&self, scope: ListScope<'_>, after_version: &str) -> PageResult<Listing> {
         self.list(
             scope,
             "versions&",
@@ -86,7 +86,7 @@ impl S3 {
         scope: ListScope<'_>,
         kind: &str,
         markers: &[(&str, &str)],
-    ) -> Outcome<Listing> {
+    ) -> PageResult<Listing> {
         // Policies for home folders allow an empty prefix, which is not the same as none.
         let start = format!(
             "{kind}encoding-type=url&max-keys={}&prefix={}",

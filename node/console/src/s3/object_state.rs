@@ -8,7 +8,7 @@ use vaultaire_router::attributes::CONTENT_HEADERS;
 use vaultaire_router::encryption::KMS_KEY;
 use vaultaire_router::object_lock::{HOLD, MODE, UNTIL};
 
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::header;
 use crate::s3::S3;
 use crate::s3::xml::sorted_tags;
@@ -38,7 +38,12 @@ impl ObjectState {
 
 impl S3 {
     /// The value for `IF_SOURCE`, or empty. Read before a comparison, it makes that atomic with a later write.
-    pub async fn object_digest(&self, bucket: &str, key: &str, version: &str) -> Outcome<String> {
+    pub async fn object_digest(
+        &self,
+        bucket: &str,
+        key: &str,
+        version: &str,
+    ) -> PageResult<String> {
         let version = Some(version).filter(|version| !version.is_empty());
         let digest = self.0.object_digest(bucket, key, version).await?;
         Ok(digest.map(|digest| digest.to_string()).unwrap_or_default())
@@ -49,7 +54,7 @@ impl S3 {
         bucket: &str,
         key: &str,
         version: &str,
-    ) -> Outcome<Parts> {
+    ) -> PageResult<Parts> {
         match self.object(Method::HEAD, bucket, key, "").version(version).send().await {
             // A response to HEAD has no error code.
             Err(problem) if problem.status == StatusCode::BAD_REQUEST => Err(Problem {
@@ -67,7 +72,7 @@ impl S3 {
         bucket: &str,
         key: &str,
         version: &str,
-    ) -> Outcome<ObjectState> {
+    ) -> PageResult<ObjectState> {
         let headers = self.head_of_source(bucket, key, version).await?.headers;
 
         let mut tags = Some(Vec::new());

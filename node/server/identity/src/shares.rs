@@ -115,7 +115,7 @@ async fn check_for_admin(
         .map_err(|error| Error::Usage(error.to_string()))?;
 
     // The link's user may not be allowed to learn that an object is absent.
-    let owner = ctx.s3.clone().with_rights_of(bucket.owner).await?;
+    let owner = ctx.s3.clone().with_permissions_of(bucket.owner).await?;
     let object = format!("s3://{}/{}", bucket.name, row.key);
     match owner.send(head).await.status() {
         StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => Err(Error::Unmet(format!(

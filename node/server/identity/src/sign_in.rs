@@ -1,5 +1,5 @@
 //! The sessions of the console, which are temporary keys. A code to sign in is a short session without
-//! rights: only one request can delete it, so it works once in the whole cluster.
+//! permissions: only one request can delete it, so it works once in the whole cluster.
 
 pub mod token_sessions;
 
@@ -11,7 +11,7 @@ use vaultaire_cluster::data_dir::secrets::{Credentials, generate_token};
 use vaultaire_cluster::error::Error;
 use vaultaire_data::buckets;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::policy::NO_RIGHTS;
+use vaultaire_proto::policy::NO_PERMISSIONS;
 use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::role::{self, SESSION_PREFIX, Session};
 use vaultaire_proto::state::role::SESSIONS_MAX;
@@ -67,7 +67,8 @@ async fn create_code(
         name => names::find_user(&ctx.proposer, name).await?,
     };
     let expires = ctx.proposer.clock().wall().plus_ms(valid_ms);
-    let session = Session { name, expires, policy: NO_RIGHTS.to_owned(), ..Session::default() };
+    let session =
+        Session { name, expires, policy: NO_PERMISSIONS.to_owned(), ..Session::default() };
     let key = temporary_key(ctx, user, session);
     let code = BASE64.encode(ctx.sealer.seal_ticket(CODE, &key.access_key));
     ctx.control.propose_anywhere("a code", Operation::CreateSession { key, role: None }).await?;

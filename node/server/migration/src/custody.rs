@@ -1,22 +1,22 @@
-//! The work on adopted buckets that the cluster owns. The leader of the control group runs a steward for each. All
-//! that is to do is in the rows and every command is a compare-and-set, so a steward may die, or have a twin.
+//! The work on adopted buckets that the cluster owns. The leader of the control group runs a controller for each. All
+//! that is to do is in the rows and every command is a compare-and-set, so a controller may die, or have a twin.
 //!
-//! In reading order: `orders` (what operators ask for), `remaining` (lists what is left to do), `steward` (what
+//! In reading order: `orders` (what operators ask for), `remaining` (lists what is left to do), `controller` (what
 //! follows in each mode), `audit` (makes the rows, and compares them with the origin's `listings`), `cutover` (makes the
 //! rows the truth), `uploads` (delays that for multipart uploads), `copies` (verifies what has moved), `remains`
-//! (deletes there), `homeward` (writes back). Originals move to tiers by the `tiers::mover`. For a versioned bucket,
+//! (deletes there), `write_back` (writes back). Originals move to tiers by the `tiers::mover`. For a versioned bucket,
 //! `versions` has the audit and `rollback` the way back.
 
 pub mod orders;
 pub mod remaining;
-mod steward;
+mod controller;
 mod listings;
 mod audit;
 mod cutover;
 mod uploads;
 mod copies;
 mod remains;
-mod homeward;
+mod write_back;
 mod versions;
 mod rollback;
 mod progress;
@@ -42,11 +42,11 @@ use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, Rejection};
 use vaultaire_router::custody::{Custodian, OwnedBucket, keeps_origin_unchanged};
 use vaultaire_runtime::workers::WorkerContext;
-use vaultaire_storage::origin::deed::{self, Deed};
+use vaultaire_storage::origin::ownership_marker::{self, OwnershipMarker};
 use vaultaire_storage::origin::protection;
 use vaultaire_storage::origin::refusal::OriginError;
 
-use crate::custody::steward::Steward;
+use crate::custody::controller::MigrationController;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
 
@@ -55,11 +55,11 @@ const FRESH: Consistency = Consistency::Linearizable;
 /// Far below what S3 allows for a prefix, which clients need too.
 const KEYS_AT_ONCE: usize = 32;
 
-/// After so long a steward reads the mode again.
+/// After so long a controller reads the mode again.
 const STEP_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
-pub struct Stewards {
+pub struct MigrationControllers {
     custodian: Custodian,
     limits: Arc<MoveLimits>,
     running: BTreeMap<BucketId, AbortOnDropHandle<()>>,
@@ -67,7 +67,7 @@ pub struct Stewards {
 
 /// An adopted bucket at one moment, at which all shards know its mode.
 #[derive(Debug)]
-pub struct Estate<'a> {
+pub struct MigrationState<'a> {
     proposer: &'a Proposer,
     custodian: Custodian,
     bucket: OwnedBucket,
@@ -76,7 +76,7 @@ pub struct Estate<'a> {
     keeps_origin_unchanged: bool,
 }
 
-impl Stewards {
+impl MigrationControllers {
     pub fn new(custodian: Custodian, limits: Arc<MoveLimits>) -> Self {
         Self { custodian, limits, running: BTreeMap::new() }
     }
@@ -95,8 +95,8 @@ impl Stewards {
         self.running.retain(|id, task| buckets.contains(id) && !task.is_finished());
         for id in buckets {
             self.running.entry(id).or_insert_with(|| {
-                let steward = Steward::new(context, Arc::clone(&self.limits));
-                AbortOnDropHandle::new(tokio::spawn(steward.run(
+                let controller = MigrationController::new(context, Arc::clone(&self.limits));
+                AbortOnDropHandle::new(tokio::spawn(controller.run(
                     context.clone(),
                     self.custodian.clone(),
                     id,
@@ -125,7 +125,7 @@ async fn with_rows(proposer: &Proposer) -> Result<(BTreeSet<BucketId>, u64), Err
     }
 }
 
-impl<'a> Estate<'a> {
+impl<'a> MigrationState<'a> {
     pub async fn read(
         proposer: &'a Proposer,
         custodian: &Custodian,
@@ -183,20 +183,22 @@ impl<'a> Estate<'a> {
         Ok(())
     }
 
-    fn deed(&self) -> Deed {
-        Deed::new(self.proposer.catalog().cluster(), self.row().id)
+    fn ownership_marker(&self) -> OwnershipMarker {
+        OwnershipMarker::new(self.proposer.catalog().cluster(), self.row().id)
     }
 
     /// Fails unless the origin is this very cluster's. Rows that were restored may be older than what it has.
-    /// A versioned origin is never changed, and needs no deed.
-    async fn check_deed(&self) -> Result<(), Error> {
+    /// A versioned origin is never changed, and needs no ownership marker.
+    async fn check_ownership_marker(&self) -> Result<(), Error> {
         if self.is_versioned() {
             return Ok(());
         }
 
-        match Deed::read(self.bucket.client()).await.map_err(unanswered)? == Some(self.deed()) {
+        match OwnershipMarker::read(self.bucket.client()).await.map_err(unanswered)?
+            == Some(self.ownership_marker())
+        {
             true => Ok(()),
-            false => Err(Error::Unmet(without_deed(self.row()))),
+            false => Err(Error::Unmet(without_ownership_marker(self.row()))),
         }
     }
 
@@ -216,13 +218,13 @@ impl<'a> Estate<'a> {
     }
 }
 
-pub fn without_deed(Bucket { name, .. }: &Bucket) -> String {
+pub fn without_ownership_marker(Bucket { name, .. }: &Bucket) -> String {
     format!(
         "{} in the source bucket does not name this cluster, as happens after a restore, so the \
          source bucket is not modified; if no other cluster uses it, run `vaultaire adopt {name} \
          --mode own` again. If the migration was rolled back after the restored time, the source is \
          newer than the cluster, and objects that were deleted since then return",
-        deed::KEY
+        ownership_marker::KEY
     )
 }
 

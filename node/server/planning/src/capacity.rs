@@ -27,7 +27,7 @@ use vaultaire_proto::row::watermark::Watermark;
 use vaultaire_proto::{Consistency, GroupId};
 use vaultaire_runtime::log_clock::LogClock;
 
-use self::round::{Outcome, Round};
+use self::round::{Round, RoundOutcome};
 
 pub const PAUSE: Duration = Duration::from_secs(5);
 
@@ -124,15 +124,16 @@ impl WatermarkKeeper {
             watermark: &watermark,
             reading: Duration::ZERO,
         };
-        let outcome = round.run().await.unwrap_or_else(|error| Outcome::Blocked(error.to_string()));
+        let outcome =
+            round.run().await.unwrap_or_else(|error| RoundOutcome::Blocked(error.to_string()));
         let rest = round.reading * REST_FACTOR;
 
         let Watermark { tier, percent, .. } = &watermark;
         let (rest, problem) = match outcome {
-            Outcome::Queued => (rest, None),
-            Outcome::QueuedPart => (round.reading, None),
-            Outcome::Underway => (rest.max(REST_MIN), None),
-            Outcome::Blocked(why) => {
+            RoundOutcome::Queued => (rest, None),
+            RoundOutcome::QueuedPart => (round.reading, None),
+            RoundOutcome::Underway => (rest.max(REST_MIN), None),
+            RoundOutcome::Blocked(why) => {
                 let problem = format!(
                     "tier {tier} is above its watermark of {percent}% and cannot be relieved: {why}"
                 );

@@ -2,7 +2,7 @@
 //!
 //! Operators set `remotes` and `rules`. `apply` then writes a row for each version that is to go, and the
 //! `sender` on each shard's leader runs a `shipment` for each remote: its `board` says which rows are next,
-//! and a `transfer` sends one. `homecoming` decides when clients may return after an absence. The clients
+//! and a `transfer` sends one. `failback` decides when clients may return after an absence. The clients
 //! for remotes are in `region_clients`.
 
 pub mod remotes;
@@ -31,7 +31,7 @@ pub mod failed;
 pub mod compare;
 pub mod moving;
 pub(crate) mod stored_switchovers;
-pub mod homecoming;
+pub mod failback;
 
 use std::fmt::Debug;
 use std::path::PathBuf;
@@ -56,7 +56,7 @@ pub struct ReplicationContext {
     pub reader: ObjectReader,
     pub objects: InternalBucket,
     pub health: Arc<dyn ClusterHealth>,
-    pub failback: Arc<homecoming::Homecoming>,
+    pub failback: Arc<failback::Failback>,
     /// The certificate authority of the S3 port, if this node has made its own.
     pub ca_file: Option<PathBuf>,
     /// `replication.require_remote`.

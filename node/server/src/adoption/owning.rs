@@ -7,7 +7,7 @@ use vaultaire_data::data::source_buckets;
 use vaultaire_learner::live::terms;
 use vaultaire_learner::stake::rounded;
 use vaultaire_migration::custody::orders::OwnOptions;
-use vaultaire_migration::custody::{self, Estate};
+use vaultaire_migration::custody::{self, MigrationState};
 use vaultaire_planning::learning::adopted::{Adopted, store, tiering};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::Occasion;
@@ -18,7 +18,7 @@ use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::{BucketId, ObjectKey, Operation, Rejection, TimeMs};
 use vaultaire_runtime::admin::{self, CustodyOrder, StrayDecision};
 use vaultaire_runtime::grpc::names;
-use vaultaire_storage::origin::deed::{self, Deed};
+use vaultaire_storage::origin::ownership_marker::{self, OwnershipMarker};
 use vaultaire_storage::origin::survey::Survey;
 
 use super::FRESH;
@@ -72,21 +72,22 @@ fn is_encrypted(survey: &Survey) -> bool {
 }
 
 /// Why a store that says who owns it does not fit a bucket here, which may be a new one.
-pub fn foreign_deed(
+pub fn foreign_ownership_marker(
     ctx: &AdoptionContext,
     row: Option<&Bucket>,
     survey: &Survey,
 ) -> Option<String> {
-    let found = survey.deed.as_ref()?;
-    let is_own =
-        row.is_some_and(|row| Deed::new(ctx.proposer.catalog().cluster(), row.id).succeeds(found));
+    let found = survey.ownership_marker.as_ref()?;
+    let is_own = row.is_some_and(|row| {
+        OwnershipMarker::new(ctx.proposer.catalog().cluster(), row.id).succeeds(found)
+    });
     (!is_own).then(|| {
         format!(
             "cluster {:?} is migrating it, and may have objects that the source bucket lacks; \
              roll the migration back there, or if that cluster is permanently lost, delete {} \
              from the source bucket",
             found.cluster,
-            deed::KEY
+            ownership_marker::KEY
         )
     })
 }
@@ -98,41 +99,42 @@ pub async fn steer(
     mode: admin::AdoptionMode,
     options: OwnOptions,
 ) -> Result<(), Error> {
-    let estate = Estate::read(&ctx.proposer, &ctx.custodian, adopted.row.id).await?;
+    let migration = MigrationState::read(&ctx.proposer, &ctx.custodian, adopted.row.id).await?;
     if mode == admin::AdoptionMode::Own {
         // The tags of plans would move with their objects.
-        if !estate.mode.has_rows() {
+        if !migration.mode.has_rows() {
             tiering::stop(&ctx.planning, &adopted.row).await?;
             tiering::remove_tags(&ctx.planning, adopted).await?;
         }
-        return estate.own(options).await;
+        return migration.own(options).await;
     }
     if let Some(accepts) = options.accepts_unverified {
-        estate.accept_unverified(accepts).await?;
+        migration.accept_unverified(accepts).await?;
     }
     if let Some(keeps_originals) = options.keeps_originals {
-        estate.keep_originals(keeps_originals).await?;
+        migration.keep_originals(keeps_originals).await?;
     }
-    if mode == admin::AdoptionMode::Shared { roll_back(ctx, estate).await } else { Ok(()) }
+    if mode == admin::AdoptionMode::Shared { roll_back(ctx, migration).await } else { Ok(()) }
 }
 
 /// A rollback that is already running changes the bucket too, so a conflict only calls for a new look.
-async fn roll_back(ctx: &AdoptionContext, estate: Estate<'_>) -> Result<(), Error> {
-    let mut outcome = estate.go_home().await;
+async fn roll_back(ctx: &AdoptionContext, migration: MigrationState<'_>) -> Result<(), Error> {
+    let mut outcome = migration.go_home().await;
 
     for _ in 0..ROLLBACK_RETRIES_MAX {
         if !matches!(outcome, Err(Error::Rejected { rejection: Rejection::OperationAborted, .. })) {
             break;
         }
 
-        let current = Estate::read(&ctx.proposer, &ctx.custodian, estate.row().id).await?;
+        let current =
+            MigrationState::read(&ctx.proposer, &ctx.custodian, migration.row().id).await?;
         outcome = current.go_home().await;
     }
     outcome
 }
 
-async fn named<'a>(ctx: &'a AdoptionContext, name: &str) -> Result<Estate<'a>, Error> {
-    Estate::read(
+async fn named<'a>(ctx: &'a AdoptionContext, name: &str) -> Result<MigrationState<'a>, Error> {
+    MigrationState::read(
         &ctx.proposer,
         &ctx.custodian,
         names::find_any_bucket(&ctx.proposer, name).await?.id,
@@ -144,24 +146,24 @@ pub async fn order(
     ctx: &AdoptionContext,
     request: admin::OrderCustodyRequest,
 ) -> Result<admin::OrderCustodyResponse, Error> {
-    let mut estate = named(ctx, &request.name).await?;
+    let mut migration = named(ctx, &request.name).await?;
     match request.order() {
         CustodyOrder::Unspecified => return Err(Error::Usage("specify the operation".to_owned())),
-        CustodyOrder::Compare => estate.compare().await?,
+        CustodyOrder::Compare => migration.compare().await?,
         CustodyOrder::ReleaseBrake => {
-            estate.release_brake(backends::time_after(&ctx.proposer, RELEASE)).await?
+            migration.release_brake(backends::time_after(&ctx.proposer, RELEASE)).await?
         }
         CustodyOrder::FinishAcceptingUnlisted => {
-            estate.accept_unlisted().await?;
-            estate.finish(false).await?;
+            migration.accept_unlisted().await?;
+            migration.finish(false).await?;
         }
         order @ (CustodyOrder::Finish | CustodyOrder::FinishWithoutStore) => {
-            estate.finish(order == CustodyOrder::FinishWithoutStore).await?;
+            migration.finish(order == CustodyOrder::FinishWithoutStore).await?;
         }
     }
 
     let finishes = !matches!(request.order(), CustodyOrder::Compare | CustodyOrder::ReleaseBrake);
-    let warning = estate.unlisted_warning().filter(|_| finishes).unwrap_or_default();
+    let warning = migration.unlisted_warning().filter(|_| finishes).unwrap_or_default();
     Ok(admin::OrderCustodyResponse { warning })
 }
 
@@ -189,14 +191,14 @@ pub async fn resolve(
     ctx: &AdoptionContext,
     request: admin::ResolveStraysRequest,
 ) -> Result<admin::ResolveStraysResponse, Error> {
-    let (estate, from) = (named(ctx, &request.name).await?, format!("{}\0", request.after));
-    let page = estate.strays(&request.prefix, &from, STRAYS_PAGE).await?;
+    let (migration, from) = (named(ctx, &request.name).await?, format!("{}\0", request.after));
+    let page = migration.strays(&request.prefix, &from, STRAYS_PAGE).await?;
     match request.decision() {
         StrayDecision::Unspecified => {}
-        StrayDecision::KeepStore => estate.resolve(&page, Occasion::StoreWins).await?,
-        StrayDecision::KeepCluster => estate.resolve(&page, Occasion::ClusterWins).await?,
+        StrayDecision::KeepStore => migration.resolve(&page, Occasion::StoreWins).await?,
+        StrayDecision::KeepCluster => migration.resolve(&page, Occasion::ClusterWins).await?,
     }
-    let left = estate.strays(&request.prefix, &from, STRAYS_PAGE).await?;
+    let left = migration.strays(&request.prefix, &from, STRAYS_PAGE).await?;
     let strays = page.into_iter().map(|stray| admin::Stray {
         is_resolved: left.iter().all(|other| other.key != stray.key),
         key: stray.key.to_string(),
@@ -210,8 +212,8 @@ pub async fn remaining(
     ctx: &AdoptionContext,
     request: admin::ListRemainingRequest,
 ) -> Result<admin::ListRemainingResponse, Error> {
-    let estate = named(ctx, &request.name).await?;
-    let page = estate.remaining(request.prefix, request.after).await?;
+    let migration = named(ctx, &request.name).await?;
+    let page = migration.remaining(request.prefix, request.after).await?;
 
     let objects = page.objects.into_iter().map(|object| admin::RemainingObject {
         key: object.key.to_string(),
@@ -231,7 +233,7 @@ pub async fn status(
     survey: Option<&Survey>,
 ) -> Result<(Option<admin::Custody>, Vec<String>), Error> {
     let (catalog, mut problems) = (ctx.proposer.catalog(), Vec::new());
-    problems.extend(survey.and_then(|survey| foreign_deed(ctx, Some(row), survey)));
+    problems.extend(survey.and_then(|survey| foreign_ownership_marker(ctx, Some(row), survey)));
     let stage = match row.rules.adoption {
         Some(AdoptionMode::Indexing) => "indexing",
         Some(AdoptionMode::Owned) => "owned",
@@ -240,12 +242,13 @@ pub async fn status(
         }
         Some(AdoptionMode::Parting | AdoptionMode::Parted) => "finishing",
         Some(AdoptionMode::ReadOnly | AdoptionMode::Shared) | None => {
-            if problems.is_empty() && survey.is_some_and(|survey| survey.deed.is_some()) {
+            if problems.is_empty() && survey.is_some_and(|survey| survey.ownership_marker.is_some())
+            {
                 problems.push(format!(
                     "{} in the source bucket says that this cluster owns it. After a restore from \
                      an older backup, objects that had been moved are missing: use `--mode own`, \
                      then run `vaultaire cluster reconcile`. Otherwise delete that file",
-                    deed::KEY
+                    ownership_marker::KEY
                 ));
             }
             return Ok((None, problems));
@@ -257,9 +260,10 @@ pub async fn status(
     let is_versioned = row.versioning != Versioning::Off;
     if stage == "owned" {
         let is_deedless = !is_versioned
-            && survey
-                .is_some_and(|survey| survey.deed != Some(Deed::new(catalog.cluster(), row.id)));
-        problems.extend(is_deedless.then(|| custody::without_deed(row)));
+            && survey.is_some_and(|survey| {
+                survey.ownership_marker != Some(OwnershipMarker::new(catalog.cluster(), row.id))
+            });
+        problems.extend(is_deedless.then(|| custody::without_ownership_marker(row)));
         problems
             .extend((totals.strays > 0).then(|| source_buckets::with_strays(row, totals.strays)));
 

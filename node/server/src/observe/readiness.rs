@@ -26,7 +26,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::CopyPolicy;
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::{Catalog, Clock, Consistency, NodeId};
-use vaultaire_replication::regions::homecoming::Homecoming;
+use vaultaire_replication::regions::failback::Failback;
 use vaultaire_router::adopted::clients::Origins;
 use vaultaire_router::limits;
 use vaultaire_router::service::Readiness;
@@ -112,7 +112,7 @@ pub struct NodeReadiness {
     serving: RwLock<Option<Result<(), String>>>,
     directory: Arc<Directory>,
     watched: OnceLock<Watched>,
-    homecoming: OnceLock<Arc<Homecoming>>,
+    failback: OnceLock<Arc<Failback>>,
     origins: OnceLock<Arc<Origins>>,
     /// Weak, because the keeper holds the reporter that holds this.
     backups: OnceLock<Weak<BackupKeeper>>,
@@ -130,7 +130,7 @@ impl NodeReadiness {
             serving,
             directory,
             watched,
-            homecoming: OnceLock::new(),
+            failback: OnceLock::new(),
             origins: OnceLock::new(),
             backups: OnceLock::new(),
             maintenance: OnceLock::new(),
@@ -153,9 +153,9 @@ impl NodeReadiness {
         let _ = self.watched.set(watched);
     }
 
-    pub fn watch_regions(&self, homecoming: Arc<Homecoming>) {
+    pub fn watch_regions(&self, failback: Arc<Failback>) {
         // Each start calls this once.
-        let _ = self.homecoming.set(homecoming);
+        let _ = self.failback.set(failback);
     }
 
     pub fn watch_origins(&self, origins: Arc<Origins>) {
@@ -175,9 +175,9 @@ impl NodeReadiness {
 
     /// Finds out whether clients may return from other regions.
     pub async fn come_home(&self) {
-        match (self.homecoming.get(), self.ready()) {
-            (Some(homecoming), Ok(())) => homecoming.step().await,
-            (Some(homecoming), Err(_)) => homecoming.leave(),
+        match (self.failback.get(), self.ready()) {
+            (Some(failback), Ok(())) => failback.step().await,
+            (Some(failback), Err(_)) => failback.leave(),
             (None, _) => {}
         }
     }
@@ -290,7 +290,7 @@ impl NodeReadiness {
         add(
             Code::FailbackBlocked,
             CLUSTER,
-            self.homecoming.get().map(|one| one.problems()).unwrap_or_default(),
+            self.failback.get().map(|one| one.problems()).unwrap_or_default(),
         );
 
         problems.extend(backend_health::of_node(
@@ -343,9 +343,9 @@ impl Readiness for NodeReadiness {
 
     fn home(&self) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async {
-            let Some(homecoming) = self.homecoming.get() else { return self.ready() };
-            self.ready().inspect_err(|_| homecoming.leave())?;
-            homecoming.check().await
+            let Some(failback) = self.failback.get() else { return self.ready() };
+            self.ready().inspect_err(|_| failback.leave())?;
+            failback.check().await
         })
     }
 

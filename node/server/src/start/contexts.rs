@@ -45,7 +45,7 @@ use vaultaire_notifications::webhooks::{self, WebhooksContext};
 use vaultaire_planning::learning::planner::Planner;
 use vaultaire_planning::learning::{self, PlanningContext};
 use vaultaire_planning::metering;
-use vaultaire_replication::regions::homecoming::Homecoming;
+use vaultaire_replication::regions::failback::Failback;
 use vaultaire_replication::regions::{self, ReplicationContext};
 use vaultaire_replication::{sites, switchover};
 use vaultaire_router::custody::Custodian;
@@ -80,7 +80,7 @@ pub(super) struct NodeParts<'node> {
     pub custodian: &'node Custodian,
     pub planner: &'node Arc<Planner>,
     pub regions: &'node Arc<RegionClients>,
-    pub failback: &'node Arc<Homecoming>,
+    pub failback: &'node Arc<Failback>,
     pub comparer: &'node Arc<Comparer>,
     pub key_health: &'node Arc<KeyHealth>,
     pub monitor: &'node Arc<HealthMonitor>,

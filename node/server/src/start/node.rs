@@ -32,7 +32,7 @@ use vaultaire_planning::learning::planner::Planner;
 use vaultaire_planning::metering::StoreMeter;
 use vaultaire_planning::promotion::ReadAccounts;
 use vaultaire_proto::catalog::WAIT_MAX;
-use vaultaire_replication::regions::homecoming::Homecoming;
+use vaultaire_replication::regions::failback::Failback;
 use vaultaire_replication::sites::service::SiteService;
 use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_router::epochs::Epochs;
@@ -299,12 +299,12 @@ impl Node {
         let catalog = engine.proposer.shared_catalog();
         let regions =
             Arc::new(RegionClients::over_s3(Arc::clone(&catalog), Arc::clone(&engine.sealer)));
-        let homecoming = Arc::new(Homecoming::new(
+        let failback = Arc::new(Failback::new(
             engine.proposer.clone(),
             Arc::clone(&regions),
             settings.replication_requires_remote,
         ));
-        self.ready.watch_regions(Arc::clone(&homecoming));
+        self.ready.watch_regions(Arc::clone(&failback));
         let sites = Arc::new(SiteService::default());
         let greeter =
             Greeter { proposer: engine.proposer.clone(), sealer: Arc::clone(&engine.sealer) };
@@ -340,7 +340,7 @@ impl Node {
                 sites: Some(Arc::clone(&sites) as _),
                 accesses: notes.clone().map(|notes| notes as _),
                 promotions: Some(Arc::clone(&read_accounts) as _),
-                regions: Some(Arc::clone(&homecoming) as _),
+                regions: Some(Arc::clone(&failback) as _),
                 cache: cache.clone(),
                 ..vaultaire_router::config::Settings::new(Arc::clone(&engine.watch.targets))
             },
@@ -363,7 +363,7 @@ impl Node {
             announcement: &self.announcement,
             data_dir: self.data_dir.path(),
             token: &ports.token,
-            failback: &homecoming,
+            failback: &failback,
             control: control_plane(&engine),
             service: &service,
             s3: &s3,

@@ -44,7 +44,7 @@ use vaultaire_identity::quotas::warnings::{self, QuotaWatch};
 use vaultaire_identity::sign_in::token_sessions::{self, TokenWatch};
 use vaultaire_identity::users::last_use;
 use vaultaire_keys::encryption;
-use vaultaire_migration::custody::{self, Stewards};
+use vaultaire_migration::custody::{self, MigrationControllers};
 use vaultaire_notifications::webhooks::sender::{self, EventSender};
 use vaultaire_planning::capacity::ReadHistory;
 use vaultaire_planning::learning::planner::Planner;
@@ -56,7 +56,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::level::PACKS_LEVEL;
 use vaultaire_proto::{Consistency, GroupId};
 use vaultaire_replication::regions::sender::ReplicaSender;
-use vaultaire_replication::regions::{self, ReplicationContext, homecoming};
+use vaultaire_replication::regions::{self, ReplicationContext, failback};
 use vaultaire_replication::sites::worker::SiteWorker;
 use vaultaire_replication::switchover::worker::SwitchoverWorker;
 use vaultaire_replication::{sites, switchover};
@@ -168,15 +168,15 @@ pub fn spawn_all(
             => |scanner, node| scanner.step(&node.engine.groups);
 
         "planner", schedule::PAUSE, parts.daily_planner(planner) => |planner, _| planner.step();
-        "custody", custody::PAUSE, Stewards::new(parts.custodian.clone(), Arc::clone(&live.moves))
-            => |stewards, node| stewards.step(&node.context);
+        "custody", custody::PAUSE, MigrationControllers::new(parts.custodian.clone(), Arc::clone(&live.moves))
+            => |controllers, node| controllers.step(&node.context);
         "replication", regions::sender::PAUSE, ReplicaSender::new(Arc::clone(&parts.regions), parts.reader.clone()).limited(Arc::clone(&live.replication))
             => |sender, node| sender.step(&node.context);
         "sites", sites::worker::PAUSE, SiteWorker::new(Arc::clone(&parts.replication))
             => |worker, node| worker.step(&node.context);
         "switchovers", switchover::worker::PAUSE, SwitchoverWorker::new(Arc::clone(&parts.replication))
             => |worker, node| worker.step(&node.context);
-        "homecoming", homecoming::PAUSE, () => |(), node| node.ready.come_home();
+        "homecoming", failback::PAUSE, () => |(), node| node.ready.come_home();
 
         "inventories", export_schedule::PAUSE, NightShift { ctx: Arc::clone(&parts.analytics), leads: Arc::clone(&context.leads), tidied_day: 0 }
             => |shift, _| shift.step();

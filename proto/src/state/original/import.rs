@@ -20,7 +20,7 @@ use crate::response::Response;
 use crate::row::history::{HISTORY_VERSIONS_MAX, History, SourceVersion};
 use crate::row::origin::AdoptionMode;
 use crate::row::{ShardBucket, Versioning};
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::{alias, deviation, rows, shard, version};
 use crate::tables::{Reader, scan};
@@ -40,7 +40,7 @@ pub(crate) fn add(
     (bucket, owner): (BucketId, UserId),
     has_locks: bool,
     histories: &[History],
-) -> Outcome {
+) -> ApplyResult {
     let row = shard_bucket(context, bucket)?;
     if row.adoption != Some(AdoptionMode::Indexing) || row.versioning == Versioning::Off {
         return Err(Rejection::Superseded);

@@ -10,25 +10,28 @@ use crate::command::{MoveBlobs, MovedBlob, PutCopy};
 use crate::id::form::BlobForm;
 use crate::object::{Blob, Location};
 use crate::rejection::Rejection;
-use crate::state::context::{Context, Outcome};
+use crate::state::context::{ApplyResult, Context};
 use crate::state::copy;
 
-pub(crate) fn put_copy(context: &mut Context<'_>, put: &PutCopy) -> Outcome {
+pub(crate) fn put_copy(context: &mut Context<'_>, put: &PutCopy) -> ApplyResult {
     add_one(context, put, NewCopies::Written)
 }
 
-pub(crate) fn adopt_copy(context: &mut Context<'_>, found: &PutCopy) -> Outcome {
+pub(crate) fn adopt_copy(context: &mut Context<'_>, found: &PutCopy) -> ApplyResult {
     add_one(context, found, NewCopies::Found { tiers: Vec::new() })
 }
 
-pub(crate) fn relink_copy(context: &mut Context<'_>, relink: &RelinkCopy) -> Outcome {
+pub(crate) fn relink_copy(context: &mut Context<'_>, relink: &RelinkCopy) -> ApplyResult {
     if relink.tiers.is_empty() {
         return Err(Rejection::Malformed);
     }
     add_one(context, &relink.found, NewCopies::Found { tiers: relink.tiers.clone() })
 }
 
-pub(crate) fn move_copy(context: &mut Context<'_>, MoveCopy { put, from }: &MoveCopy) -> Outcome {
+pub(crate) fn move_copy(
+    context: &mut Context<'_>,
+    MoveCopy { put, from }: &MoveCopy,
+) -> ApplyResult {
     if put.blob.copies.len() != 1 || !put.replaces {
         return Err(Rejection::Malformed);
     }
@@ -38,7 +41,7 @@ pub(crate) fn move_copy(context: &mut Context<'_>, MoveCopy { put, from }: &Move
     apply(context, &SetPlacement::written(PlacementChange::of(moved)), Removal::Move)
 }
 
-pub(crate) fn drop_copy(context: &mut Context<'_>, dropped: Location) -> Outcome {
+pub(crate) fn drop_copy(context: &mut Context<'_>, dropped: Location) -> ApplyResult {
     let blob = copy::blob_of(context.tables, dropped).ok_or(Rejection::Superseded)?;
     let change = PlacementChange::of(MovedBlob::new(&blob, &[], &[dropped]));
     apply(context, &SetPlacement::written(change), Removal::Deletion)
@@ -48,14 +51,14 @@ pub(crate) fn move_blobs(
     context: &mut Context<'_>,
     moved: &MoveBlobs,
     archive: Option<&str>,
-) -> Outcome {
+) -> ApplyResult {
     let MoveBlobs { transition, finished, .. } = *moved;
     let tier_move = TierMove { transition, finished, archive: archive.map(str::to_owned) };
     let change = PlacementChange::in_move(moved.blobs.clone(), tier_move);
     apply(context, &SetPlacement::written(change), Removal::Move)
 }
 
-pub(crate) fn pack_blobs(context: &mut Context<'_>, packed: &PackBlobs) -> Outcome {
+pub(crate) fn pack_blobs(context: &mut Context<'_>, packed: &PackBlobs) -> ApplyResult {
     let changes = packed.members.iter().map(|member| of_member(context, packed, member)).collect();
     let new_copies = NewCopies::Packed { bucket: packed.bucket, pack: packed.pack.clone() };
     apply(context, &SetPlacement { changes, new_copies }, Removal::Deletion)
@@ -81,7 +84,7 @@ fn of_member(context: &Context<'_>, packed: &PackBlobs, member: &PackMember) -> 
     }
 }
 
-fn add_one(context: &mut Context<'_>, put: &PutCopy, new_copies: NewCopies) -> Outcome {
+fn add_one(context: &mut Context<'_>, put: &PutCopy, new_copies: NewCopies) -> ApplyResult {
     if put.blob.copies.len() != 1 {
         return Err(Rejection::Malformed);
     }

@@ -204,7 +204,7 @@ fn of_identity(text: &str) -> String {
     if text.is_empty() {
         return String::new();
     }
-    policy::or_no_rights(policy::portable(text, &|_| None))
+    policy::or_no_permissions(policy::portable(text, &|_| None))
 }
 
 fn name_of_account(reader: &dyn Reader, number: u64) -> Option<String> {

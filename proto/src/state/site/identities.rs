@@ -10,7 +10,7 @@ use crate::row::{AccessKey, Bucket, User};
 use crate::site::entry::SiteEntry;
 use crate::site::field::{self, Fields, SiteReference, SiteSecret};
 use crate::site::membership::is_local_user;
-use crate::site::policy::or_no_rights;
+use crate::site::policy::or_no_permissions;
 use crate::site::problem::{Problem, QUARANTINE_GROUP};
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
@@ -43,7 +43,7 @@ pub(super) fn apply_group(context: &mut Context<'_>, entry: &mut SiteEntry) -> E
         return Ok(());
     }
 
-    let policy = or_no_rights(entry.fields().text(field::POLICY));
+    let policy = or_no_permissions(entry.fields().text(field::POLICY));
     let local = export::fields(context.tables, entry);
     if local.is_none_or(|local| local.text(field::POLICY) != policy) {
         user_rules::change(context, &UserRulesChange::PutGroup { name, policy })?;
@@ -312,7 +312,7 @@ pub(super) fn apply_role(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
             trusted_tokens: trusted_tokens(&wanted),
             duration_max_s: u32::try_from(duration_s).unwrap_or_default(),
         };
-        role::put(context, &role, &or_no_rights(policy))?;
+        role::put(context, &role, &or_no_permissions(policy))?;
     }
 
     entry.local.epoch = entry.epoch;

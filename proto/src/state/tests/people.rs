@@ -2,7 +2,7 @@
 
 use crate::command::Operation;
 use crate::id::{BucketId, UserId};
-use crate::policy::NO_RIGHTS;
+use crate::policy::NO_PERMISSIONS;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::audit::Attribution;
@@ -51,7 +51,7 @@ fn the_latest_records_stay_in_order_when_slots_are_used_again() {
 fn an_account_keeps_its_user_and_never_gets_that_of_another() {
     let mut control = Control::new();
     let ann = enrol(&mut control, "1", "ann").unwrap();
-    assert_eq!(user_rules::of(&control.tables, ann).policy, NO_RIGHTS);
+    assert_eq!(user_rules::of(&control.tables, ann).policy, NO_PERMISSIONS);
     assert_eq!(enrol(&mut control, "1", "renamed"), Some(ann));
     assert_eq!(enrol(&mut control, "2", "ann"), None);
 }

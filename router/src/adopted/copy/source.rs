@@ -18,7 +18,7 @@ use crate::call::{Call, Context};
 use crate::copy::{self, SourceName};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::query::Query;
 use crate::reply::Reply;
 use crate::{http_date, limits, s3};
@@ -51,7 +51,7 @@ pub(super) async fn read_with_tags(
         } else if row.is_some() {
             row == row_digest(ctx, named).await?
         } else {
-            let head = s3::dispatch(ctx, request_for(call, named, Operation::HeadObject)).await?;
+            let head = s3::dispatch(ctx, request_for(call, named, S3Operation::HeadObject)).await?;
             ObjectStamp::of(head.headers()) == ObjectStamp::of(&seen)
         };
         if is_same {
@@ -82,7 +82,7 @@ fn stamp_can_recur(ctx: &Context, object: &HeaderMap) -> bool {
 }
 
 /// A request of the same sender about the source.
-pub(super) fn about(call: &Call, named: &SourceName, operation: Operation, query: Query) -> Call {
+pub(super) fn about(call: &Call, named: &SourceName, operation: S3Operation, query: Query) -> Call {
     let mut headers = request::kept(&call.headers, |name| name == "x-amz-date" || name == VIA);
     facts::copy_headers(&call.headers, &mut headers, &facts::OF_SENDER);
     if let Some(owner) = call.headers.get("x-amz-source-expected-bucket-owner") {
@@ -100,7 +100,7 @@ pub(super) fn about(call: &Call, named: &SourceName, operation: Operation, query
         identity: call.identity.clone(),
         row: None,
         address: call.address,
-        inherits_tags: operation == Operation::GetObjectTagging,
+        inherits_tags: operation == S3Operation::GetObjectTagging,
         copy_headers: None,
         object_facts: None,
         copied_source: None,
@@ -110,14 +110,14 @@ pub(super) fn about(call: &Call, named: &SourceName, operation: Operation, query
 }
 
 /// A GET or HEAD with the conditions, the range and the key that the copy has for its source.
-fn request_for(call: &Call, named: &SourceName, operation: Operation) -> Call {
+fn request_for(call: &Call, named: &SourceName, operation: S3Operation) -> Call {
     let query = named.version.iter().map(|id| ("versionId", id.as_str())).collect();
     let mut get = about(call, named, operation, query);
 
     for (name, value) in &call.headers {
         let name = match name.as_str().strip_prefix(OF_SOURCE) {
             Some(rest) if rest.starts_with("server-side-") => format!("x-amz-{rest}"),
-            Some("range") if call.operation != Operation::UploadPartCopy => continue,
+            Some("range") if call.operation != S3Operation::UploadPartCopy => continue,
             Some(rest) => rest.to_owned(),
             None => continue,
         };
@@ -132,7 +132,7 @@ pub(super) async fn read(
     named: &SourceName,
     source_checksum: SourceChecksum,
 ) -> Result<Reply, Error> {
-    let mut get = request_for(call, named, Operation::GetObject);
+    let mut get = request_for(call, named, S3Operation::GetObject);
     if source_checksum == SourceChecksum::Keep {
         get.headers.insert("x-amz-checksum-mode", HeaderValue::from_static("ENABLED"));
     }
@@ -145,7 +145,7 @@ pub(super) async fn read(
     let Some(AccessKind::Get { size_bytes, sent_bytes }) = answer::access(&reply) else {
         return Err(errors::unavailable());
     };
-    let wanted = match call.operation == Operation::UploadPartCopy {
+    let wanted = match call.operation == S3Operation::UploadPartCopy {
         true => copy::part_range(call, size_bytes)?,
         false => copy::check_size(size_bytes).map(|()| 0..size_bytes)?,
     };
@@ -160,7 +160,7 @@ async fn tags(
 ) -> Result<(Vec<(String, String)>, HeaderMap), Error> {
     let version = named.version.as_deref().map(|id| ("versionId", id));
     let query = [("tagging", "")].into_iter().chain(version).collect();
-    let reply = s3::dispatch(ctx, about(call, named, Operation::GetObjectTagging, query)).await?;
+    let reply = s3::dispatch(ctx, about(call, named, S3Operation::GetObjectTagging, query)).await?;
     let (response, mut body) = reply.into_parts();
     let document = body.store_all_limited(limits::XML_BODY_BYTES_MAX as usize).await;
     let tagging: dto::Tagging = xml::parse(&document.map_err(|_| errors::unavailable())?)?;

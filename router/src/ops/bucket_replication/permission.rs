@@ -162,7 +162,7 @@ async fn may_delegate(
         if evaluation::denies_only_below(ctx, bucket, Wanted::of(call), action, (limited, other))
             .await?
         {
-            // `regions/owner_rights.rs` then applies the owner's policies to each version.
+            // `regions/owner_permissions.rs` then applies the owner's policies to each version.
             if call.identity.user == Some(bucket.owner)
                 && call.identity.narrowing_policies().next().is_none()
             {

@@ -21,7 +21,7 @@ use crate::access::{self, Wanted, rules};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::regions::owner_rights::{self, Write};
+use crate::regions::owner_permissions::{self, Write};
 use crate::{limits, sites};
 
 #[derive(Debug)]
@@ -149,7 +149,7 @@ impl<'a> Destination<'a> {
         }
 
         let obstacle =
-            owner_rights::obstacle_at_destination(self.ctx, &self.bucket, key, (write, tags));
+            owner_permissions::obstacle_at_destination(self.ctx, &self.bucket, key, (write, tags));
         Box::pin(obstacle).await?.map_or(Ok(()), |why| Err(Error::with(Code::AccessDenied, why)))
     }
 

@@ -15,7 +15,7 @@ use crate::access::{self, Refusal, Wanted};
 use crate::auth::Identity;
 use crate::error::Error;
 use crate::local::{OF_CLUSTER, bare_call};
-use crate::regions::owner_rights;
+use crate::regions::owner_permissions;
 use crate::{http_date, object_lock};
 
 const BYPASS: &[&str] = &["s3:BypassGovernanceRetention"];
@@ -110,7 +110,7 @@ async fn refusal(
     }
 
     let mut call = bare_call(identity, OF_CLUSTER);
-    call.ignored_keys = Some(owner_rights::is_of_connection);
+    call.ignored_keys = Some(owner_permissions::is_of_connection);
     for (name, value) in values {
         call.headers.extend(value.parse().ok().map(|value| (HeaderName::from_static(name), value)));
     }

@@ -13,7 +13,7 @@ use super::notes::Sender;
 use super::versions::{self, MARKER, OBJECT};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::regions::owner_rights::Write;
+use crate::regions::owner_permissions::Write;
 use crate::{commit, request_id};
 
 pub async fn remove(

@@ -19,7 +19,7 @@ use crate::error::code::Code;
 use crate::lookup::{self, Manifest};
 use crate::pack_tiers::PackTiers;
 use crate::place::tier::TierError;
-use crate::regions::owner_rights;
+use crate::regions::owner_permissions;
 use crate::{commit, request_id};
 
 /// What replicas of a class cost here. Fails if its tier cannot keep them as safely as new objects.
@@ -117,7 +117,9 @@ impl<'a> Destination<'a> {
         storage_classes: &[String],
         needs_lock: bool,
     ) -> Result<Vec<TierPrice>, Error> {
-        if self.acts_as_owner && !Box::pin(owner_rights::may_write(self.ctx, &self.bucket)).await? {
+        if self.acts_as_owner
+            && !Box::pin(owner_permissions::may_write(self.ctx, &self.bucket)).await?
+        {
             let message = format!(
                 "Access Denied: the owner of bucket {} is not allowed to write and delete all its objects in this region. Allow that, or add the rule with {PASS_ROLE} or as an operator.",
                 self.bucket.name

@@ -29,7 +29,7 @@ use crate::error::code::Code;
 use crate::field_hasher::FieldHasher;
 use crate::new_version::{NewVersion, Source};
 use crate::ops::put_object::finish_write;
-use crate::regions::owner_rights::Write;
+use crate::regions::owner_permissions::Write;
 use crate::request_id::{self, ScopedRequestId};
 use crate::{access, limits, lookup, lost_parts};
 

@@ -135,7 +135,7 @@ impl RequestSubject<'_> {
 }
 
 /// The endpoint's words for a limit that its owner has set, if one is reached. Backblaze B2 calls that
-/// `AccessDenied`, and only its message tells it from missing rights.
+/// `AccessDenied`, and only its message tells it from missing permissions.
 fn reached_limit(seen: &LastError) -> Option<String> {
     let is_refused = matches!(seen.status, Some(400..=499));
     let code = seen.code.as_ref().filter(|code| {
@@ -213,7 +213,7 @@ mod tests {
 
     /// With these words B2 answers S3 clients.
     #[test]
-    fn a_daily_cap_is_no_lack_of_rights() {
+    fn a_daily_cap_is_no_lack_of_permissions() {
         let seen = |message: &str| LastError {
             status: Some(403),
             code: Some("AccessDenied".to_owned()),

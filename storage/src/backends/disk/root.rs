@@ -21,7 +21,7 @@ use vaultaire_proto::{BackendId, BackendKey};
 use super::directories::{Directories, each_entry, open_or_make};
 use super::identity;
 use super::layout::BlobLocation;
-use super::write_probe::{Failure, Outcome, WriteProbe};
+use super::write_probe::{Failure, WriteProbe, WriteProbeResult};
 use crate::backends::disk::open_packs::OpenPacks;
 use crate::backends::disk::pack_queue::PackWriters;
 use crate::error::Error;
@@ -325,7 +325,7 @@ impl DiskRoot {
         }
     }
 
-    fn write_probe_file(&self) -> Outcome {
+    fn write_probe_file(&self) -> WriteProbeResult {
         identity::evict_from_cache(&self.path);
 
         // A crash leaves the file, so it may exist.

@@ -21,7 +21,7 @@ pub const HANGS_AFTER: Duration = Duration::from_secs(5);
 const PROVED_FOR: Duration = Duration::from_secs(1);
 
 /// What became of a probe: the operation that failed, and why.
-pub type Outcome = Result<(), (&'static str, Errno)>;
+pub type WriteProbeResult = Result<(), (&'static str, Errno)>;
 
 #[derive(Debug)]
 pub struct WriteProbe {
@@ -32,7 +32,7 @@ pub struct WriteProbe {
 #[derive(Clone, Debug)]
 struct Attempt {
     began: Instant,
-    outcome: Shared<oneshot::Receiver<Outcome>>,
+    outcome: Shared<oneshot::Receiver<WriteProbeResult>>,
 }
 
 /// Why a disk is not known to take writes.
@@ -53,7 +53,7 @@ impl WriteProbe {
     /// Runs `write`, or waits for a probe that somebody else began. While one hangs, it fails at once.
     pub async fn prove(
         &self,
-        write: impl FnOnce() -> Outcome + Send + 'static,
+        write: impl FnOnce() -> WriteProbeResult + Send + 'static,
     ) -> Result<(), Failure> {
         let Attempt { began, outcome } =
             self.attempt(write).map_err(|error| Failure::Refused("start a probe of", error))?;
@@ -74,7 +74,10 @@ impl WriteProbe {
         (since >= self.hangs_after).then_some(since)
     }
 
-    fn attempt(&self, write: impl FnOnce() -> Outcome + Send + 'static) -> io::Result<Attempt> {
+    fn attempt(
+        &self,
+        write: impl FnOnce() -> WriteProbeResult + Send + 'static,
+    ) -> io::Result<Attempt> {
         let mut latest = self.latest.lock();
         if let Some(attempt) = latest.as_ref().filter(|attempt| attempt.tells()) {
             return Ok(attempt.clone());
@@ -91,7 +94,7 @@ impl WriteProbe {
 
 impl Attempt {
     /// Its outcome, if it has ended.
-    fn ended(&self) -> Option<Result<Outcome, oneshot::Canceled>> {
+    fn ended(&self) -> Option<Result<WriteProbeResult, oneshot::Canceled>> {
         self.outcome.clone().now_or_never()
     }
 

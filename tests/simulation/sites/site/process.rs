@@ -23,7 +23,7 @@ use vaultaire_proto::row::audit::Attribution;
 use vaultaire_proto::{
     Answer, Catalog, CatalogError, Command, Consistency, NodeId, Query, Response,
 };
-use vaultaire_replication::regions::homecoming::Homecoming;
+use vaultaire_replication::regions::failback::Failback;
 use vaultaire_replication::regions::sender::{self, ReplicaSender};
 use vaultaire_replication::regions::{ReplicationContext, remotes};
 use vaultaire_replication::sites::service::SiteService;
@@ -88,7 +88,7 @@ impl Process {
             proposer: data.proposer.clone(),
             control: control.clone(),
             sealer: Arc::clone(&machine.sealer),
-            failback: Arc::new(Homecoming::new(data.proposer.clone(), Arc::clone(&clients), false)),
+            failback: Arc::new(Failback::new(data.proposer.clone(), Arc::clone(&clients), false)),
             regions: clients,
             reader: service.reader(),
             objects: InternalBucket {

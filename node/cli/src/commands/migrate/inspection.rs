@@ -240,7 +240,10 @@ impl BucketPlan {
             self.blockers.push(why.to_owned());
         }
 
-        let is_foreign = survey.deed.as_ref().is_some_and(|deed| deed.cluster != cluster_id);
+        let is_foreign = survey
+            .ownership_marker
+            .as_ref()
+            .is_some_and(|ownership_marker| ownership_marker.cluster != cluster_id);
         if is_foreign && !self.is_finished() {
             self.blockers.push(
                 "another cluster has migrated it, and may have newer objects; if that cluster is \

@@ -7,7 +7,7 @@ use serde::Serialize;
 use vaultaire_cluster::error::Error;
 use vaultaire_storage::origin::histories::HistoryListing;
 use vaultaire_storage::origin::listing::{KeyRange, ListedOriginal, Listing, Scope};
-use vaultaire_storage::origin::{OriginRequest, deed};
+use vaultaire_storage::origin::{OriginRequest, ownership_marker};
 
 use super::session::Session;
 use super::source::{SourceBucket, failed};
@@ -82,7 +82,7 @@ impl<'a> Versions<'a> {
     pub async fn next_page(&mut self) -> Result<Option<Vec<ListedOriginal>>, Error> {
         let mut page = self.0.next_page().await.map_err(failed)?;
         if let Some(page) = &mut page {
-            page.retain(|listed| listed.key != deed::KEY);
+            page.retain(|listed| listed.key != ownership_marker::KEY);
         }
         Ok(page)
     }

@@ -18,7 +18,7 @@ use crate::output::{Output, bare, bytes, table};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Outcome {
+pub enum MigrationOutcome {
     /// Nothing was changed.
     Blocked,
     /// A dry run has found no blocker.
@@ -62,7 +62,7 @@ struct BucketReport {
 
 #[derive(Serialize)]
 struct Printed<'a> {
-    outcome: Outcome,
+    outcome: MigrationOutcome,
     #[serde(flatten)]
     report: &'a Report,
 }
@@ -126,18 +126,22 @@ impl Report {
     }
 
     /// Fails if the outcome needs the operator.
-    pub fn print(&self, outcome: Outcome, output: Output) -> Result<(), Error> {
+    pub fn print(&self, outcome: MigrationOutcome, output: Output) -> Result<(), Error> {
         output.print(&Printed { outcome, report: self }, || self.text(outcome))?;
 
         let failure = match outcome {
-            Outcome::Blocked => "the migration cannot begin or continue; nothing was changed",
-            Outcome::Incomplete => "the migration is not complete; keep the source",
-            Outcome::Planned | Outcome::Serving | Outcome::Complete => return Ok(()),
+            MigrationOutcome::Blocked => {
+                "the migration cannot begin or continue; nothing was changed"
+            }
+            MigrationOutcome::Incomplete => "the migration is not complete; keep the source",
+            MigrationOutcome::Planned | MigrationOutcome::Serving | MigrationOutcome::Complete => {
+                return Ok(());
+            }
         };
         Err(Error::Found(failure.to_owned()))
     }
 
-    fn text(&self, outcome: Outcome) -> String {
+    fn text(&self, outcome: MigrationOutcome) -> String {
         let Self { source, provider, owner, tier, .. } = self;
         let header = ["BUCKET", "STAGE", "OBJECTS", "VERSIONS", "SIZE", "SETTINGS"];
         let problems = self.of_buckets(|bucket| bucket.problem.as_slice());
@@ -182,24 +186,24 @@ impl Report {
         groups.into_iter().map(section).collect()
     }
 
-    fn next_step(&self, outcome: Outcome) -> &'static str {
+    fn next_step(&self, outcome: MigrationOutcome) -> &'static str {
         match outcome {
-            Outcome::Blocked => "Resolve the blockers, and repeat the command.",
-            Outcome::Planned => {
+            MigrationOutcome::Blocked => "Resolve the blockers, and repeat the command.",
+            MigrationOutcome::Planned => {
                 "Nothing was changed, so the key's permission to write was not checked. Next: repeat \
                  the command without --dry-run."
             }
-            Outcome::Serving => {
+            MigrationOutcome::Serving => {
                 "The cluster serves these buckets. Next: point all applications at the cluster's S3 \
                  endpoint, including those that only read. The source's URL must keep leading to the \
                  source. Then repeat the command with --cut-over."
             }
-            Outcome::Incomplete => "Resolve the problems, and repeat the command.",
-            Outcome::Complete if self.buckets.iter().all(BucketReport::is_proven) => {
+            MigrationOutcome::Incomplete => "Resolve the problems, and repeat the command.",
+            MigrationOutcome::Complete if self.buckets.iter().all(BucketReport::is_proven) => {
                 "These buckets no longer use the source. Back up the cluster with `vaultaire backup \
                  create` before you delete these buckets at the source."
             }
-            Outcome::Complete => {
+            MigrationOutcome::Complete => {
                 "These buckets no longer use the source. Keep its data until your applications have \
                  shown that nothing is missing, and back up the cluster with `vaultaire backup create`."
             }

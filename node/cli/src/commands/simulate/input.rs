@@ -11,7 +11,7 @@ use vaultaire_data::accesses::moves::RecordedMoves;
 use vaultaire_data::buckets::url_encoded;
 use vaultaire_data::pricing::book;
 use vaultaire_learner::live::terms::COPIES_COUNTED;
-use vaultaire_learner::logs::access::Operation;
+use vaultaire_learner::logs::access::LoggedOperation;
 use vaultaire_learner::logs::files::{self, Sources};
 use vaultaire_learner::logs::read_options::ReadLimits;
 use vaultaire_learner::logs::{Log, csv};
@@ -153,7 +153,7 @@ impl LogInput {
         let listed: HashSet<(&str, &str)> = stock::names_in(&inventory).collect();
         let (mut deletes, mut objects) = (Vec::new(), log.accesses.whole().objects());
         while let Some(accesses) = objects.next_object().map_err(to_cli_error)? {
-            let last = accesses.last().filter(|last| last.operation != Operation::Delete);
+            let last = accesses.last().filter(|last| last.operation != LoggedOperation::Delete);
             let Some(last) = last else { continue };
             let (bucket, key) = (log.names.bucket(last.object), log.names.key(last.object));
             if !listed.contains(&(bucket, &url_encoded(key))) {

@@ -13,7 +13,7 @@ use vaultaire_learner::page;
 use vaultaire_learner::provider::Provider;
 use vaultaire_learner::simulator::decision_files;
 use vaultaire_learner::simulator::findings::Findings;
-use vaultaire_learner::simulator::simulate::Outcome;
+use vaultaire_learner::simulator::simulate::SimulationResult;
 use vaultaire_proto::prices::Book;
 
 use crate::commands::simulate::args::Args;
@@ -117,7 +117,7 @@ impl Outputs {
         &self,
         log: &Log,
         book: &Book,
-        outcome: &mut Outcome,
+        outcome: &mut SimulationResult,
     ) -> Result<(), Error> {
         if let Some(file) = &self.decisions {
             file.write(|out| {

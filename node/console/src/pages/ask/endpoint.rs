@@ -12,7 +12,7 @@ use vaultaire_router::reply::set_header;
 use crate::html::frame;
 use crate::pages::ask::media_type::MediaType;
 use crate::pages::ask::{QUESTION_BYTES_MAX, answer, not_built, too_long};
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::query_types::{Answer, AnswerKind, Question};
 use crate::request::PageRequest;
 use crate::session;
@@ -22,7 +22,7 @@ const ARRIVAL_MAX: Duration = Duration::from_secs(30);
 const EXPECTED_BODY: &str =
     r#"Send JSON such as {"query": "{ buckets { name } }"}, with Content-Type: application/json"#;
 
-pub async fn serve(request: &PageRequest) -> Outcome {
+pub async fn serve(request: &PageRequest) -> PageResult {
     let negotiated = MediaType::negotiate(&request.head.headers);
     let media_type = negotiated.unwrap_or(MediaType::Json);
 
@@ -50,7 +50,7 @@ pub async fn serve(request: &PageRequest) -> Outcome {
     Ok(reply)
 }
 
-pub async fn refuse_method(_: &PageRequest) -> Outcome {
+pub async fn refuse_method(_: &PageRequest) -> PageResult {
     let body = json!({ "errors": [{ "message": "Send a query with GET or POST." }] }).to_string();
 
     let mut reply = frame::with_status(StatusCode::METHOD_NOT_ALLOWED, frame::plain(body));
@@ -59,7 +59,7 @@ pub async fn refuse_method(_: &PageRequest) -> Outcome {
     Ok(reply)
 }
 
-async fn execute(request: &PageRequest, media_type: MediaType) -> Outcome<Answer> {
+async fn execute(request: &PageRequest, media_type: MediaType) -> PageResult<Answer> {
     // This precedes authentication, so that it also reaches somebody who opens the address in a browser.
     if !cfg!(feature = "graphql") {
         return Err(not_built());
@@ -87,7 +87,7 @@ fn status_of(kind: AnswerKind, method: &Method, media_type: MediaType) -> Status
     }
 }
 
-async fn from_body(request: &PageRequest, media_type: MediaType) -> Outcome<Question> {
+async fn from_body(request: &PageRequest, media_type: MediaType) -> PageResult<Question> {
     let read = tokio::time::timeout(
         ARRIVAL_MAX,
         request.take_body().store_all_limited(QUESTION_BYTES_MAX),
@@ -110,7 +110,7 @@ async fn from_body(request: &PageRequest, media_type: MediaType) -> Outcome<Ques
 }
 
 /// An empty parameter counts as absent.
-fn from_url(request: &PageRequest) -> Outcome<Question> {
+fn from_url(request: &PageRequest) -> PageResult<Question> {
     if !request.has("query") {
         return Err(Problem::input("The URL has no `query` parameter."));
     }
@@ -126,7 +126,7 @@ fn from_url(request: &PageRequest) -> Outcome<Question> {
     })
 }
 
-fn object_parameter(request: &PageRequest, name: &str) -> Outcome<Option<Map<String, Value>>> {
+fn object_parameter(request: &PageRequest, name: &str) -> PageResult<Option<Map<String, Value>>> {
     if !request.has(name) {
         return Ok(None);
     }

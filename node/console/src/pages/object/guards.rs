@@ -12,7 +12,7 @@ use crate::html::parts::{button, enabled_if, form, input, prose, select};
 use crate::html::words::{DAY_MS, time};
 use crate::pages::object_request::on_object;
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::header;
 use crate::s3::xml::{Element, sorted_tags};
 use crate::visit::Visit;
@@ -34,7 +34,7 @@ pub async fn section(
     visit: &Visit<'_>,
     permissions: &Permissions<'_>,
     headers: &HeaderMap,
-) -> Outcome<Markup> {
+) -> PageResult<Markup> {
     let key = visit.field("key");
     let tag_actions = if visit.has("version") {
         &["s3:PutObjectVersionTagging"]
@@ -68,7 +68,7 @@ pub async fn section(
     })
 }
 
-pub async fn set_tags(visit: &Visit<'_>) -> Outcome {
+pub async fn set_tags(visit: &Visit<'_>) -> PageResult {
     let digest =
         visit.s3.object_digest(visit.bucket(), visit.field("key"), visit.field("version")).await?;
     if visit.has(SHOWN_CONTENT)
@@ -124,11 +124,11 @@ pub fn tagging_document(tags: &[(&str, &str)]) -> Markup {
     html! { Tagging { TagSet { @for (key, value) in tags { Tag { Key { (key) } Value { (value) } } } } } }
 }
 
-pub async fn hold(visit: &Visit<'_>) -> Outcome {
+pub async fn hold(visit: &Visit<'_>) -> PageResult {
     put(visit, "legal-hold", html! { LegalHold { Status { (visit.field("status")) } } }).await
 }
 
-pub async fn retain(visit: &Visit<'_>) -> Outcome {
+pub async fn retain(visit: &Visit<'_>) -> PageResult {
     let days: u16 = visit
         .number("days")?
         .ok_or_else(|| Problem::input("Enter the retention period in days."))?;
@@ -144,12 +144,12 @@ pub async fn retain(visit: &Visit<'_>) -> Outcome {
     put(visit, "retention", html! { Retention { Mode { (mode) } RetainUntilDate { (http_date::iso8601(TimeMs(until_ms))) } } }).await
 }
 
-pub fn mode_name(mode: &str) -> Outcome<&'static str> {
+pub fn mode_name(mode: &str) -> PageResult<&'static str> {
     let found = MODES.iter().find(|(value, _)| *value == mode);
     found.map(|(_, name)| *name).ok_or_else(|| Problem::input("Choose Governance or Compliance."))
 }
 
-async fn put(visit: &Visit<'_>, part: &str, document: Markup) -> Outcome {
+async fn put(visit: &Visit<'_>, part: &str, document: Markup) -> PageResult {
     let version = visit.field(if visit.has("version") { "version" } else { SHOWN_VERSION });
     let request = visit.s3.object(Method::PUT, visit.bucket(), visit.field("key"), part);
     request.version(version).body(document.0).send().await?;

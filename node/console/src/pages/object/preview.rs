@@ -10,7 +10,7 @@ use vaultaire_learner::logs::input::{Input, Origin};
 use crate::address::link;
 use crate::html::words::size;
 use crate::pages::object_request::on_object;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::header;
 use crate::visit::Visit;
 
@@ -19,7 +19,7 @@ const TEXT_BYTES_MAX: usize = 16 * 1024;
 /// The decoder reads ahead, and fails if the data ends there.
 const GZIP_BYTES_MAX: usize = 256 * 1024;
 
-pub async fn show(visit: &Visit<'_>, kind: &str, headers: &HeaderMap) -> Outcome<Markup> {
+pub async fn show(visit: &Visit<'_>, kind: &str, headers: &HeaderMap) -> PageResult<Markup> {
     if header(headers, "content-length") == "0" {
         return Ok(html! { p { "The object is empty." } });
     }
@@ -33,7 +33,7 @@ pub async fn show(visit: &Visit<'_>, kind: &str, headers: &HeaderMap) -> Outcome
     })
 }
 
-async fn text(visit: &Visit<'_>, encoding: &str) -> Outcome<Markup> {
+async fn text(visit: &Visit<'_>, encoding: &str) -> PageResult<Markup> {
     // One more byte shows whether the text continues.
     let bytes = match encoding.trim().to_ascii_lowercase().as_str() {
         "" | "identity" => first_bytes(visit, TEXT_BYTES_MAX + 1).await?,
@@ -51,12 +51,12 @@ async fn text(visit: &Visit<'_>, encoding: &str) -> Outcome<Markup> {
     })
 }
 
-async fn first_bytes(visit: &Visit<'_>, count: usize) -> Outcome<Bytes> {
+async fn first_bytes(visit: &Visit<'_>, count: usize) -> PageResult<Bytes> {
     let get = on_object(visit, Method::GET, "").header("range", &format!("bytes=0-{}", count - 1));
     get.send().await?.into_body().store_all_limited(count).await.map_err(Problem::internal)
 }
 
-fn gunzip(compressed: Bytes, limit: usize) -> Outcome<Bytes> {
+fn gunzip(compressed: Bytes, limit: usize) -> PageResult<Bytes> {
     let corrupt = || {
         Problem::input("The object is not valid gzip, so it has no preview. Download it instead.")
     };

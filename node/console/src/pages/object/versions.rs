@@ -9,7 +9,7 @@ use crate::html::parts::{button, enabled_if, hidden, next_page, object_link, tab
 use crate::html::words::{size, time};
 use crate::pages::object_request::on_object;
 use crate::permissions::Permissions;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::header;
 use crate::s3::history::KeyHistory;
 use crate::s3::lists::{ListScope, Listed, Listing, PAGE_MAX};
@@ -19,7 +19,7 @@ use crate::visit::Visit;
 const SHOWN_VERSIONS_MAX: usize = 25;
 
 /// Who may not list versions is shown none.
-pub async fn list(visit: &Visit<'_>, permissions: &Permissions<'_>) -> Outcome<Markup> {
+pub async fn list(visit: &Visit<'_>, permissions: &Permissions<'_>) -> PageResult<Markup> {
     let may_restore = permissions.on_object(&["s3:PutObject"], visit.field("key")).await?;
     let may_remove = permissions.on_object(&["s3:DeleteObjectVersion"], visit.field("key")).await?;
 
@@ -53,7 +53,7 @@ pub async fn list(visit: &Visit<'_>, permissions: &Permissions<'_>) -> Outcome<M
     })
 }
 
-async fn read(visit: &Visit<'_>, limit: usize) -> Outcome<Listing> {
+async fn read(visit: &Visit<'_>, limit: usize) -> PageResult<Listing> {
     let key = visit.field("key");
     let scope = ListScope {
         limit,
@@ -67,7 +67,7 @@ async fn read(visit: &Visit<'_>, limit: usize) -> Outcome<Listing> {
     Ok(page)
 }
 
-pub async fn bring_back(visit: &Visit<'_>) -> Outcome {
+pub async fn bring_back(visit: &Visit<'_>) -> PageResult {
     visit.s3.require_versioning(visit.bucket()).await?;
     let then = version(visit).await?;
     let since = read(visit, PAGE_MAX)
@@ -90,7 +90,7 @@ pub async fn bring_back(visit: &Visit<'_>) -> Outcome {
     )
 }
 
-pub async fn remove(visit: &Visit<'_>) -> Outcome {
+pub async fn remove(visit: &Visit<'_>) -> PageResult {
     let version = version(visit).await?;
 
     // Unless versioning is enabled, a write replaces the version with the ID `null`.
@@ -109,7 +109,7 @@ pub async fn remove(visit: &Visit<'_>) -> Outcome {
     visit.done(&object_link(visit.bucket(), &version.key), "The version is deleted.")
 }
 
-async fn version(visit: &Visit<'_>) -> Outcome<Listed> {
+async fn version(visit: &Visit<'_>) -> PageResult<Listed> {
     if !visit.has("version") {
         return Err(Problem::input("No version is specified."));
     }

@@ -97,7 +97,7 @@ impl<'a> Destination<'a> {
                 "bucket {name} has a different owner now: set the inventory again to confirm this destination"
             )));
         }
-        let s3 = ctx.s3.clone().with_rights_of(source.unwrap_or(&bucket).owner).await?;
+        let s3 = ctx.s3.clone().with_permissions_of(source.unwrap_or(&bucket).owner).await?;
         let folder = bucket_inventory::folder(inventory, source.map(|row| &row.name));
         Ok(Self { ctx, inventory, source, bucket, folder, s3 })
     }

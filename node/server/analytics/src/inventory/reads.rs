@@ -8,7 +8,7 @@ use vaultaire_data::accesses::history::AccessHistory;
 use vaultaire_data::accesses::objects::{InternalBucket, ListedObject, json};
 use vaultaire_learner::digest::Digest;
 use vaultaire_learner::digest::events::{Entry, EventKind};
-use vaultaire_learner::logs::access::Operation;
+use vaultaire_learner::logs::access::LoggedOperation;
 use vaultaire_learner::spill::spool::Records;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::row::Bucket;
@@ -148,7 +148,7 @@ impl ReadCursor {
             let mut reads = KeyReads::default();
             for event in entry.events().map_err(Error::simulation)? {
                 if let EventKind::Requests(requests) = event.kind
-                    && requests.operation == Operation::Get
+                    && requests.operation == LoggedOperation::Get
                 {
                     reads.last_s = reads.last_s.max(Some(event.at_s));
                     reads.recent +=

@@ -17,7 +17,7 @@ use vaultaire_cluster::tables::{Store, inspection};
 use vaultaire_proto::{ClusterId, GroupId, state};
 
 use crate::backup::file::{BackupFile, Header};
-use crate::recovery::replay::{Outcome, Replay, Scope};
+use crate::recovery::replay::{Replay, ReplayOutcome, Scope};
 use crate::recovery::sources::{FullBackup, Sources};
 
 const FOLDER: &str = "tables.rebuilt";
@@ -96,7 +96,7 @@ impl NewTables {
         sources: &Sources,
         sealer: Option<&Sealer>,
         scope: Scope,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<ReplayOutcome, Error> {
         Replay::new(&self.tables, self.header.as_ref(), sealer, scope)?.run(sources).await
     }
 

@@ -37,7 +37,7 @@ pub enum Scope {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Outcome {
+pub struct ReplayOutcome {
     pub entries: u64,
     /// The tables have every change that was acknowledged before this time.
     pub complete_until: TimeMs,
@@ -64,7 +64,7 @@ pub struct Replay<'run> {
     /// Where a complete mirror ends.
     mirror_end: Option<Vec<u64>>,
     failed_mirrors: BTreeSet<String>,
-    outcome: Outcome,
+    outcome: ReplayOutcome,
 }
 
 #[derive(Clone, Copy)]
@@ -102,11 +102,11 @@ impl<'run> Replay<'run> {
             reached,
             mirror_end: None,
             failed_mirrors: BTreeSet::new(),
-            outcome: Outcome { complete_until: reached, ..Outcome::default() },
+            outcome: ReplayOutcome { complete_until: reached, ..ReplayOutcome::default() },
         })
     }
 
-    pub async fn run(mut self, sources: &Sources) -> Result<Outcome, Error> {
+    pub async fn run(mut self, sources: &Sources) -> Result<ReplayOutcome, Error> {
         if self.scope == Scope::Nothing {
             return Ok(self.outcome);
         }
@@ -276,7 +276,7 @@ impl<'run> Replay<'run> {
         mut self,
         sources: &Sources,
         mut unapplied: Vec<(TimeMs, String)>,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<ReplayOutcome, Error> {
         let points: Points = history::of_tables(self.tables)?;
         let changed =
             TimeMs(points.iter().map(|point| point.stamped_at_ms).max().unwrap_or_default());

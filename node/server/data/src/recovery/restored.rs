@@ -27,7 +27,7 @@ use crate::backup::history;
 use crate::backup::keys::ClusterKeys;
 use crate::recovery::former_cluster::FormerCluster;
 use crate::recovery::rebuild::{Base, NewTables};
-use crate::recovery::replay::{self, Outcome, Scope};
+use crate::recovery::replay::{self, ReplayOutcome, Scope};
 use crate::recovery::sources::{self, Sources};
 use crate::recovery::survey::{self, BackendSurvey};
 
@@ -46,7 +46,7 @@ pub struct Restored {
     pub taken_at: TimeMs,
     /// When the rows changed last. Later changes are lost.
     pub changed: TimeMs,
-    pub replay: Outcome,
+    pub replay: ReplayOutcome,
     /// The reasons for which the operator has accepted an incomplete restore.
     pub doubts: Vec<String>,
     pub has_new_keys: bool,
@@ -127,7 +127,7 @@ struct Metadata {
     /// `None`: they are lost.
     keys: Option<ClusterKeys>,
     sources: Sources,
-    outcome: Outcome,
+    outcome: ReplayOutcome,
     scope: Scope,
 }
 
@@ -212,7 +212,7 @@ impl Metadata {
                 .as_ref()
                 .map_or(former.changed, |header| TimeMs(header.taken_at_ms)),
             changed: former.changed,
-            replay: Outcome {
+            replay: ReplayOutcome {
                 from_log_mirror: self.outcome.from_log_mirror
                     && doubts.is_empty()
                     && was_reconciled,

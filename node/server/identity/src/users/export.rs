@@ -60,17 +60,17 @@ pub struct Rights {
     pub taken_at_ms: u64,
     /// The policy of each group.
     pub groups: BTreeMap<String, String>,
-    pub users: BTreeMap<String, UserRights>,
+    pub users: BTreeMap<String, UserPermissions>,
     /// By access key.
-    pub keys: BTreeMap<String, KeyRights>,
-    pub buckets: BTreeMap<String, BucketRights>,
+    pub keys: BTreeMap<String, KeyPermissions>,
+    pub buckets: BTreeMap<String, BucketPermissions>,
     #[serde(default)]
     pub history: History,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct UserRights {
+pub struct UserPermissions {
     /// Only for reading the cluster's own bucket policies. None in files of earlier releases.
     pub id: Option<u64>,
     pub policy: String,
@@ -86,7 +86,7 @@ pub struct UserRights {
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct KeyRights {
+pub struct KeyPermissions {
     pub user: String,
     pub secret_key: String,
     pub is_inactive: bool,
@@ -98,7 +98,7 @@ pub struct KeyRights {
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct BucketRights {
+pub struct BucketPermissions {
     pub owner: String,
     pub policy: String,
     pub cors: Vec<Cors>,
@@ -193,7 +193,7 @@ impl History {
     }
 }
 
-impl UserRights {
+impl UserPermissions {
     /// Whether nothing but its restriction keeps the user from its own buckets.
     pub fn is_only_restricted(&self) -> bool {
         self.is_restricted && self.policy.is_empty() && self.groups.is_empty()
@@ -315,7 +315,7 @@ impl Rights {
 
     /// Whether the IDs in its policies stand for the same users in the other cluster.
     pub fn shares_ids_with(&self, other: &Self) -> bool {
-        let keeps_id = |(name, user): (&String, &UserRights)| {
+        let keeps_id = |(name, user): (&String, &UserPermissions)| {
             user.id.is_some() && user.id == other.users.get(name).and_then(|there| there.id)
         };
         let is_own = !self.cluster_id.is_empty() && self.cluster_id == other.cluster_id;
@@ -343,7 +343,7 @@ impl Rights {
             let (mut rules, groups) = queries::user_rules(catalog, FRESH, user.id).await?;
             self.groups.extend(groups.into_iter().map(|group| (group.name, group.policy)));
             rules.groups.sort();
-            let rights = UserRights {
+            let rights = UserPermissions {
                 id: Some(user.id.0),
                 has_revoked_sessions: rules.sessions_revoked > 0,
                 is_disabled: rules.is_disabled,
@@ -381,7 +381,7 @@ impl Rights {
         for row in directory::keys(ctx.proposer.catalog(), None).await? {
             let Some(user) = names.get(&row.user).cloned() else { continue };
             let secret = ctx.sealer.unseal(&row.access_key, &row.sealed_secret)?;
-            let rights = KeyRights {
+            let rights = KeyPermissions {
                 user,
                 secret_key: secret.expose().to_owned(),
                 is_inactive: row.is_inactive,
@@ -405,7 +405,7 @@ impl Rights {
             for row in page.into_iter().filter(|row| row.phase != BucketPhase::Deleted) {
                 let Some(owner) = names.get(&row.owner).cloned() else { continue };
                 let extras = queries::bucket_extras(catalog, FRESH, row.id).await?;
-                let rights = BucketRights {
+                let rights = BucketPermissions {
                     owner,
                     policy: extras.policy,
                     cors: extras.cors.into_iter().map(Cors::from).collect(),

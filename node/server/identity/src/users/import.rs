@@ -16,7 +16,7 @@ use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::{admin, handlers};
 
 use crate::quotas::{self, QuotaOwner};
-use crate::users::export::{ExportFile, History, Rights, UserRights};
+use crate::users::export::{ExportFile, History, Rights, UserPermissions};
 use crate::users::plan::{Plan, Step};
 use crate::users::{IdentityContext, revisions, rules};
 
@@ -114,7 +114,7 @@ async fn carry_out(
             ensure_user(&ctx.proposer, &name).await.map(drop)
         }
         Step::User { name, rights, at_ms } => {
-            let UserRights { sso, is_restricted, is_disabled, .. } = rights;
+            let UserPermissions { sso, is_restricted, is_disabled, .. } = rights;
             let account = sso.map(Into::into);
             replay(IdentityChange::ImportUser { name, account, is_restricted, is_disabled }, at_ms)
                 .await

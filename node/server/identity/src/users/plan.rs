@@ -30,7 +30,9 @@ use vaultaire_runtime::admin::import_users_response::{Difference, Outcome};
 use vaultaire_runtime::config::settings::is_well_known;
 
 use self::statements::Statements;
-use crate::users::export::{Account, BucketRights, Limits, Rights, Times, UserRights, is_local};
+use crate::users::export::{
+    Account, BucketPermissions, Limits, Rights, Times, UserPermissions, is_local,
+};
 use crate::users::lifecycle::names_user;
 
 /// How many conflicts a refusal names.
@@ -51,7 +53,7 @@ pub struct Plan {
 pub enum Step {
     Group { name: String, policy: String, at_ms: u64 },
     DeleteGroup { name: String, at_ms: u64 },
-    User { name: String, rights: UserRights, at_ms: u64 },
+    User { name: String, rights: UserPermissions, at_ms: u64 },
     UserStatus { name: String, is_disabled: bool, at_ms: u64 },
     RestrictUser { name: String },
     DeleteUser { name: String, at_ms: u64 },
@@ -215,7 +217,7 @@ impl Plan {
     }
 
     /// Whether the user exists, is restricted and is disabled.
-    fn user_status(&mut self, user: &str, wanted: &UserRights, file: &Rights, here: &Rights) {
+    fn user_status(&mut self, user: &str, wanted: &UserPermissions, file: &Rights, here: &Rights) {
         let name = || user.to_owned();
         let there = times(&file.history.users, user);
         let found = here.users.get(user);
@@ -237,7 +239,7 @@ impl Plan {
             Some(_) => {}
         }
 
-        let word = |user: &UserRights| if user.is_disabled { "disabled" } else { "enabled" };
+        let word = |user: &UserPermissions| if user.is_disabled { "disabled" } else { "enabled" };
         let at_ms = there.status_changed_ms;
         if wanted.has_revoked_sessions
             && !wanted.is_disabled
@@ -286,7 +288,7 @@ impl Plan {
     fn user(
         &mut self,
         user: &str,
-        wanted: &UserRights,
+        wanted: &UserPermissions,
         file: &Rights,
         here: &Rights,
     ) -> Result<(), Error> {
@@ -318,7 +320,7 @@ impl Plan {
     fn bucket(
         &mut self,
         bucket: &str,
-        wanted: &BucketRights,
+        wanted: &BucketPermissions,
         file: &Rights,
         here: &Rights,
         namesakes: &BTreeSet<&str>,
@@ -478,7 +480,7 @@ fn refuse_conflicts(file: &Rights, here: &Rights) -> Result<(), Error> {
 fn account_conflicts(file: &Rights, here: &Rights) -> Vec<String> {
     let holders: BTreeMap<&Account, &String> =
         here.users.iter().filter_map(|(name, user)| Some((user.sso.as_ref()?, name))).collect();
-    let account = |user: &UserRights| match &user.sso {
+    let account = |user: &UserPermissions| match &user.sso {
         Some(Account { issuer, subject }) => format!("the SSO account {subject:?} of {issuer}"),
         None => "no SSO account".to_owned(),
     };

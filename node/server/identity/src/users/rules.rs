@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::UserRulesChange;
-use vaultaire_proto::policy::{NO_RIGHTS, POLICY_SYNTAX_LEVEL, Policy};
+use vaultaire_proto::policy::{NO_PERMISSIONS, POLICY_SYNTAX_LEVEL, Policy};
 use vaultaire_proto::row::identity::Entity;
 use vaultaire_proto::row::rules::UserRules;
 use vaultaire_proto::{Consistency, Operation, UserId};
@@ -76,13 +76,13 @@ fn keeping_restricted(
         return vec![change];
     }
 
-    let no_rights = UserRulesChange::UserPolicy { user, policy: NO_RIGHTS.to_owned() };
+    let no_permissions = UserRulesChange::UserPolicy { user, policy: NO_PERMISSIONS.to_owned() };
     match &change {
-        UserRulesChange::UserPolicy { policy, .. } if policy.is_empty() => vec![no_rights],
+        UserRulesChange::UserPolicy { policy, .. } if policy.is_empty() => vec![no_permissions],
         UserRulesChange::UserGroups { groups, .. }
             if groups.is_empty() && rules.policy.is_empty() =>
         {
-            vec![no_rights, change]
+            vec![no_permissions, change]
         }
         _ => vec![change],
     }
@@ -202,9 +202,9 @@ mod tests {
         let member = UserRules { groups: vec!["readers".to_owned()], ..UserRules::default() };
         let with_policy = UserRules { policy: "{}".to_owned(), ..member.clone() };
 
-        assert_eq!(keeping_restricted(user, &member, leave()), [policy(NO_RIGHTS), leave()]);
+        assert_eq!(keeping_restricted(user, &member, leave()), [policy(NO_PERMISSIONS), leave()]);
         assert_eq!(keeping_restricted(user, &with_policy, leave()), [leave()]);
-        assert_eq!(keeping_restricted(user, &with_policy, policy("")), [policy(NO_RIGHTS)]);
+        assert_eq!(keeping_restricted(user, &with_policy, policy("")), [policy(NO_PERMISSIONS)]);
         assert_eq!(keeping_restricted(user, &UserRules::default(), leave()), [leave()]);
     }
 }

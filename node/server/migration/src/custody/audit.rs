@@ -21,7 +21,7 @@ use vaultaire_storage::backoff::Backoff;
 use super::cutover::{self, Permits};
 use super::listings::{Listed, Objects, OpenListings, Pages};
 use super::uploads::UploadWait;
-use super::{Estate, STEP_MAX, versions};
+use super::{MigrationState, STEP_MAX, versions};
 use crate::custody::audit_steps::{NOTED_AFTER, SUSPECTS_MAX, all, conclude};
 use crate::custody::progress::Progress;
 
@@ -30,67 +30,67 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_sec
 
 /// Goes on for a while with the audit that is under way.
 pub async fn advance(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     listings: &mut OpenListings,
     uploads: &mut UploadWait,
 ) -> Result<Progress, Error> {
     // Only a step that succeeds leaves its listing open.
     let mut former = std::mem::take(listings);
 
-    let Some(audit) = &estate.custody.audit else { return Ok(Progress::Idle) };
+    let Some(audit) = &migration.custody.audit else { return Ok(Progress::Idle) };
     if audit.holds_writes {
-        return cutover::finish(estate, audit, uploads).await;
+        return cutover::finish(migration, audit, uploads).await;
     }
-    if estate.mode == AdoptionMode::Indexing {
-        Permits::read(estate).await?.expire(estate).await?;
+    if migration.mode == AdoptionMode::Indexing {
+        Permits::read(migration).await?.expire(migration).await?;
     }
 
     // The first two attempts do not wait.
     let rest = BACKOFF.nth(audit.attempt).saturating_sub(BACKOFF.nth(1));
-    if Duration::from_millis(estate.proposer.clock().now().since_ms(audit.began)) < rest {
+    if Duration::from_millis(migration.proposer.clock().now().since_ms(audit.began)) < rest {
         return Ok(Progress::Idle);
     }
-    estate.check_deed().await?;
-    if estate.mode == AdoptionMode::Indexing {
-        estate.check_versioning().await?;
+    migration.check_ownership_marker().await?;
+    if migration.mode == AdoptionMode::Indexing {
+        migration.check_versioning().await?;
     }
-    if estate.is_versioned() {
+    if migration.is_versioned() {
         let mut pages = match former.histories.resume(audit) {
             Some(pages) => pages,
-            None => Pages::open(estate, audit.after.clone()).await?,
+            None => Pages::open(migration, audit.after.clone()).await?,
         };
 
         let mut reached = audit.clone();
-        let change = versions::advance(estate, &mut pages, &mut reached).boxed().await?;
+        let change = versions::advance(migration, &mut pages, &mut reached).boxed().await?;
         if is_unfinished(&change) {
             listings.histories.keep(&reached, pages);
         }
-        return record(estate, change, uploads).await;
+        return record(migration, change, uploads).await;
     }
 
-    let client = estate.bucket.client();
+    let client = migration.bucket.client();
     let order = client.capabilities().sorted_listing;
     let mut objects = match former.objects.resume(audit) {
         Some(objects) => objects,
-        None => Objects::open(estate, audit.after.clone()).await?,
+        None => Objects::open(migration, audit.after.clone()).await?,
     };
 
     let mut reached = audit.clone();
     let change = match audit.attempt {
-        0 => index(estate, &mut objects, &mut reached).await,
-        _ => compare(estate, &mut objects, &mut reached).await,
+        0 => index(migration, &mut objects, &mut reached).await,
+        _ => compare(migration, &mut objects, &mut reached).await,
     };
 
     // Earlier steps relied on the order, and may have passed over keys.
     if client.capabilities().sorted_listing != order {
-        return estate.change(CustodyChange::BeginAudit).await.map(|()| Progress::Made);
+        return migration.change(CustodyChange::BeginAudit).await.map(|()| Progress::Made);
     }
 
     let change = change?;
     if is_unfinished(&change) {
         listings.objects.keep(&reached, objects);
     }
-    record(estate, change, uploads).await
+    record(migration, change, uploads).await
 }
 
 fn is_unfinished(change: &CustodyChange) -> bool {
@@ -98,26 +98,26 @@ fn is_unfinished(change: &CustodyChange) -> bool {
 }
 
 async fn record(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     change: CustodyChange,
     uploads: &mut UploadWait,
 ) -> Result<Progress, Error> {
     match change {
-        CustodyChange::Fence { audit } => cutover::begin(estate, audit, uploads).await,
-        change => estate.change(change).await.map(|()| Progress::Made),
+        CustodyChange::Fence { audit } => cutover::begin(migration, audit, uploads).await,
+        change => migration.change(change).await.map(|()| Progress::Made),
     }
 }
 
 /// Leaves `audit` at the last key that it took from the listing, as `compare` does.
 async fn index(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     objects: &mut Objects,
     audit: &mut Audit,
 ) -> Result<CustodyChange, Error> {
     let mut until = None;
 
     while until.is_none_or(|until| Instant::now() < until) {
-        let page = std::mem::take(objects.unread(estate).await?);
+        let page = std::mem::take(objects.unread(migration).await?);
         let Some((last, _)) = page.back() else {
             return Ok(CustodyChange::Audited { audit: audit.clone(), is_over: true });
         };
@@ -125,20 +125,20 @@ async fn index(
 
         last.as_str().clone_into(&mut audit.after);
         audit.objects += page.len() as u64;
-        add(estate, page).await?;
+        add(migration, page).await?;
     }
     Ok(CustodyChange::Audited { audit: audit.clone(), is_over: false })
 }
 
-async fn add(estate: &Estate<'_>, page: VecDeque<Listed>) -> Result<(), Error> {
+async fn add(migration: &MigrationState<'_>, page: VecDeque<Listed>) -> Result<(), Error> {
     let (bucket, owner, shards) =
-        (estate.row().id, estate.row().owner, estate.proposer.catalog().cluster().shards);
+        (migration.row().id, migration.row().owner, migration.proposer.catalog().cluster().shards);
     let mut by_shard: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for listed in page {
         by_shard.entry(shard_of(bucket, &listed.0, shards)).or_default().push(listed);
     }
     let commits = by_shard.into_iter().map(|(shard, rows)| {
-        estate.proposer.commit_accepted(
+        migration.proposer.commit_accepted(
             "the index",
             shard,
             Operation::AddOriginals { bucket, owner, rows },
@@ -148,25 +148,25 @@ async fn add(estate: &Estate<'_>, page: VecDeque<Listed>) -> Result<(), Error> {
 }
 
 async fn compare(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     objects: &mut Objects,
     audit: &mut Audit,
 ) -> Result<CustodyChange, Error> {
     let former = audit.clone();
-    let (suspects, is_over) = merge(estate, objects, audit).await?;
+    let (suspects, is_over) = merge(migration, objects, audit).await?;
     let mut differences =
-        all(suspects.into_iter().map(|(key, listed)| examine(estate, key, listed))).await?;
+        all(suspects.into_iter().map(|(key, listed)| examine(migration, key, listed))).await?;
     if !differences.is_empty() {
         sleep(NOTED_AFTER).await;
-        let written = Permits::read(estate).await?.keys();
-        let looks = differences.into_iter().map(|first| confirm(estate, first, &written));
+        let written = Permits::read(migration).await?.keys();
+        let looks = differences.into_iter().map(|first| confirm(migration, first, &written));
         differences = all(looks).await?;
     }
     if let Some(first) = differences.first() {
         let example = first.key.to_string();
-        // A steward that died between mending the rows and recording that would leave a false proof. So the first
+        // A controller that died between mending the rows and recording that would leave a false proof. So the first
         // difference is recorded before, and these keys come again.
-        if former.example.is_empty() && estate.mode == AdoptionMode::Indexing {
+        if former.example.is_empty() && migration.mode == AdoptionMode::Indexing {
             return Ok(CustodyChange::Audited {
                 audit: Audit { example, ..former },
                 is_over: false,
@@ -175,30 +175,30 @@ async fn compare(
         (audit.example, audit.differences) =
             (example, audit.differences + differences.len() as u64);
     }
-    let told = all(differences.iter().map(|seen| tell(estate, seen))).await?;
+    let told = all(differences.iter().map(|seen| tell(migration, seen))).await?;
     // What has changed here since may still hide a direct write.
-    if told.len() < differences.len() && estate.mode.is_owned() {
+    if told.len() < differences.len() && migration.mode.is_owned() {
         return Ok(CustodyChange::Audited { audit: former, is_over: false });
     }
-    Ok(conclude(estate, audit.clone(), is_over))
+    Ok(conclude(migration, audit.clone(), is_over))
 }
 
 /// Walks the listing and the rows side by side. Returns the keys that are not plainly the same original in both, and
 /// whether both have ended.
 async fn merge(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     objects: &mut Objects,
     audit: &mut Audit,
 ) -> Result<(Vec<(ObjectKey, Option<Fingerprint>)>, bool), Error> {
-    let mut rows = ObjectPages::new(estate.row().id, String::new()).after(audit.after.clone());
+    let mut rows = ObjectPages::new(migration.row().id, String::new()).after(audit.after.clone());
     let mut here = VecDeque::new();
     let mut suspects = Vec::new();
     let mut until = None;
 
     while suspects.len() < SUSPECTS_MAX && until.is_none_or(|until| Instant::now() < until) {
-        let there = objects.unread(estate).await?;
+        let there = objects.unread(migration).await?;
         if here.is_empty() {
-            here = rows.next(estate.proposer.catalog()).await?.unwrap_or_default().into();
+            here = rows.next(migration.proposer.catalog()).await?.unwrap_or_default().into();
         }
         until.get_or_insert_with(|| Instant::now() + STEP_MAX);
         let fronts =
@@ -218,14 +218,14 @@ async fn merge(
 
 /// None: the rows explain what the origin has.
 async fn examine(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     key: ObjectKey,
     listed: Option<Fingerprint>,
 ) -> Result<Option<Sighting>, Error> {
-    let seen = estate.bucket.beside(&key, listed).await.map_err(failed)?;
+    let seen = migration.bucket.beside(&key, listed).await.map_err(failed)?;
     if !seen.is_explained() {
-        let seen = estate.bucket.look(&key).await.map_err(failed)?;
-        if seen.is_explained() || index_unlisted(estate, &seen).await? {
+        let seen = migration.bucket.look(&key).await.map_err(failed)?;
+        if seen.is_explained() || index_unlisted(migration, &seen).await? {
             return Ok(None);
         }
         return Ok(Some(seen));
@@ -237,20 +237,20 @@ async fn examine(
         .and_then(Fingerprint::of)
         .is_some_and(|original| Some(original) != seen.found)
     {
-        tell(estate, &seen).await?;
+        tell(migration, &seen).await?;
     }
     Ok(None)
 }
 
 /// MinIO lists `a/b` once `a` is deleted. Returns whether the object was such a one. If a client has
 /// written the key too, an operator decides.
-async fn index_unlisted(estate: &Estate<'_>, seen: &Sighting) -> Result<bool, Error> {
-    let is_absent_here = estate.mode.is_owned() && seen.head.is_none();
-    if !is_absent_here || !estate.bucket.is_unlisted(seen).await.map_err(failed)? {
+async fn index_unlisted(migration: &MigrationState<'_>, seen: &Sighting) -> Result<bool, Error> {
+    let is_absent_here = migration.mode.is_owned() && seen.head.is_none();
+    if !is_absent_here || !migration.bucket.is_unlisted(seen).await.map_err(failed)? {
         return Ok(false);
     }
 
-    if !estate.bucket.index_unlisted(seen).await.map_err(failed)? {
+    if !migration.bucket.index_unlisted(seen).await.map_err(failed)? {
         let subject = format!("{:?}", seen.key.as_str());
         return Err(Error::Rejected { subject, rejection: Rejection::Superseded });
     }
@@ -260,20 +260,20 @@ async fn index_unlisted(estate: &Estate<'_>, seen: &Sighting) -> Result<bool, Er
 /// While writes are forwarded, rows that have changed are about to follow the origin by themselves.
 /// `written` has the keys with a permit.
 async fn confirm(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     first: Sighting,
     written: &BTreeSet<ObjectKey>,
 ) -> Result<Option<Sighting>, Error> {
-    let is_forwarded = estate.mode == AdoptionMode::Indexing && written.contains(&first.key);
-    if is_forwarded && estate.bucket.follow_write(&first.key).await.map_err(failed)? {
+    let is_forwarded = migration.mode == AdoptionMode::Indexing && written.contains(&first.key);
+    if is_forwarded && migration.bucket.follow_write(&first.key).await.map_err(failed)? {
         return Ok(None);
     }
 
-    let second = estate.bucket.look(&first.key).await.map_err(failed)?;
-    Ok((!second.is_explained() && (estate.mode.is_owned() || second.head == first.head))
+    let second = migration.bucket.look(&first.key).await.map_err(failed)?;
+    Ok((!second.is_explained() && (migration.mode.is_owned() || second.head == first.head))
         .then_some(second))
 }
 
-async fn tell(estate: &Estate<'_>, seen: &Sighting) -> Result<Option<()>, Error> {
-    Ok(estate.bucket.tell(seen, Occasion::Doubt).await.map_err(failed)?.then_some(()))
+async fn tell(migration: &MigrationState<'_>, seen: &Sighting) -> Result<Option<()>, Error> {
+    Ok(migration.bucket.tell(seen, Occasion::Doubt).await.map_err(failed)?.then_some(()))
 }

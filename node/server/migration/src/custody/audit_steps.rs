@@ -8,7 +8,7 @@ use vaultaire_proto::command::custody::CustodyChange;
 use vaultaire_proto::row::custody::Audit;
 use vaultaire_proto::row::origin::AdoptionMode;
 
-use crate::custody::{Estate, KEYS_AT_ONCE};
+use crate::custody::{KEYS_AT_ONCE, MigrationState};
 
 /// Most forwarded writes have got their rows by then, and need not count as differences.
 pub const NOTED_AFTER: Duration = Duration::from_secs(2);
@@ -17,10 +17,10 @@ pub const NOTED_AFTER: Duration = Duration::from_secs(2);
 pub const SUSPECTS_MAX: usize = 1000;
 
 /// What records a step of a comparison.
-pub fn conclude(estate: &Estate<'_>, mut audit: Audit, is_over: bool) -> CustodyChange {
+pub fn conclude(migration: &MigrationState<'_>, mut audit: Audit, is_over: bool) -> CustodyChange {
     audit.differences = audit.differences.max(u64::from(!audit.example.is_empty()));
 
-    if is_over && audit.differences == 0 && estate.mode == AdoptionMode::Indexing {
+    if is_over && audit.differences == 0 && migration.mode == AdoptionMode::Indexing {
         return CustodyChange::Fence { audit };
     }
     CustodyChange::Audited { audit, is_over }

@@ -16,7 +16,7 @@ use vaultaire_proto::{GroupId, ObjectKey};
 use vaultaire_router::custody::evidence::{CopyCheck, DamagedCopy};
 use vaultaire_storage::backoff::Backoff;
 
-use super::{Estate, FRESH, KEYS_AT_ONCE, PAUSE};
+use super::{FRESH, KEYS_AT_ONCE, MigrationState, PAUSE};
 use crate::custody::audit_steps::all;
 use crate::custody::progress::Progress;
 
@@ -78,33 +78,34 @@ impl KeptOriginals {
 }
 
 impl FinalCheck {
-    pub fn is_complete(&self, estate: &Estate<'_>) -> bool {
-        self.generation == Some(estate.row().generation)
+    pub fn is_complete(&self, migration: &MigrationState<'_>) -> bool {
+        self.generation == Some(migration.row().generation)
             && self.cursors.is_empty()
             && self.versions_after.is_none()
     }
 
     /// Checks the next keys. After an error the same keys come again.
-    pub async fn advance(&mut self, estate: &Estate<'_>) -> Result<Progress, Error> {
-        let bucket = estate.row();
+    pub async fn advance(&mut self, migration: &MigrationState<'_>) -> Result<Progress, Error> {
+        let bucket = migration.row();
         if self.generation != Some(bucket.generation) {
             self.generation = Some(bucket.generation);
-            self.cursors = estate.proposer.shards().map(|shard| (shard, String::new())).collect();
-            self.versions_after = estate.is_versioned().then(String::new);
+            self.cursors =
+                migration.proposer.shards().map(|shard| (shard, String::new())).collect();
+            self.versions_after = migration.is_versioned().then(String::new);
         }
         if let Some(after) = self.versions_after.clone() {
-            self.versions_after = check_versions(estate, after).await?;
+            self.versions_after = check_versions(migration, after).await?;
             return Ok(Progress::Made);
         }
 
         let Some((shard, from)) = self.cursors.last_mut() else { return Ok(Progress::Made) };
 
-        let catalog = estate.proposer.catalog();
+        let catalog = migration.proposer.catalog();
         let page =
             queries::deviations(catalog, FRESH, *shard, bucket.id, from.clone(), KEYS_AT_ONCE)
                 .await?;
         let checks = page.iter().filter(|row| row.remnant.is_some()).map(|row| async move {
-            let outcome = check_kept(estate, &row.key).await;
+            let outcome = check_kept(migration, &row.key).await;
             outcome.map_err(|error| Error::Unmet(still_needed(&row.key, &error.to_string())))
         });
         join_all(checks).await.into_iter().collect::<Result<(), Error>>()?;
@@ -118,14 +119,17 @@ impl FinalCheck {
 }
 
 /// Checks the data and locks of the next keys' moved versions, and returns the last of these keys.
-async fn check_versions(estate: &Estate<'_>, after: String) -> Result<Option<String>, Error> {
-    let mut pages = ImportedPages::new(estate.row().id, String::new(), after);
-    let keys = pages.next(estate.proposer.catalog()).await?.unwrap_or_default();
+async fn check_versions(
+    migration: &MigrationState<'_>,
+    after: String,
+) -> Result<Option<String>, Error> {
+    let mut pages = ImportedPages::new(migration.row().id, String::new(), after);
+    let keys = pages.next(migration.proposer.catalog()).await?.unwrap_or_default();
     let last = keys.last().map(|imported| imported.key.to_string());
 
     let objects: Vec<ListedObject> = keys.into_iter().flat_map(ImportedKey::into_objects).collect();
     all(objects.into_iter().map(|object| async move {
-        let outcome = check_version(estate, &object).await;
+        let outcome = check_version(migration, &object).await;
         outcome
             .map(Some)
             .map_err(|error| Error::Unmet(still_needed(&object.key, &error.to_string())))
@@ -134,38 +138,38 @@ async fn check_versions(estate: &Estate<'_>, after: String) -> Result<Option<Str
     Ok(last)
 }
 
-async fn check_version(estate: &Estate<'_>, object: &ListedObject) -> Result<(), Error> {
+async fn check_version(migration: &MigrationState<'_>, object: &ListedObject) -> Result<(), Error> {
     let ListedObject { key, version } = object;
-    if !estate.bucket.is_damaged(key, version).await.map_err(failed)? {
-        return Box::pin(estate.bucket.carry_over_locks(key, version)).await.map_err(failed);
+    if !migration.bucket.is_damaged(key, version).await.map_err(failed)? {
+        return Box::pin(migration.bucket.carry_over_locks(key, version)).await.map_err(failed);
     }
 
-    estate.bucket.check_revertible(key, version).await.map_err(failed)?;
-    cancel_finish(estate).await?;
-    estate.bucket.revert_version(key, version).await.map_err(failed)
+    migration.bucket.check_revertible(key, version).await.map_err(failed)?;
+    cancel_finish(migration).await?;
+    migration.bucket.revert_version(key, version).await.map_err(failed)
 }
 
-async fn check_kept(estate: &Estate<'_>, key: &ObjectKey) -> Result<(), Error> {
-    match estate.bucket.check_copy(key).await.map_err(failed)? {
-        CopyCheck::Damaged(damaged) => revert(estate, damaged).await,
+async fn check_kept(migration: &MigrationState<'_>, key: &ObjectKey) -> Result<(), Error> {
+    match migration.bucket.check_copy(key).await.map_err(failed)? {
+        CopyCheck::Damaged(damaged) => revert(migration, damaged).await,
         // Keeping the originals is the way to finish without restoring an archive.
         CopyCheck::Passed(_) | CopyCheck::Changed | CopyCheck::Archived => Ok(()),
     }
 }
 
 /// Makes a damaged object an original again. That cancels a `finish`.
-pub async fn revert(estate: &Estate<'_>, damaged: DamagedCopy) -> Result<(), Error> {
-    if estate.mode == AdoptionMode::Parting {
+pub async fn revert(migration: &MigrationState<'_>, damaged: DamagedCopy) -> Result<(), Error> {
+    if migration.mode == AdoptionMode::Parting {
         // A bucket that stays in this mode keeps showing why it cannot finish.
-        estate.bucket.find_original(&damaged).await.map_err(failed)?;
-        cancel_finish(estate).await?;
+        migration.bucket.find_original(&damaged).await.map_err(failed)?;
+        cancel_finish(migration).await?;
     }
 
-    estate.bucket.revert(damaged).await.map_err(failed)
+    migration.bucket.revert(damaged).await.map_err(failed)
 }
 
-async fn cancel_finish(estate: &Estate<'_>) -> Result<(), Error> {
-    match estate.enter(Some(AdoptionMode::Owned)).await {
+async fn cancel_finish(migration: &MigrationState<'_>) -> Result<(), Error> {
+    match migration.enter(Some(AdoptionMode::Owned)).await {
         // Another key of the same batch was first. The shard checks the mode anyway.
         Ok(()) | Err(Error::Rejected { .. }) => Ok(()),
         Err(error) => Err(error),

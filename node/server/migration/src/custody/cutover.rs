@@ -1,9 +1,9 @@
 //! The step from an audit without a difference to an owned bucket.
 //!
 //! The audit has not seen the writes that nodes are still forwarding. Each of those has a *permit* in a
-//! shard. The steward closes a *fence*, after which no shard grants one, and waits until none is left.
+//! shard. The controller closes a *fence*, after which no shard grants one, and waits until none is left.
 //! A node releases its permit once the rows show the write. If the node fails, the permit expires, and
-//! the steward makes the rows follow its keys.
+//! the controller makes the rows follow its keys.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use vaultaire_proto::{GroupId, ObjectKey, Operation};
 use vaultaire_router::custody::is_fenced;
 
 use super::uploads::UploadWait;
-use super::{Estate, FRESH, KEYS_AT_ONCE};
+use super::{FRESH, KEYS_AT_ONCE, MigrationState};
 use crate::custody::progress::Progress;
 
 const PAGE: usize = 256;
@@ -37,65 +37,66 @@ pub struct Permits(Vec<(GroupId, WritePermit)>);
 
 /// Holds writes after an audit that has found no difference.
 pub async fn begin(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     audit: Audit,
     uploads: &mut UploadWait,
 ) -> Result<Progress, Error> {
-    if !is_fenced(estate.proposer.catalog()).await? {
-        record(estate, Audit { holds_writes: true, ..audit }).await?;
+    if !is_fenced(migration.proposer.catalog()).await? {
+        record(migration, Audit { holds_writes: true, ..audit }).await?;
         return Ok(Progress::Made);
     }
 
-    if let Some(obstacle) = Permits::read(estate).await?.slow_write(estate) {
-        record(estate, audit).await?;
+    if let Some(obstacle) = Permits::read(migration).await?.slow_write(migration) {
+        record(migration, audit).await?;
         return Ok(Progress::Held(obstacle));
     }
 
-    if let Some(obstacle) = uploads.obstacle(estate, &audit).await {
-        record(estate, audit).await?;
+    if let Some(obstacle) = uploads.obstacle(migration, &audit).await {
+        record(migration, audit).await?;
         return Ok(Progress::Held(obstacle));
     }
 
-    estate.change(CustodyChange::Fence { audit }).await?;
+    migration.change(CustodyChange::Fence { audit }).await?;
     Ok(Progress::Made)
 }
 
 /// Ends the hold: by owning the bucket, or by admitting writes again.
 pub async fn finish(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     audit: &Audit,
     uploads: &mut UploadWait,
 ) -> Result<Progress, Error> {
     // The hold may be newer than the generation that is known to be settled.
-    let row = queries::bucket_by_id(estate.proposer.catalog(), FRESH, estate.row().id).await?;
-    if row.is_none_or(|row| row.generation != estate.row().generation) {
+    let row =
+        queries::bucket_by_id(migration.proposer.catalog(), FRESH, migration.row().id).await?;
+    if row.is_none_or(|row| row.generation != migration.row().generation) {
         return Ok(Progress::Idle);
     }
-    if !is_fenced(estate.proposer.catalog()).await? {
+    if !is_fenced(migration.proposer.catalog()).await? {
         sleep(UNFENCED_WAIT).await;
     }
 
-    let permits = Permits::read(estate).await?;
+    let permits = Permits::read(migration).await?;
     if permits.0.is_empty() {
         // The last writes may have created versions that the rows cannot show.
-        if let Err(error) = estate.check_versioning().await {
-            record(estate, Audit { holds_writes: false, ..audit.clone() }).await?;
+        if let Err(error) = migration.check_versioning().await {
+            record(migration, Audit { holds_writes: false, ..audit.clone() }).await?;
             return Err(error);
         }
 
         // An upload may have begun just before the fence.
-        if let Some(obstacle) = uploads.obstacle(estate, audit).await {
-            record(estate, Audit { holds_writes: false, ..audit.clone() }).await?;
+        if let Some(obstacle) = uploads.obstacle(migration, audit).await {
+            record(migration, Audit { holds_writes: false, ..audit.clone() }).await?;
             return Ok(Progress::Held(obstacle));
         }
 
-        estate.change(CustodyChange::Audited { audit: audit.clone(), is_over: true }).await?;
+        migration.change(CustodyChange::Audited { audit: audit.clone(), is_over: true }).await?;
         return Ok(Progress::Made);
     }
 
-    let expired = permits.expire(estate).await;
-    if expired.is_err() || permits.slow_write(estate).is_some() {
-        record(estate, Audit { holds_writes: false, ..audit.clone() }).await?;
+    let expired = permits.expire(migration).await;
+    if expired.is_err() || permits.slow_write(migration).is_some() {
+        record(migration, Audit { holds_writes: false, ..audit.clone() }).await?;
     }
     expired?;
 
@@ -103,18 +104,18 @@ pub async fn finish(
     Ok(Progress::Made)
 }
 
-async fn record(estate: &Estate<'_>, audit: Audit) -> Result<(), Error> {
-    estate.change(CustodyChange::Audited { audit, is_over: false }).await
+async fn record(migration: &MigrationState<'_>, audit: Audit) -> Result<(), Error> {
+    migration.change(CustodyChange::Audited { audit, is_over: false }).await
 }
 
 impl Permits {
-    pub async fn read(estate: &Estate<'_>) -> Result<Self, Error> {
-        let catalog = estate.proposer.catalog();
+    pub async fn read(migration: &MigrationState<'_>) -> Result<Self, Error> {
+        let catalog = migration.proposer.catalog();
         let mut all = Vec::new();
 
         if is_fenced(catalog).await? {
-            for shard in estate.proposer.shards() {
-                let page = queries::write_permits(catalog, FRESH, shard, estate.row().id, PAGE);
+            for shard in migration.proposer.shards() {
+                let page = queries::write_permits(catalog, FRESH, shard, migration.row().id, PAGE);
                 all.extend(page.await?.into_iter().map(|permit| (shard, permit)));
             }
         }
@@ -129,17 +130,18 @@ impl Permits {
     }
 
     /// Finishes the writes that their nodes have abandoned.
-    pub async fn expire(&self, estate: &Estate<'_>) -> Result<(), Error> {
-        let now = estate.proposer.clock().now();
+    pub async fn expire(&self, migration: &MigrationState<'_>) -> Result<(), Error> {
+        let now = migration.proposer.clock().now();
         let abandoned = self.0.iter().filter(|(_, permit)| permit.due <= now);
-        let work = Vec::from_iter(abandoned.map(|(shard, permit)| expire(estate, *shard, permit)));
+        let work =
+            Vec::from_iter(abandoned.map(|(shard, permit)| expire(migration, *shard, permit)));
 
         stream::iter(work).buffered(KEYS_AT_ONCE).try_collect().await
     }
 
     /// What `adopt status` says about a write that is too slow to hold the others for.
-    fn slow_write(&self, estate: &Estate<'_>) -> Option<String> {
-        let now = estate.proposer.clock().now();
+    fn slow_write(&self, migration: &MigrationState<'_>) -> Option<String> {
+        let now = migration.proposer.clock().now();
         let (_, oldest) = self.0.first()?;
         let key = oldest.keys.first()?.as_str();
 
@@ -148,16 +150,20 @@ impl Permits {
     }
 }
 
-async fn expire(estate: &Estate<'_>, shard: GroupId, permit: &WritePermit) -> Result<(), Error> {
+async fn expire(
+    migration: &MigrationState<'_>,
+    shard: GroupId,
+    permit: &WritePermit,
+) -> Result<(), Error> {
     for key in &permit.keys {
-        if !estate.bucket.follow_write(key).await.map_err(failed)? {
+        if !migration.bucket.follow_write(key).await.map_err(failed)? {
             return Ok(());
         }
     }
 
     // The shard refuses this if the permit was renewed meanwhile.
     let change = PermitChange::Expire(permit.due);
-    let operation = Operation::ChangePermit { bucket: estate.row().id, id: permit.id, change };
-    estate.proposer.commit(shard, operation).await?;
+    let operation = Operation::ChangePermit { bucket: migration.row().id, id: permit.id, change };
+    migration.proposer.commit(shard, operation).await?;
     Ok(())
 }

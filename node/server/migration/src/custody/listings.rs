@@ -15,13 +15,13 @@ use vaultaire_proto::row::custody::{Audit, Fingerprint};
 use vaultaire_proto::row::history::History;
 use vaultaire_proto::{ObjectKey, TimeMs};
 use vaultaire_router::custody::OwnedBucket;
-use vaultaire_storage::origin::deed;
 use vaultaire_storage::origin::histories::HistoryListing;
 use vaultaire_storage::origin::listing::ListedOriginal;
+use vaultaire_storage::origin::ownership_marker;
 use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::sorted::SortedListing;
 
-use super::{Estate, unanswered};
+use super::{MigrationState, unanswered};
 
 /// After a longer pause, the pages that were read ahead are listed again.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -31,7 +31,7 @@ pub type Listed = (ObjectKey, Fingerprint);
 /// None: the listing has ended.
 type Page<T> = Result<Option<Vec<T>>, OriginError>;
 
-/// The listings that a steward has left open.
+/// The listings that a controller has left open.
 #[derive(Default)]
 pub struct OpenListings {
     pub objects: Paused<Objects>,
@@ -113,8 +113,8 @@ impl<T: Send + 'static> Pages<T> {
 }
 
 impl Pages<History> {
-    pub async fn open(estate: &Estate<'_>, after: String) -> Result<Self, Error> {
-        let bucket = own_handle(estate).await?;
+    pub async fn open(migration: &MigrationState<'_>, after: String) -> Result<Self, Error> {
+        let bucket = own_handle(migration).await?;
 
         Ok(Self::spawn(|sender| async move {
             let mut listing = HistoryListing::new(bucket.client(), &after);
@@ -128,8 +128,8 @@ impl Pages<History> {
 }
 
 impl Objects {
-    pub async fn open(estate: &Estate<'_>, after: String) -> Result<Self, Error> {
-        let bucket = own_handle(estate).await?;
+    pub async fn open(migration: &MigrationState<'_>, after: String) -> Result<Self, Error> {
+        let bucket = own_handle(migration).await?;
         let last = after.clone();
 
         let pages = Pages::spawn(|sender| async move {
@@ -143,8 +143,11 @@ impl Objects {
         Ok(Self { pages, unread: VecDeque::new(), last })
     }
 
-    /// As [`Pages::unread`], without the deed.
-    pub async fn unread(&mut self, estate: &Estate<'_>) -> Result<&mut VecDeque<Listed>, Error> {
+    /// As [`Pages::unread`], without the ownership marker.
+    pub async fn unread(
+        &mut self,
+        migration: &MigrationState<'_>,
+    ) -> Result<&mut VecDeque<Listed>, Error> {
         while self.unread.is_empty() {
             let page = std::mem::take(self.pages.unread().await?);
             if page.is_empty() {
@@ -152,13 +155,13 @@ impl Objects {
             }
 
             for listed in page {
-                self.add(estate, listed)?;
+                self.add(migration, listed)?;
             }
         }
         Ok(&mut self.unread)
     }
 
-    fn add(&mut self, estate: &Estate<'_>, listed: ListedOriginal) -> Result<(), Error> {
+    fn add(&mut self, migration: &MigrationState<'_>, listed: ListedOriginal) -> Result<(), Error> {
         let unfit = |why: String| {
             Error::Unmet(format!(
                 "the source bucket lists {:?}{why}; such a bucket cannot be migrated",
@@ -168,11 +171,11 @@ impl Objects {
 
         if listed.key <= self.last {
             // A proxy may hide which store this is. The next listing goes folder by folder.
-            estate.bucket.client().note_unsorted_listing();
+            migration.bucket.client().note_unsorted_listing();
             return Err(unfit(format!(" after {:?}, which is not S3's order", self.last)));
         }
 
-        if listed.key != deed::KEY {
+        if listed.key != ownership_marker::KEY {
             let key = ObjectKey::parse(&listed.key).map_err(|error| unfit(format!(": {error}")))?;
             self.unread.push_back((key, listed.fingerprint().map_err(unanswered)?));
         }
@@ -181,9 +184,9 @@ impl Objects {
     }
 }
 
-/// An estate lasts only for one step.
-async fn own_handle(estate: &Estate<'_>) -> Result<OwnedBucket, Error> {
-    estate.custodian.open(estate.row().clone()).await.map_err(failed)
+/// A migration lasts only for one step.
+async fn own_handle(migration: &MigrationState<'_>) -> Result<OwnedBucket, Error> {
+    migration.custodian.open(migration.row().clone()).await.map_err(failed)
 }
 
 /// Returns whether more pages may follow.

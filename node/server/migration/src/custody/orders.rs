@@ -1,4 +1,4 @@
-//! What operators ask of a bucket that the cluster owns, or is to own. A steward does what takes time.
+//! What operators ask of a bucket that the cluster owns, or is to own. A controller does what takes time.
 
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::error::Error;
@@ -13,12 +13,12 @@ use vaultaire_proto::row::origin::AdoptionMode::{
 };
 use vaultaire_proto::{ObjectKey, Operation, TimeMs};
 use vaultaire_router::custody::is_fenced;
-use vaultaire_storage::origin::deed::{self, Deed};
 use vaultaire_storage::origin::histories::HistoryListing;
+use vaultaire_storage::origin::ownership_marker::{self, OwnershipMarker};
 use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::{key_probe, protection};
 
-use super::{Estate, FRESH, KEYS_AT_ONCE, rollback, unanswered};
+use super::{FRESH, KEYS_AT_ONCE, MigrationState, rollback, unanswered};
 
 const VERSIONS_ARE_KEPT: &str = "a migration never deletes from a versioned source bucket; omit \
     --keep-originals=false, and delete the source bucket yourself after `adopt finish`";
@@ -33,7 +33,7 @@ pub struct OwnOptions {
     pub accepts_unverified: Option<bool>,
 }
 
-impl Estate<'_> {
+impl MigrationState<'_> {
     /// Claims the origin, also anew, and compares it with the rows.
     pub async fn own(&self, options: OwnOptions) -> Result<(), Error> {
         self.check_not_parted()?;
@@ -76,25 +76,27 @@ impl Estate<'_> {
         if self.mode.tracks_origin()
             && self.keeps_origin_unchanged
             && options.keeps_originals != Some(false)
-            && Deed::read(self.bucket.client()).await.map_err(unanswered)? == Some(self.deed())
+            && OwnershipMarker::read(self.bucket.client()).await.map_err(unanswered)?
+                == Some(self.ownership_marker())
         {
             return Ok(self.custody.terms);
         }
 
-        let claimed = self.deed().claim(self.bucket.client()).await.map_err(|error| {
-            let next = match error {
-                OriginError::Refused(_) => {
-                    "to migrate the bucket, the key needs s3:PutObject and s3:DeleteObject"
-                }
-                _ => "repeat the command when it responds",
-            };
-            Error::Unmet(format!("the source {error}; {next}"))
-        })?;
+        let claimed =
+            self.ownership_marker().claim(self.bucket.client()).await.map_err(|error| {
+                let next = match error {
+                    OriginError::Refused(_) => {
+                        "to migrate the bucket, the key needs s3:PutObject and s3:DeleteObject"
+                    }
+                    _ => "repeat the command when it responds",
+                };
+                Error::Unmet(format!("the source {error}; {next}"))
+            })?;
         claimed.ok_or_else(|| {
             Error::Unmet(format!(
                 "another cluster owns the bucket; if that cluster is permanently lost, delete {} \
                  from the source bucket",
-                deed::KEY
+                ownership_marker::KEY
             ))
         })
     }
@@ -190,7 +192,7 @@ impl Estate<'_> {
         match self.mode {
             Indexing => self.enter(Some(Clearing)).await,
             Owned | Parting => self.enter(Some(Returning)).await,
-            // The steward then tries again at once, however long it meant to pause.
+            // The controller then tries again at once, however long it meant to pause.
             Returning => self.change(CustodyChange::Obstacle(String::new())).await,
             ReadOnly | Shared | Closing | Clearing | Parted => self.check_not_parted(),
         }
@@ -208,7 +210,7 @@ impl Estate<'_> {
 
         let totals = self.totals().await?;
         self.check_parting(&totals, is_store_gone)?;
-        // If the source does not answer now, the steward asks again.
+        // If the source does not answer now, the controller asks again.
         if !is_store_gone && let Ok(Some(doubt)) = self.doubt_completeness(&totals).await {
             return Err(Error::Unmet(doubt));
         }
@@ -276,7 +278,7 @@ impl Estate<'_> {
         }
 
         // The response identifies the provider.
-        Deed::read(self.bucket.client()).await.map_err(unanswered)?;
+        OwnershipMarker::read(self.bucket.client()).await.map_err(unanswered)?;
         let name = &self.row().name;
         Ok(self.bucket.client().capabilities().has_folders().then(|| {
             format!(

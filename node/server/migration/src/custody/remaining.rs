@@ -6,7 +6,7 @@ use vaultaire_proto::catalog::ListedObject;
 use vaultaire_proto::catalog::imported::{ImportedKey, ImportedPages};
 use vaultaire_proto::state::deviation::deviates;
 
-use super::Estate;
+use super::MigrationState;
 
 #[derive(Debug)]
 pub struct RemainingPage {
@@ -16,7 +16,7 @@ pub struct RemainingPage {
     pub continues_after: Option<String>,
 }
 
-impl Estate<'_> {
+impl MigrationState<'_> {
     pub async fn remaining(&self, prefix: String, after: String) -> Result<RemainingPage, Error> {
         self.check_has_rows()?;
         if self.is_versioned() {

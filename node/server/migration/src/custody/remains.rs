@@ -18,7 +18,7 @@ use vaultaire_runtime::workers::WorkerContext;
 use vaultaire_storage::origin::survey;
 
 use super::copies::{self, KeptOriginals};
-use super::{Estate, FRESH, KEYS_AT_ONCE, STEP_MAX, unanswered};
+use super::{FRESH, KEYS_AT_ONCE, MigrationState, STEP_MAX, unanswered};
 use crate::custody::progress::Progress;
 
 const PAGE: usize = 256;
@@ -61,35 +61,35 @@ impl Deleter {
     pub async fn collect(
         &mut self,
         context: &WorkerContext,
-        estate: &Estate<'_>,
+        migration: &MigrationState<'_>,
     ) -> Result<Progress, Error> {
-        if estate.custody.terms.keeps_originals {
+        if migration.custody.terms.keeps_originals {
             return Ok(Progress::Idle);
         }
         let (until, mut due) = (context.collected_until().await?, Vec::new());
         for shard in context.proposer.shards() {
-            due.extend(self.due(estate, shard, until).await?);
+            due.extend(self.due(migration, shard, until).await?);
         }
         due.sort_by_key(|row| row.due);
 
         let ready = Vec::from_iter(due.iter().filter(|row| !self.kept.is_waiting(row)).cloned());
-        if !ready.is_empty() && self.has_listeners(estate).await? {
+        if !ready.is_empty() && self.has_listeners(migration).await? {
             return Ok(Progress::Held(format!(
                 "the source bucket has a notification rule for deletions, and would report each \
                  moved object as deleted; remove that rule there, or run `vaultaire adopt {} \
                  --keep-originals`",
-                estate.row().name
+                migration.row().name
             )));
         }
 
         let (began, mut progress) = (Instant::now(), Progress::Idle);
         for batch in ready.chunks(KEYS_AT_ONCE) {
-            match self.delete(context, estate, batch).await? {
+            match self.delete(context, migration, batch).await? {
                 Progress::Made => progress = Progress::Made,
                 Progress::Idle => {}
                 held @ Progress::Held(_) => return Ok(held),
             }
-            if began.elapsed() >= STEP_MAX || estate.totals().await?.strays > 0 {
+            if began.elapsed() >= STEP_MAX || migration.totals().await?.strays > 0 {
                 break;
             }
         }
@@ -98,13 +98,13 @@ impl Deleter {
     }
 
     /// Whether applications would hear of deletions at the origin.
-    async fn has_listeners(&mut self, estate: &Estate<'_>) -> Result<bool, Error> {
+    async fn has_listeners(&mut self, migration: &MigrationState<'_>) -> Result<bool, Error> {
         if self.listeners_seen.is_some_and(|at| at.elapsed() < LISTENERS_ASSUMED_FOR) {
             return Ok(true);
         }
 
         let reports =
-            survey::reports_deletions(estate.bucket.client()).await.map_err(unanswered)?;
+            survey::reports_deletions(migration.bucket.client()).await.map_err(unanswered)?;
         self.listeners_seen = reports.then(Instant::now);
         Ok(reports)
     }
@@ -113,12 +113,12 @@ impl Deleter {
     /// the others are then searched in the order of their keys.
     async fn due(
         &mut self,
-        estate: &Estate<'_>,
+        migration: &MigrationState<'_>,
         shard: GroupId,
         until: TimeMs,
     ) -> Result<Vec<Deviation>, Error> {
-        let catalog = estate.proposer.catalog();
-        let bucket = estate.row().id;
+        let catalog = migration.proposer.catalog();
+        let bucket = migration.row().id;
         let mut due = queries::remnants(catalog, FRESH, shard, bucket, until, PAGE).await?;
         if due.len() < PAGE || self.kept.obstacle(&due).is_none() {
             return Ok(due);
@@ -141,14 +141,14 @@ impl Deleter {
     pub async fn delete(
         &mut self,
         context: &WorkerContext,
-        estate: &Estate<'_>,
+        migration: &MigrationState<'_>,
         batch: &[Deviation],
     ) -> Result<Progress, Error> {
         context.may_delete().await?;
-        let admitted = &batch[..self.admit(estate, batch).await?];
+        let admitted = &batch[..self.admit(migration, batch).await?];
         let outcomes = match admitted.is_empty() {
             true => Ok(Vec::new()),
-            false => self.send(context, estate, admitted).await,
+            false => self.send(context, migration, admitted).await,
         };
         let is_done =
             |place: usize| matches!(outcomes.as_ref().map(|all| &all[place]), Ok(Ok(true)));
@@ -161,32 +161,39 @@ impl Deleter {
                 "more would be deleted from the source bucket within an hour than \
                  gc.brake_percent and gc.brake_floor allow; if this is intended, run `vaultaire \
                  adopt allow-deletions {}`",
-                estate.row().name
+                migration.row().name
             )),
             (false, true) => Progress::Made,
             (false, false) => Progress::Idle,
         })
     }
 
-    async fn admit(&mut self, estate: &Estate<'_>, batch: &[Deviation]) -> Result<usize, Error> {
-        if estate.custody.released_until.is_some_and(|until| estate.proposer.clock().now() < until)
+    async fn admit(
+        &mut self,
+        migration: &MigrationState<'_>,
+        batch: &[Deviation],
+    ) -> Result<usize, Error> {
+        if migration
+            .custody
+            .released_until
+            .is_some_and(|until| migration.proposer.clock().now() < until)
         {
             return Ok(batch.len());
         }
-        let live_bytes = estate.totals().await?.original_bytes;
+        let live_bytes = migration.totals().await?.original_bytes;
         Ok(self.brake.admit(live_bytes, &Vec::from_iter(batch.iter().map(lost_bytes))))
     }
 
     async fn send(
         &mut self,
         context: &WorkerContext,
-        estate: &Estate<'_>,
+        migration: &MigrationState<'_>,
         batch: &[Deviation],
     ) -> Result<Vec<Result<bool, Error>>, Error> {
         self.throttle.take(batch.len() as u64).await;
-        estate.check_deed().await?;
+        migration.check_ownership_marker().await?;
 
-        let deletions = batch.iter().map(|row| delete_verified(context, estate, &row.key));
+        let deletions = batch.iter().map(|row| delete_verified(context, migration, &row.key));
         let outcomes = join_all(deletions).await;
 
         let mut deleted = Vec::with_capacity(batch.len());
@@ -203,16 +210,16 @@ impl Deleter {
 
 async fn delete_verified(
     context: &WorkerContext,
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     key: &ObjectKey,
 ) -> Result<Deletion, Error> {
     let began = Instant::now();
-    let evidence = match estate.bucket.check_copy(key).await {
+    let evidence = match migration.bucket.check_copy(key).await {
         Ok(CopyCheck::Passed(evidence)) => evidence,
         Ok(CopyCheck::Changed) => return Ok(Deletion::Skipped),
         Ok(CopyCheck::Archived) => return Ok(Deletion::Kept(ARCHIVED.to_owned())),
         Ok(CopyCheck::Damaged(damaged)) => {
-            return Ok(match copies::revert(estate, damaged).await {
+            return Ok(match copies::revert(migration, damaged).await {
                 Ok(()) => Deletion::Skipped,
                 Err(error) => Deletion::Kept(error.to_string()),
             });
@@ -223,18 +230,20 @@ async fn delete_verified(
     // Reading a large object takes long, and an operator may have stopped deletions meanwhile.
     if began.elapsed() >= STEP_MAX {
         let extras =
-            queries::bucket_extras(context.proposer.catalog(), FRESH, estate.row().id).await?;
-        if extras.custody.terms != estate.custody.terms {
+            queries::bucket_extras(context.proposer.catalog(), FRESH, migration.row().id).await?;
+        if extras.custody.terms != migration.custody.terms {
             return Ok(Deletion::Skipped);
         }
-        estate.check_deed().await?;
+        migration.check_ownership_marker().await?;
     }
     context.may_delete().await?;
 
     let is_deleted =
-        estate.bucket.delete_remains(evidence, estate.custody.terms).await.map_err(|error| {
-            Error::Unmet(format!("{:?} cannot be deleted: {}", key.as_str(), error.message()))
-        })?;
+        migration.bucket.delete_remains(evidence, migration.custody.terms).await.map_err(
+            |error| {
+                Error::Unmet(format!("{:?} cannot be deleted: {}", key.as_str(), error.message()))
+            },
+        )?;
     Ok(if is_deleted { Deletion::Done } else { Deletion::Skipped })
 }
 

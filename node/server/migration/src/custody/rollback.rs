@@ -7,7 +7,7 @@ use vaultaire_proto::catalog::ListedObject;
 use vaultaire_proto::catalog::imported::{ImportedKey, ImportedPages};
 use vaultaire_proto::row::origin::AdoptionMode::{Clearing, Closing, Owned, Returning};
 
-use super::{Estate, homeward};
+use super::{MigrationState, write_back};
 use crate::custody::audit_steps::all;
 use crate::custody::progress::Progress;
 
@@ -22,8 +22,8 @@ pub struct SourceCheck {
 
 impl SourceCheck {
     /// Checks the next keys, and returns whether all are checked. After an error the same keys come again.
-    async fn advance(&mut self, estate: &Estate<'_>) -> Result<bool, Error> {
-        let bucket = estate.row();
+    async fn advance(&mut self, migration: &MigrationState<'_>) -> Result<bool, Error> {
+        let bucket = migration.row();
         if self.generation != Some(bucket.generation) {
             self.generation = Some(bucket.generation);
             self.after = Some(String::new());
@@ -31,21 +31,24 @@ impl SourceCheck {
         let Some(after) = self.after.clone() else { return Ok(true) };
 
         let mut pages = ImportedPages::new(bucket.id, String::new(), after);
-        let keys = pages.next(estate.proposer.catalog()).await?.unwrap_or_default();
+        let keys = pages.next(migration.proposer.catalog()).await?.unwrap_or_default();
         let last = keys.last().map(|imported| imported.key.to_string());
 
         let mut moved = Vec::from_iter(keys.into_iter().flat_map(ImportedKey::into_objects));
         moved.retain(|object| !object.version.is_original());
-        all(moved.into_iter().map(|object| check_original(estate, object))).await?;
+        all(moved.into_iter().map(|object| check_original(migration, object))).await?;
 
         self.after = last;
         Ok(self.after.is_none())
     }
 }
 
-async fn check_original(estate: &Estate<'_>, moved: ListedObject) -> Result<Option<()>, Error> {
+async fn check_original(
+    migration: &MigrationState<'_>,
+    moved: ListedObject,
+) -> Result<Option<()>, Error> {
     let ListedObject { key, version } = moved;
-    if estate.bucket.has_original_of(&key, &version).await.map_err(failed)? {
+    if migration.bucket.has_original_of(&key, &version).await.map_err(failed)? {
         return Ok(None);
     }
 
@@ -54,38 +57,41 @@ async fn check_original(estate: &Estate<'_>, moved: ListedObject) -> Result<Opti
          continue the migration with `vaultaire adopt {} --mode own`",
         version.shown_id(),
         key.as_str(),
-        estate.row().name
+        migration.row().name
     )))
 }
 
-pub async fn check_possible(estate: &Estate<'_>) -> Result<(), Error> {
-    if estate.totals().await?.first_change.is_none() {
+pub async fn check_possible(migration: &MigrationState<'_>) -> Result<(), Error> {
+    if migration.totals().await?.first_change.is_none() {
         return Ok(());
     }
 
     Err(Error::Unmet(format!(
         "bucket {} is versioned and clients have changed it since the cutover; versions cannot be \
          written back with their IDs and dates, so its migration can only be finished",
-        estate.row().name
+        migration.row().name
     )))
 }
 
 /// No shard accepts a write while the bucket is closing, so what is found in that mode stays true.
-pub async fn step(estate: &Estate<'_>, source: &mut SourceCheck) -> Result<Progress, Error> {
-    if estate.totals().await?.first_change.is_some() {
-        tracing::warn!(bucket = %estate.row().name, "a rollback was cancelled: a client has changed the versioned bucket");
-        return estate.enter(Some(Owned)).await.map(|()| Progress::Made);
+pub async fn step(
+    migration: &MigrationState<'_>,
+    source: &mut SourceCheck,
+) -> Result<Progress, Error> {
+    if migration.totals().await?.first_change.is_some() {
+        tracing::warn!(bucket = %migration.row().name, "a rollback was cancelled: a client has changed the versioned bucket");
+        return migration.enter(Some(Owned)).await.map(|()| Progress::Made);
     }
 
-    if estate.mode == Returning && !source.advance(estate).await? {
+    if migration.mode == Returning && !source.advance(migration).await? {
         return Ok(Progress::Made);
     }
 
-    let next = match (homeward::open_upload(estate).await?, estate.mode == Closing) {
+    let next = match (write_back::open_upload(migration).await?, migration.mode == Closing) {
         (Some(obstacle), false) => return Ok(Progress::Held(obstacle)),
         (Some(_), true) => Returning,
         (None, false) => Closing,
         (None, true) => Clearing,
     };
-    estate.enter(Some(next)).await.map(|()| Progress::Made)
+    migration.enter(Some(next)).await.map(|()| Progress::Made)
 }

@@ -5,14 +5,14 @@ use vaultaire_proto::TimeMs;
 use vaultaire_proto::row::custody::Audit;
 use vaultaire_storage::origin::uploads;
 
-use super::Estate;
+use super::MigrationState;
 
 const WAIT_MS_MAX: u64 = 5 * 60 * 1000;
 
 /// An upload that began longer ago counts as abandoned.
 const AGE_MS_MAX: u64 = 24 * 60 * 60 * 1000;
 
-/// A new steward or a new audit waits again.
+/// A new controller or a new audit waits again.
 #[derive(Debug, Default)]
 pub struct UploadWait {
     /// When the audit began whose cutover has waited.
@@ -22,14 +22,18 @@ pub struct UploadWait {
 
 impl UploadWait {
     /// What `adopt status` says while the cutover waits. None: it can proceed.
-    pub async fn obstacle(&mut self, estate: &Estate<'_>, audit: &Audit) -> Option<String> {
-        if !estate.keeps_origin_unchanged {
+    pub async fn obstacle(
+        &mut self,
+        migration: &MigrationState<'_>,
+        audit: &Audit,
+    ) -> Option<String> {
+        if !migration.keeps_origin_unchanged {
             return None;
         }
 
-        let now = estate.proposer.clock().now();
+        let now = migration.proposer.clock().now();
         let since = TimeMs(now.0.saturating_sub(AGE_MS_MAX));
-        let reason = match uploads::begun_since(estate.bucket.client(), since).await {
+        let reason = match uploads::begun_since(migration.bucket.client(), since).await {
             Ok(None) => return None,
             Ok(Some(upload)) => format!(
                 "the multipart upload {:?} of {:?} is open at the source. If it is abandoned, run \
@@ -43,7 +47,7 @@ impl UploadWait {
         };
 
         if self.is_over(audit.began, now) {
-            tracing::warn!(bucket = %estate.row().name, reason, "a cutover no longer waits for multipart uploads; clients must start them again");
+            tracing::warn!(bucket = %migration.row().name, reason, "a cutover no longer waits for multipart uploads; clients must start them again");
             return None;
         }
         Some(format!("the cutover waits up to {} minutes, because {reason}", WAIT_MS_MAX / 60_000))

@@ -20,7 +20,7 @@ use vaultaire_router::custody::versions::VersionsSighting;
 
 use super::cutover::Permits;
 use super::listings::Pages;
-use super::{Estate, FRESH, STEP_MAX};
+use super::{FRESH, MigrationState, STEP_MAX};
 use crate::custody::audit_steps::{NOTED_AFTER, SUSPECTS_MAX, all, conclude};
 
 /// A key whose rows differ from the origin before the cutover.
@@ -33,22 +33,22 @@ struct Mismatch {
 /// Continues an audit for a while, and returns what records that. Leaves `audit` at the last key that it
 /// took from the listing.
 pub async fn advance(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     listing: &mut Pages<History>,
     audit: &mut Audit,
 ) -> Result<CustodyChange, Error> {
     if audit.attempt == 0 {
-        return index(estate, listing, audit).await;
+        return index(migration, listing, audit).await;
     }
 
     let former = audit.clone();
-    let (suspects, is_over) = merge(estate, listing, audit).await?;
+    let (suspects, is_over) = merge(migration, listing, audit).await?;
 
-    let is_indexing = estate.mode == AdoptionMode::Indexing;
+    let is_indexing = migration.mode == AdoptionMode::Indexing;
     let differences = if is_indexing {
-        confirm_all(estate, suspects).await?
+        confirm_all(migration, suspects).await?
     } else {
-        all(suspects.into_iter().map(|key| report(estate, key))).await?
+        all(suspects.into_iter().map(|key| report(migration, key))).await?
     };
 
     if let Some(first) = differences.first() {
@@ -62,13 +62,13 @@ pub async fn advance(
     }
 
     if is_indexing {
-        all(differences.into_iter().map(|key| follow(estate, key))).await?;
+        all(differences.into_iter().map(|key| follow(migration, key))).await?;
     }
-    Ok(conclude(estate, audit.clone(), is_over))
+    Ok(conclude(migration, audit.clone(), is_over))
 }
 
 async fn index(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     listing: &mut Pages<History>,
     audit: &mut Audit,
 ) -> Result<CustodyChange, Error> {
@@ -83,23 +83,23 @@ async fn index(
 
         last.key.as_str().clone_into(&mut audit.after);
         audit.objects += page.iter().map(|history| history.versions.len() as u64).sum::<u64>();
-        add(estate, page).await?;
+        add(migration, page).await?;
     }
     Ok(CustodyChange::Audited { audit: audit.clone(), is_over: false })
 }
 
-async fn add(estate: &Estate<'_>, page: VecDeque<History>) -> Result<(), Error> {
-    let Bucket { id: bucket, owner, rules, .. } = *estate.row();
+async fn add(migration: &MigrationState<'_>, page: VecDeque<History>) -> Result<(), Error> {
+    let Bucket { id: bucket, owner, rules, .. } = *migration.row();
     let has_locks = rules.lock.is_some();
 
     let mut by_shard: BTreeMap<GroupId, Vec<History>> = BTreeMap::new();
     for history in page {
-        by_shard.entry(shard(estate, &history.key)).or_default().push(history);
+        by_shard.entry(shard(migration, &history.key)).or_default().push(history);
     }
 
     let commits = by_shard.into_iter().map(|(shard, histories)| {
         let operation = Operation::AddHistories { bucket, owner, has_locks, histories };
-        estate.proposer.commit_accepted("the index", shard, operation)
+        migration.proposer.commit_accepted("the index", shard, operation)
     });
     try_join_all(commits).await.map(drop)
 }
@@ -107,11 +107,11 @@ async fn add(estate: &Estate<'_>, page: VecDeque<History>) -> Result<(), Error> 
 /// Walks the listing and the rows side by side. Returns the keys whose histories differ, and whether both
 /// have ended.
 async fn merge(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     listing: &mut Pages<History>,
     audit: &mut Audit,
 ) -> Result<(Vec<ObjectKey>, bool), Error> {
-    let mut rows = ImportedPages::new(estate.row().id, String::new(), audit.after.clone());
+    let mut rows = ImportedPages::new(migration.row().id, String::new(), audit.after.clone());
     let mut here: VecDeque<ImportedKey> = VecDeque::new();
     let mut suspects = Vec::new();
 
@@ -119,7 +119,7 @@ async fn merge(
     while suspects.len() < SUSPECTS_MAX && until.is_none_or(|until| Instant::now() < until) {
         let there = listing.unread().await?;
         if here.is_empty() {
-            here.extend(rows.next(estate.proposer.catalog()).await?.unwrap_or_default());
+            here.extend(rows.next(migration.proposer.catalog()).await?.unwrap_or_default());
         }
         until.get_or_insert_with(|| Instant::now() + STEP_MAX);
 
@@ -143,61 +143,68 @@ async fn merge(
 
 /// The keys that were changed directly at the origin. The rows follow forwarded writes by themselves.
 async fn confirm_all(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     suspects: Vec<ObjectKey>,
 ) -> Result<Vec<ObjectKey>, Error> {
-    let mismatches = all(suspects.into_iter().map(|key| examine(estate, key))).await?;
+    let mismatches = all(suspects.into_iter().map(|key| examine(migration, key))).await?;
     if mismatches.is_empty() {
         return Ok(Vec::new());
     }
 
     sleep(NOTED_AFTER).await;
-    let written = Permits::read(estate).await?.keys();
-    all(mismatches.into_iter().map(|first| confirm(estate, first, &written))).await
+    let written = Permits::read(migration).await?.keys();
+    all(mismatches.into_iter().map(|first| confirm(migration, first, &written))).await
 }
 
-async fn examine(estate: &Estate<'_>, key: ObjectKey) -> Result<Option<Mismatch>, Error> {
-    let seen = look(estate, &key).await?;
+async fn examine(
+    migration: &MigrationState<'_>,
+    key: ObjectKey,
+) -> Result<Option<Mismatch>, Error> {
+    let seen = look(migration, &key).await?;
     Ok((!seen.is_unchanged()).then(|| Mismatch { key, digest: history::digest(&seen.known) }))
 }
 
 /// `written` has the keys with a permit.
 async fn confirm(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     first: Mismatch,
     written: &BTreeSet<ObjectKey>,
 ) -> Result<Option<ObjectKey>, Error> {
     let is_forwarded = written.contains(&first.key);
-    if is_forwarded && estate.bucket.follow_write(&first.key).await.map_err(failed)? {
+    if is_forwarded && migration.bucket.follow_write(&first.key).await.map_err(failed)? {
         return Ok(None);
     }
 
-    let second = examine(estate, first.key).await?;
+    let second = examine(migration, first.key).await?;
     Ok(second.filter(|second| second.digest == first.digest).map(|second| second.key))
 }
 
-async fn follow(estate: &Estate<'_>, key: ObjectKey) -> Result<Option<()>, Error> {
-    Ok(estate.bucket.follow_versions(&key, None).await.map_err(failed)?.then_some(()))
+async fn follow(migration: &MigrationState<'_>, key: ObjectKey) -> Result<Option<()>, Error> {
+    Ok(migration.bucket.follow_versions(&key, None).await.map_err(failed)?.then_some(()))
 }
 
 /// After the cutover, only the shard knows which versions clients have removed. Returns the key of a stray.
-async fn report(estate: &Estate<'_>, key: ObjectKey) -> Result<Option<ObjectKey>, Error> {
-    if !estate.bucket.sight(&key, Occasion::Doubt).await.map_err(failed)? {
+async fn report(
+    migration: &MigrationState<'_>,
+    key: ObjectKey,
+) -> Result<Option<ObjectKey>, Error> {
+    if !migration.bucket.sight(&key, Occasion::Doubt).await.map_err(failed)? {
         let subject = format!("{:?}", key.as_str());
         return Err(Error::Rejected { subject, rejection: Rejection::Superseded });
     }
 
-    let catalog = estate.proposer.catalog();
+    let catalog = migration.proposer.catalog();
     let from = key.to_string();
     let strays =
-        queries::strays(catalog, FRESH, shard(estate, &key), estate.row().id, from, 1).await?;
+        queries::strays(catalog, FRESH, shard(migration, &key), migration.row().id, from, 1)
+            .await?;
     Ok(strays.into_iter().map(|stray| stray.key).find(|stray| *stray == key))
 }
 
-async fn look(estate: &Estate<'_>, key: &ObjectKey) -> Result<VersionsSighting, Error> {
-    estate.bucket.look_at_versions(key, None).await.map_err(failed)
+async fn look(migration: &MigrationState<'_>, key: &ObjectKey) -> Result<VersionsSighting, Error> {
+    migration.bucket.look_at_versions(key, None).await.map_err(failed)
 }
 
-fn shard(estate: &Estate<'_>, key: &ObjectKey) -> GroupId {
-    shard_of(estate.row().id, key, estate.proposer.catalog().cluster().shards)
+fn shard(migration: &MigrationState<'_>, key: &ObjectKey) -> GroupId {
+    shard_of(migration.row().id, key, migration.proposer.catalog().cluster().shards)
 }

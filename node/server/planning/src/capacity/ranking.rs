@@ -5,7 +5,7 @@ use std::collections::BinaryHeap;
 use vaultaire_learner::digest::Digest;
 use vaultaire_learner::digest::events::{Event, EventKind};
 use vaultaire_learner::error::Error;
-use vaultaire_learner::logs::access::Operation;
+use vaultaire_learner::logs::access::LoggedOperation;
 use vaultaire_learner::objects::source::Handle;
 use vaultaire_learner::spill::spool::Lookahead;
 use vaultaire_learner::stock::{Stock, StockedObject};
@@ -65,7 +65,7 @@ fn rank(object: StockedObject, events: &[Event], now_s: u64) -> RankedVersion {
 
     for event in events.iter().filter(|event| event.at_s >= now_s.saturating_sub(WINDOW_S)) {
         if let EventKind::Requests(requests) = event.kind
-            && requests.operation == Operation::Get
+            && requests.operation == LoggedOperation::Get
         {
             ranked.reads = ranked.reads.saturating_add(requests.count);
             ranked.used_s = ranked.used_s.max(event.at_s);
@@ -111,7 +111,7 @@ mod tests {
 
     fn version(key: &str, written_day: u64, reads: &[(u64, u64)]) -> RankedVersion {
         let read = |(day, count): &(u64, u64)| {
-            let operation = Operation::Get;
+            let operation = LoggedOperation::Get;
             let requests =
                 Requests { operation, count: *count, size_bytes: None, sent_bytes: None };
             Event { source: 0, at_s: day * DAY_S, kind: EventKind::Requests(requests) }

@@ -39,7 +39,7 @@ pub struct Round<'step> {
     pub reading: Duration,
 }
 
-pub enum Outcome {
+pub enum RoundOutcome {
     Queued,
     /// The round has sent as many versions as one may, so more must follow.
     QueuedPart,
@@ -50,7 +50,7 @@ pub enum Outcome {
 }
 
 impl Round<'_> {
-    pub async fn run(&mut self) -> Result<Outcome, Error> {
+    pub async fn run(&mut self) -> Result<RoundOutcome, Error> {
         let began = Instant::now();
         let selected = self.select().await;
         self.reading = began.elapsed();
@@ -71,11 +71,13 @@ impl Round<'_> {
         let sends: Vec<_> = versions.iter().map(|version| self.send(&buckets, version)).collect();
         stream::iter(sends).buffer_unordered(SENDS_IN_FLIGHT).try_collect::<()>().await?;
         let is_full = versions.len() >= ranking::VERSIONS_MAX;
-        Ok(if is_full { Outcome::QueuedPart } else { Outcome::Queued })
+        Ok(if is_full { RoundOutcome::QueuedPart } else { RoundOutcome::Queued })
     }
 
     /// The versions to send, or why there are none.
-    async fn select(&self) -> Result<Result<(Vec<Bucket>, Vec<RankedVersion>), Outcome>, Error> {
+    async fn select(
+        &self,
+    ) -> Result<Result<(Vec<Bucket>, Vec<RankedVersion>), RoundOutcome>, Error> {
         let Self { context, history, watermark, .. } = *self;
         let status =
             queries::cluster_status(context.proposer.catalog(), Consistency::Stale).await?;
@@ -85,7 +87,7 @@ impl Round<'_> {
             return Ok(Err(awaiting_garbage(context, &status, &fill, watermark).await?));
         }
         if let Some(obstacle) = self.obstacle(&status).await? {
-            return Ok(Err(Outcome::Blocked(obstacle)));
+            return Ok(Err(RoundOutcome::Blocked(obstacle)));
         }
 
         let mut buckets = buckets::all(&context.proposer).await?;
@@ -99,14 +101,14 @@ impl Round<'_> {
         let fill = Fill::measure(context, &watermark.tier).await?;
         let excess_bytes = fill.excess_bytes(watermark, findings.leaving_bytes);
         if excess_bytes == 0 {
-            return Ok(Err(Outcome::Underway));
+            return Ok(Err(RoundOutcome::Underway));
         }
 
         let is_failing =
             findings.stuck_objects >= STUCK_OBJECTS_MAX && findings.stuck_bytes / 2 >= excess_bytes;
         let has_none = stock.records().next().is_none();
         if is_failing || has_none {
-            return Ok(Err(Outcome::Blocked(explain(findings, &watermark.to))));
+            return Ok(Err(RoundOutcome::Blocked(explain(findings, &watermark.to))));
         }
 
         let versions = self.rank(stock, &buckets, excess_bytes).await?;
@@ -191,17 +193,17 @@ async fn awaiting_garbage(
     status: &ClusterStatus,
     fill: &Fill,
     watermark: &Watermark,
-) -> Result<Outcome, Error> {
+) -> Result<RoundOutcome, Error> {
     let why = if !fill.usage.is_above(watermark.percent) {
-        return Ok(Outcome::Underway);
+        return Ok(RoundOutcome::Underway);
     } else if status.deletions_wait_since().is_some() {
         "garbage collection is paused, so moved and deleted objects keep their space; resume it with `vaultaire cluster gc resume`"
     } else if status.kept_for_backups_ms > 0 && fill.is_held_by_backups(context, watermark).await? {
         "deleted objects keep their space while backups refer to them; lower the watermark or `backup.keep`, or run `vaultaire backup release`"
     } else {
-        return Ok(Outcome::Underway);
+        return Ok(RoundOutcome::Underway);
     };
-    Ok(Outcome::Blocked(why.to_owned()))
+    Ok(RoundOutcome::Blocked(why.to_owned()))
 }
 
 /// Why no further version is sent.

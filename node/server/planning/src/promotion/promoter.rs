@@ -41,7 +41,7 @@ struct Round<'step> {
     headroom: Mutex<Headroom>,
 }
 
-enum Outcome {
+enum PromotionOutcome {
     Sent,
     /// The object, its bucket or the settings have changed.
     Refused,
@@ -89,12 +89,12 @@ impl Promoter {
         let metrics = &round.context.metrics;
 
         match round.send(account).await? {
-            Outcome::Sent => {
+            PromotionOutcome::Sent => {
                 metrics.promoted();
                 self.accounts.queue.workers.wake(MOVER);
             }
-            Outcome::Refused => account.end_delay(),
-            Outcome::NoRoom => {
+            PromotionOutcome::Refused => account.end_delay(),
+            PromotionOutcome::NoRoom => {
                 metrics.promotion_blocked();
                 account.end_delay();
             }
@@ -104,16 +104,16 @@ impl Promoter {
 }
 
 impl Round<'_> {
-    async fn send(&self, account: &Account) -> Result<Outcome, Error> {
+    async fn send(&self, account: &Account) -> Result<PromotionOutcome, Error> {
         let Subject { bucket, key, version, transition } = account.subject.clone();
         let catalog = self.context.proposer.catalog();
 
         // The round began with a linearizable read of the control group.
         let Some(row) = queries::bucket_by_id(catalog, Consistency::Stale, bucket).await? else {
-            return Ok(Outcome::Refused);
+            return Ok(PromotionOutcome::Refused);
         };
         if !self.take_room(account, row.copies.unwrap_or_default()) {
-            return Ok(Outcome::NoRoom);
+            return Ok(PromotionOutcome::NoRoom);
         }
 
         let shard = shard_of(bucket, &key, catalog.cluster().shards);
@@ -128,7 +128,7 @@ impl Round<'_> {
 
         let operation = Operation::SendToTier { send, rule: None };
         match self.context.proposer.commit(shard, operation).await? {
-            Response::SentToTier { .. } => Ok(Outcome::Sent),
+            Response::SentToTier { .. } => Ok(PromotionOutcome::Sent),
             Response::Rejected(
                 Rejection::Superseded
                 | Rejection::NotTiered
@@ -136,7 +136,7 @@ impl Round<'_> {
                 | Rejection::NoSuchBucket
                 | Rejection::StaleConfig
                 | Rejection::ConfigAhead,
-            ) => Ok(Outcome::Refused),
+            ) => Ok(PromotionOutcome::Refused),
             other => Err(unexpected(account.subject.key.as_str(), "send to tier", other)),
         }
     }

@@ -34,7 +34,7 @@ pub enum Job {
 
 /// What has become of a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum TransferOutcome {
     /// It is there, or there is nothing to send.
     Arrived,
     /// The destination lacks an old version, and may have removed it.
@@ -188,23 +188,23 @@ impl Board {
     }
 
     /// Takes the outcomes of a job.
-    pub fn finish(&mut self, outcomes: Vec<(Parcel, Outcome)>, now: Instant) {
+    pub fn finish(&mut self, outcomes: Vec<(Parcel, TransferOutcome)>, now: Instant) {
         self.running -= 1;
         for (parcel, outcome) in outcomes {
             let Parcel { lane, row: Unsent { number, revision, .. } } = parcel;
-            let is_missing = outcome == Outcome::Missing;
+            let is_missing = outcome == TransferOutcome::Missing;
             let refusal = match outcome {
-                Outcome::Failed(_) if planted::is(PlantedFault::SentBeforeTaken) => None,
-                Outcome::Arrived | Outcome::Missing => {
+                TransferOutcome::Failed(_) if planted::is(PlantedFault::SentBeforeTaken) => None,
+                TransferOutcome::Arrived | TransferOutcome::Missing => {
                     self.recover(&parcel.row, now);
                     None
                 }
-                Outcome::Refused(why) => Some(why),
-                Outcome::Wanted => {
+                TransferOutcome::Refused(why) => Some(why),
+                TransferOutcome::Wanted => {
                     self.old.push_back(Job::Send(parcel));
                     continue;
                 }
-                Outcome::Blocked(why) => {
+                TransferOutcome::Blocked(why) => {
                     // Jobs that ran side by side count as one failure.
                     if self.blocked.is_none_or(|rest| rest.until <= now) {
                         self.blocked = Some(Rest::after(self.blocked, now));
@@ -213,12 +213,12 @@ impl Board {
                     self.busy.remove(&number);
                     continue;
                 }
-                Outcome::Full(why) => {
+                TransferOutcome::Full(why) => {
                     self.note_full(&parcel, now);
                     self.problem = why;
                     continue;
                 }
-                Outcome::Failed(why) => {
+                TransferOutcome::Failed(why) => {
                     self.rest(number, now);
                     self.problem = why;
                     continue;
@@ -353,11 +353,11 @@ mod tests {
         let (mut board, start) = (Board::default(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
         let [first, second, _still_running] = started(&mut board, start).try_into().unwrap();
-        board.finish(vec![(first.clone(), Outcome::Failed("cut".to_owned()))], start);
-        board.finish(vec![(second, Outcome::Arrived)], start);
+        board.finish(vec![(first.clone(), TransferOutcome::Failed("cut".to_owned()))], start);
+        board.finish(vec![(second, TransferOutcome::Arrived)], start);
         assert_eq!(started(&mut board, start), []);
         assert_eq!(started(&mut board, at(1)), std::slice::from_ref(&first));
-        board.finish(vec![(first.clone(), Outcome::Failed("cut".to_owned()))], at(1));
+        board.finish(vec![(first.clone(), TransferOutcome::Failed("cut".to_owned()))], at(1));
         assert_eq!(started(&mut board, at(2)), []);
         assert_eq!(started(&mut board, at(3)), [first]);
         assert_eq!(board.deliveries.iter().map(|one| one.number).collect::<Vec<_>>(), [1]);
@@ -380,17 +380,17 @@ mod tests {
         let finish = |board: &mut Board, row, outcome, now| {
             board.finish(vec![(Parcel { lane: Lane::New, row }, outcome)], now);
         };
-        let full = || Outcome::Full("full".to_owned());
+        let full = || TransferOutcome::Full("full".to_owned());
 
         for number in numbers(&mut board, 3, start) {
             finish(&mut board, row(number), full(), start);
         }
         assert_eq!(numbers(&mut board, 7, start), [5]);
-        finish(&mut board, Unsent { hides: true, ..row(5) }, Outcome::Arrived, start);
+        finish(&mut board, Unsent { hides: true, ..row(5) }, TransferOutcome::Arrived, start);
         assert_eq!((numbers(&mut board, 7, start).len(), board.problem.as_str()), (0, "full"));
 
         assert_eq!(numbers(&mut board, 7, start + REST_MIN), [0]);
-        finish(&mut board, row(0), Outcome::Arrived, start + REST_MIN);
+        finish(&mut board, row(0), TransferOutcome::Arrived, start + REST_MIN);
         assert_eq!(numbers(&mut board, 7, start + 2 * REST_MIN), [1, 2, 3, 4, 6]);
         assert_eq!(board.problem, "");
     }
@@ -399,11 +399,11 @@ mod tests {
     fn a_blocked_destination_is_tried_with_one_row_until_it_takes_one() {
         let (mut board, start) = (Board::default(), Instant::now());
         for parcel in started(&mut board, start) {
-            board.finish(vec![(parcel, Outcome::Blocked("full".to_owned()))], start);
+            board.finish(vec![(parcel, TransferOutcome::Blocked("full".to_owned()))], start);
         }
         assert_eq!((started(&mut board, start).len(), board.problem.as_str()), (0, "full"));
         let [probe] = started(&mut board, start + REST_MIN).try_into().unwrap();
-        board.finish(vec![(probe, Outcome::Arrived)], start + REST_MIN);
+        board.finish(vec![(probe, TransferOutcome::Arrived)], start + REST_MIN);
         assert_eq!((started(&mut board, start + REST_MIN).len(), board.problem.as_str()), (2, ""));
     }
 }

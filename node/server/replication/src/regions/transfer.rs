@@ -31,7 +31,7 @@ use vaultaire_storage::error::Class;
 use vaultaire_storage::region::{Payload, Region, RegionError};
 
 use self::permission::Authority;
-use crate::regions::board::{Job, Outcome, Parcel};
+use crate::regions::board::{Job, Parcel, TransferOutcome};
 use crate::regions::lineage::shared_epoch;
 
 /// Parts of one object that are on their way at a time, so that the line is busy while one is synced.
@@ -53,7 +53,7 @@ pub struct Transfer {
     pub sent_bytes: Counter,
 }
 
-impl From<CatalogError> for Outcome {
+impl From<CatalogError> for TransferOutcome {
     fn from(error: CatalogError) -> Self {
         Self::Failed(error.to_string())
     }
@@ -61,7 +61,7 @@ impl From<CatalogError> for Outcome {
 
 impl Transfer {
     /// Returns an outcome for each row of the job.
-    pub async fn run(&self, job: Job) -> Vec<(Parcel, Outcome)> {
+    pub async fn run(&self, job: Job) -> Vec<(Parcel, TransferOutcome)> {
         if let Some(store) = self.region.foreign() {
             return self.run_foreign(store, job).await;
         }
@@ -76,10 +76,10 @@ impl Transfer {
     }
 
     /// The destination with the bucket's present owner, which `bucket transfer` can change at any time.
-    async fn to(&self, authority: Authority) -> Result<FarBucket, Outcome> {
+    async fn to(&self, authority: Authority) -> Result<FarBucket, TransferOutcome> {
         let catalog = self.proposer.catalog();
         let to = far_bucket(catalog, self.bucket, self.destination.clone()).await;
-        let to = to.map_err(|error| Outcome::Failed(error.to_string()))?;
+        let to = to.map_err(|error| TransferOutcome::Failed(error.to_string()))?;
 
         let site_epoch = shared_epoch(catalog, self.bucket, &self.remote, &to.name).await?;
         let acts_as_owner = authority == Authority::Owner;
@@ -103,12 +103,12 @@ impl Transfer {
         Ok(found.filter(|entry| entry.id() == row.version))
     }
 
-    async fn offer(&self, parcels: &[Parcel]) -> Result<Vec<Outcome>, Outcome> {
-        let mut outcomes = vec![Outcome::Arrived; parcels.len()];
+    async fn offer(&self, parcels: &[Parcel]) -> Result<Vec<TransferOutcome>, TransferOutcome> {
+        let mut outcomes = vec![TransferOutcome::Arrived; parcels.len()];
         let mut offers = BTreeMap::<Authority, Vec<(usize, Replica)>>::new();
         for (place, parcel) in parcels.iter().enumerate() {
             if parcel.row.removal.is_some() {
-                outcomes[place] = Outcome::Wanted;
+                outcomes[place] = TransferOutcome::Wanted;
             } else if let Some(entry) = self.find(&parcel.row, false).await? {
                 match self.authorize(parcel, &entry).await {
                     Ok(authority) => {
@@ -134,32 +134,32 @@ impl Transfer {
 
         for (place, Verdict { is_wanted, refusal }) in verdicts {
             outcomes[place] = match refusal {
-                Some(why) => Outcome::Refused(format!("{} refuses: {why}", self.remote)),
-                None if is_wanted && parcels[place].row.is_whole => Outcome::Wanted,
+                Some(why) => TransferOutcome::Refused(format!("{} refuses: {why}", self.remote)),
+                None if is_wanted && parcels[place].row.is_whole => TransferOutcome::Wanted,
                 // Neither a pass over old versions nor new tags bring back a version that somebody
                 // has removed there.
-                None if is_wanted && parcels[place].row.reports_absence => Outcome::Missing,
-                None => Outcome::Arrived,
+                None if is_wanted && parcels[place].row.reports_absence => TransferOutcome::Missing,
+                None => TransferOutcome::Arrived,
             };
         }
         Ok(outcomes)
     }
 
-    async fn send(&self, parcel: &Parcel) -> Result<Outcome, Outcome> {
+    async fn send(&self, parcel: &Parcel) -> Result<TransferOutcome, TransferOutcome> {
         if let Some(removal) = parcel.row.removal {
             let authority = self.authority(parcel, None).await?;
             return self.send_removal(&parcel.row, removal, authority).await;
         }
 
         let version = match self.find(&parcel.row, true).await? {
-            None => return Ok(Outcome::Arrived),
+            None => return Ok(TransferOutcome::Arrived),
             Some(VersionEntry::Object(version)) if parcel.row.is_whole => version,
             Some(_) => return Ok(self.offer(std::slice::from_ref(parcel)).await?.swap_remove(0)),
         };
         // It has changed while it waited, perhaps after its bytes had left.
         if parcel.lane == Lane::New && parcel.row.revision > 0 {
             match self.offer(std::slice::from_ref(parcel)).await?.swap_remove(0) {
-                Outcome::Wanted => {}
+                TransferOutcome::Wanted => {}
                 outcome => return Ok(outcome),
             }
         }
@@ -168,7 +168,9 @@ impl Transfer {
             && self.reader.check_restored(&version).is_err()
         {
             self.restore(&parcel.row).await?;
-            return Ok(Outcome::Refused("it is being restored from its archive".to_owned()));
+            return Ok(TransferOutcome::Refused(
+                "it is being restored from its archive".to_owned(),
+            ));
         }
 
         let entry = VersionEntry::Object(version.clone());
@@ -194,7 +196,7 @@ impl Transfer {
                 .await?;
             }
         }
-        Ok(Outcome::Arrived)
+        Ok(TransferOutcome::Arrived)
     }
 
     /// The parts stay as they are, so the replica has the same ETag and can be read by part.
@@ -204,10 +206,10 @@ impl Transfer {
         version: &Version,
         parts: &[Part],
         authority: Authority,
-    ) -> Result<(), Outcome> {
+    ) -> Result<(), TransferOutcome> {
         self.reader
             .check_restored(version)
-            .map_err(|error| Outcome::Refused(error.message().to_owned()))?;
+            .map_err(|error| TransferOutcome::Refused(error.message().to_owned()))?;
         let begin =
             RegionRequest::Begin { to: self.to(authority).await?, replica: replica.clone() };
         let arrived = match self.ask(begin, None).await? {
@@ -244,9 +246,10 @@ impl Transfer {
         version: &Version,
         place: usize,
         size_bytes: u64,
-    ) -> Result<Payload, Outcome> {
+    ) -> Result<Payload, TransferOutcome> {
         let stream = self.reader.replica_blob(self.bucket, &replica.key, version, place);
-        let stream = stream.map_err(|error| Outcome::Refused(error.message().to_owned()))?;
+        let stream =
+            stream.map_err(|error| TransferOutcome::Refused(error.message().to_owned()))?;
         let sent_bytes = self.sent_bytes.clone();
         let counted = paced(stream, Arc::clone(&self.limit)).inspect_ok(move |chunk| {
             sent_bytes.inc_by(chunk.len() as u64);
@@ -283,7 +286,7 @@ impl Transfer {
         &self,
         request: RegionRequest,
         payload: Option<Payload>,
-    ) -> Result<(), Outcome> {
+    ) -> Result<(), TransferOutcome> {
         match self.ask(request, payload).await? {
             RegionAnswer::Done => Ok(()),
             other => Err(self.outcome(RegionError::unexpected(&other))),
@@ -294,31 +297,31 @@ impl Transfer {
         &self,
         request: RegionRequest,
         payload: Option<Payload>,
-    ) -> Result<RegionAnswer, Outcome> {
+    ) -> Result<RegionAnswer, TransferOutcome> {
         self.region.ask(request, payload).await.map_err(|error| self.outcome(error))
     }
 
     /// Whether a failure is about the version, about the bucket, or about the moment.
-    fn outcome(&self, error: RegionError) -> Outcome {
+    fn outcome(&self, error: RegionError) -> TransferOutcome {
         let kind = match &error {
             RegionError::Refused { code, .. } => match code.as_str() {
-                "AccessDenied" | "BadDigest" | "InvalidArgument" => Outcome::Refused,
+                "AccessDenied" | "BadDigest" | "InvalidArgument" => TransferOutcome::Refused,
                 "InvalidBucketState" | "InvalidRequest" | "NoSuchBucket" | "SlowDown" => {
-                    Outcome::Blocked
+                    TransferOutcome::Blocked
                 }
-                "QuotaExceeded" => Outcome::Full,
-                _ => Outcome::Failed,
+                "QuotaExceeded" => TransferOutcome::Full,
+                _ => TransferOutcome::Failed,
             },
             RegionError::Unreadable(error) => match error.class() {
-                Class::Archived | Class::Corrupt | Class::Missing => Outcome::Refused,
+                Class::Archived | Class::Corrupt | Class::Missing => TransferOutcome::Refused,
                 Class::Conflict
                 | Class::Operator
                 | Class::Request
                 | Class::Transient
-                | Class::Unknown => Outcome::Failed,
+                | Class::Unknown => TransferOutcome::Failed,
             },
-            RegionError::OlderRelease => Outcome::Blocked,
-            RegionError::Unreachable(_) | RegionError::Garbled(_) => Outcome::Failed,
+            RegionError::OlderRelease => TransferOutcome::Blocked,
+            RegionError::Unreachable(_) | RegionError::Garbled(_) => TransferOutcome::Failed,
         };
         kind(format!("{} {error}", self.remote))
     }

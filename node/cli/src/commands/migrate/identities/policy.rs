@@ -10,7 +10,7 @@ mod conditions;
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use vaultaire_proto::policy::{NO_RIGHTS, Policy};
+use vaultaire_proto::policy::{NO_PERMISSIONS, Policy};
 
 use self::actions::{Actions, Target};
 use self::conditions::Conditions;
@@ -92,7 +92,7 @@ pub fn translate(document: &Value, subject: Subject<'_>) -> Result<Translated, S
 /// The same statements give the same text, although MinIO exports lists in a random order.
 pub fn document(statements: &[Value]) -> String {
     if statements.is_empty() {
-        return NO_RIGHTS.to_owned();
+        return NO_PERMISSIONS.to_owned();
     }
 
     let unique: BTreeMap<String, &Value> =

@@ -1,7 +1,7 @@
 //! Reads unpacked exports in the form that MinIO writes.
 
 use serde_json::{Value, json};
-use vaultaire_proto::policy::NO_RIGHTS;
+use vaultaire_proto::policy::NO_PERMISSIONS;
 
 use super::*;
 
@@ -65,7 +65,7 @@ fn a_user_keeps_its_status_and_gets_no_permission_by_default() {
     let ann = &import.request.users[1];
 
     assert!(ann.is_disabled);
-    assert_eq!(ann.policy, NO_RIGHTS);
+    assert_eq!(ann.policy, NO_PERMISSIONS);
     assert_eq!(ann.groups, ["staff"]);
     assert_eq!(import.request.groups[0].policy, policy::no_access());
 }
@@ -106,7 +106,7 @@ fn a_session_policy_without_statements_allows_nothing() {
 
     let import = read(&files, "admin").unwrap();
     let key = &import.request.keys[1];
-    assert_eq!((key.policy.as_str(), key.expires_ms), (NO_RIGHTS, 2000));
+    assert_eq!((key.policy.as_str(), key.expires_ms), (NO_PERMISSIONS, 2000));
 }
 
 #[test]

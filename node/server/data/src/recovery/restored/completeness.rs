@@ -11,11 +11,16 @@ use vaultaire_runtime::grpc::labels::full_backend;
 use vaultaire_storage::backend::BackendKind;
 
 use crate::backup::keeper::plan::is_cloud;
-use crate::recovery::replay::{Outcome, Scope};
+use crate::recovery::replay::{ReplayOutcome, Scope};
 use crate::recovery::sources::Sources;
 
 /// Each reason why newer metadata may exist.
-pub fn doubts(control: &View, sources: &Sources, outcome: &Outcome, scope: Scope) -> Vec<String> {
+pub fn doubts(
+    control: &View,
+    sources: &Sources,
+    outcome: &ReplayOutcome,
+    scope: Scope,
+) -> Vec<String> {
     let status = cluster_status::get(control);
     let is_scheduled = status.kept_for_backups_ms > 0;
 
@@ -51,7 +56,7 @@ pub fn doubts(control: &View, sources: &Sources, outcome: &Outcome, scope: Scope
     doubts
 }
 
-pub fn refusal(outcome: &Outcome, doubts: &[String]) -> Error {
+pub fn refusal(outcome: &ReplayOutcome, doubts: &[String]) -> Error {
     let until = UNIX_EPOCH + Duration::from_millis(outcome.complete_until.0);
     Error::Unmet(format!(
         "nothing was changed. The restore would reach {}, but newer metadata may exist:\n  {}\nMake the \

@@ -25,7 +25,7 @@ const CHOOSE: &str = "choose with --content";
 /// The most contents of one key that an answer lists.
 const LISTED_MAX: usize = 100;
 
-enum Outcome {
+enum SalvageOutcome {
     Salvaged,
     /// The key has a later state than its blobs, so nothing is missing.
     Superseded(String),
@@ -76,20 +76,20 @@ impl Salvage<'_> {
 
         let outcome = if !self.is_chosen() && may_be_refused(content.newest(), &state, has_several)
         {
-            Outcome::Unrecovered(format!(
+            SalvageOutcome::Unrecovered(format!(
                 "its last write was conditional, and may have been refused: keep the key as it is, or {CHOOSE}"
             ))
         } else if self.request.unambiguous_only && has_several {
-            Outcome::Unrecovered(
+            SalvageOutcome::Unrecovered(
                 "it has several contents, which can be versions or refused uploads".to_owned(),
             )
         } else {
             self.salvage(key, state, &found, content).await?
         };
         let (refusal, is_unrecovered) = match outcome {
-            Outcome::Salvaged => (String::new(), false),
-            Outcome::Superseded(why) => (why, false),
-            Outcome::Unrecovered(why) => (why, true),
+            SalvageOutcome::Salvaged => (String::new(), false),
+            SalvageOutcome::Superseded(why) => (why, false),
+            SalvageOutcome::Unrecovered(why) => (why, true),
         };
         let listed = contents.iter().take(LISTED_MAX).map(|one| admin::SalvageContent {
             id: one.id.clone(),
@@ -169,7 +169,7 @@ impl Salvage<'_> {
         KeyState { current, source_failure }: KeyState,
         found: &Candidates,
         content: &Content,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<SalvageOutcome, Error> {
         let Self { bucket, request, .. } = *self;
 
         // Every salvage in a replicated bucket needs `allow_stale`, which must not undo all its deletions too.
@@ -180,7 +180,7 @@ impl Salvage<'_> {
         }
 
         if let Some(failure) = source_failure.filter(|_| !request.allow_stale) {
-            return Ok(Outcome::Unrecovered(format!(
+            return Ok(SalvageOutcome::Unrecovered(format!(
                 "the source bucket may have this key, and cannot be checked ({failure}); if the \
                  source is lost, --allow-stale salvages it"
             )));
@@ -188,19 +188,19 @@ impl Salvage<'_> {
 
         let pieces = match self.usable_copies(found, content) {
             Ok(pieces) => pieces,
-            Err(why) => return Ok(Outcome::Unrecovered(why)),
+            Err(why) => return Ok(SalvageOutcome::Unrecovered(why)),
         };
         if !request.allow_stale
             && let Some(place) = self.place_of_newer(content.newest()).await?
         {
             let why = format!("newer content may be in {place}; --allow-stale salvages this one");
-            return Ok(Outcome::Unrecovered(why));
+            return Ok(SalvageOutcome::Unrecovered(why));
         }
 
         if !request.accept_access
             && let Some(risk) = self.access.risk(bucket, content.newest())
         {
-            return Ok(Outcome::Unrecovered(format!(
+            return Ok(SalvageOutcome::Unrecovered(format!(
                 "other users may be able to read it: {risk}. Review or restrict access, and then pass --accept-access"
             )));
         }
@@ -209,7 +209,7 @@ impl Salvage<'_> {
         let was_versioned = content.newest().bucket().is_some_and(|then| then.is_versioned);
         if replaced.is_some() && was_versioned && bucket.versioning != Versioning::Enabled {
             let why = "its bucket had versioning; enable versioning first, so that the existing object is kept";
-            return Ok(Outcome::Unrecovered(why.to_owned()));
+            return Ok(SalvageOutcome::Unrecovered(why.to_owned()));
         }
 
         self.create(Destination { bucket, key, replaced }, content, pieces).await
@@ -222,11 +222,11 @@ impl Salvage<'_> {
         content: &Content,
         current: Option<&VersionEntry>,
         may_undelete: bool,
-    ) -> Option<Outcome> {
+    ) -> Option<SalvageOutcome> {
         let newest = content.newest();
         let current = current?;
         if !self.is_chosen() && newest.may_be_newer_than_import(current) {
-            return Some(Outcome::Unrecovered(format!(
+            return Some(SalvageOutcome::Unrecovered(format!(
                 "a client may have written it to the cluster, and the date of the source bucket's \
                  version or delete marker does not show which is newer: {CHOOSE}"
             )));
@@ -236,7 +236,7 @@ impl Salvage<'_> {
         let has_later_date = newest.written_ms > current.modified().0;
         let may_be_older = newest.is_migrated() && !imported::is_imported(current);
         if !self.is_chosen() && has_later_date && may_be_older {
-            return Some(Outcome::Unrecovered(format!(
+            return Some(SalvageOutcome::Unrecovered(format!(
                 "it is a copy from a migration, and only the source's clock says that it is newer \
                  than the key's present state: keep that state, or {CHOOSE}"
             )));
@@ -253,20 +253,21 @@ impl Salvage<'_> {
                 // The dates of another store may have whole seconds.
                 let is_tie = marker.id.is_imported() && marker.modified.0 == newest.written_ms;
                 let is_deleted = marker.modified.0 > newest.written_ms || is_tie;
-                return is_deleted.then(|| Outcome::Superseded(why.to_owned()));
+                return is_deleted.then(|| SalvageOutcome::Superseded(why.to_owned()));
             }
         };
 
         if self.is_chosen() {
             let why = format!("{EXISTS}; --replace-older overwrites it with the chosen content");
-            return (!self.request.replace_older).then_some(Outcome::Unrecovered(why));
+            return (!self.request.replace_older).then_some(SalvageOutcome::Unrecovered(why));
         }
 
         if current.is_original() && newest.written_ms == current.modified.0 {
             let why = "this is a copy from a migration, and the metadata expects the object in the \
                 source bucket: move it again. Only if the source no longer has it, pass \
                 --replace-older, which recreates it without its metadata and tags";
-            return (!self.request.replace_older).then(|| Outcome::Unrecovered(why.to_owned()));
+            return (!self.request.replace_older)
+                .then(|| SalvageOutcome::Unrecovered(why.to_owned()));
         }
 
         let is_equal = !newest.may_differ_from(current, self.ctx.proposer.clock().now());
@@ -276,26 +277,26 @@ impl Salvage<'_> {
                 && u64::from(current.etag.parts) == content.parts()
                 && current.size_bytes == content.content_bytes();
             if is_assembled || is_equal {
-                return Some(Outcome::Superseded(EXISTS.to_owned()));
+                return Some(SalvageOutcome::Superseded(EXISTS.to_owned()));
             }
-            return Some(Outcome::Superseded(format!(
+            return Some(SalvageOutcome::Superseded(format!(
                 "{EXISTS}, whose content may differ; if an earlier salvage created it, this blob may be NEWER: {CHOOSE}"
             )));
         }
 
         if content.form == Form::Upload {
-            Some(Outcome::Unrecovered(format!(
+            Some(SalvageOutcome::Unrecovered(format!(
                 "{EXISTS} ({} bytes), and {MAY_BE_ABORTED}: keep the object, or {CHOOSE}",
                 current.size_bytes
             )))
         } else if is_equal {
             // Replacing an object with the same bytes would only lose its headers and tags.
-            Some(Outcome::Superseded(EXISTS.to_owned()))
+            Some(SalvageOutcome::Superseded(EXISTS.to_owned()))
         } else if self.request.replace_older {
             None
         } else {
             let why = format!("{EXISTS} and is OLDER; --replace-older overwrites it");
-            Some(Outcome::Unrecovered(why))
+            Some(SalvageOutcome::Unrecovered(why))
         }
     }
 
@@ -326,7 +327,7 @@ impl Salvage<'_> {
         to: Destination<'_>,
         content: &Content,
         pieces: Vec<Vec<&Candidate>>,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<SalvageOutcome, Error> {
         let mut trusted = Vec::new();
         for copies in pieces {
             let copies = if self.request.validate_only {
@@ -336,7 +337,7 @@ impl Salvage<'_> {
             };
             if copies.is_empty() {
                 let why = "its copies differ or cannot be read, and no checksum tells which one is intact";
-                return Ok(Outcome::Unrecovered(why.to_owned()));
+                return Ok(SalvageOutcome::Unrecovered(why.to_owned()));
             }
             trusted.push(copies);
         }
@@ -347,12 +348,12 @@ impl Salvage<'_> {
             Form::CompletedUpload | Form::Upload => self.ctx.salvager.assemble(to, &trusted).await,
         };
         match created {
-            Ok(()) => Ok(Outcome::Salvaged),
+            Ok(()) => Ok(SalvageOutcome::Salvaged),
             Err(error) if error.code() == "PreconditionFailed" => {
-                Ok(Outcome::Superseded(EXISTS.to_owned()))
+                Ok(SalvageOutcome::Superseded(EXISTS.to_owned()))
             }
             Err(error) if error.status().is_client_error() => {
-                Ok(Outcome::Unrecovered(error.message().to_owned()))
+                Ok(SalvageOutcome::Unrecovered(error.message().to_owned()))
             }
             Err(error) => Err(Error::engine("salvaging an object", error.message())),
         }

@@ -4,7 +4,7 @@
 
 use ring::digest;
 use serde_json::{Value, json};
-use vaultaire_proto::policy::NO_RIGHTS;
+use vaultaire_proto::policy::NO_PERMISSIONS;
 
 const SOURCE_PREFIX: &str = "migration-source:";
 const SUSPENDED: &str = "suspended";
@@ -28,7 +28,7 @@ impl Source {
     /// A policy without effect that records this source.
     pub(super) fn policy(&self) -> String {
         let id = format!("{SOURCE_PREFIX}{}:{}", self.exported_ms, self.name);
-        document(&id, &member(NO_RIGHTS, "Statement"))
+        document(&id, &member(NO_PERMISSIONS, "Statement"))
     }
 }
 

@@ -12,7 +12,7 @@ use vaultaire_proto::row::identity::Entity;
 use vaultaire_runtime::admin::{MigrateIdentitiesRequest, MigratedKey, MigratedUser, UserGroup};
 
 use super::marks::{self, Source};
-use crate::users::export::{KeyRights, Rights, Times, UserRights};
+use crate::users::export::{KeyPermissions, Rights, Times, UserPermissions};
 use crate::users::lifecycle::names_user;
 
 const OVERWRITE: &str = "--overwrite-identities";
@@ -299,7 +299,7 @@ impl Planner<'_> {
         }
     }
 
-    fn update_key(&mut self, subject: &str, wanted: &MigratedKey, current: &KeyRights) {
+    fn update_key(&mut self, subject: &str, wanted: &MigratedKey, current: &KeyPermissions) {
         let is_same = current.user == wanted.user
             && current.secret_key == wanted.secret_key
             && current.policy == wanted.policy
@@ -391,7 +391,7 @@ impl Planner<'_> {
     fn update_user(
         &mut self,
         name: &str,
-        current: &UserRights,
+        current: &UserPermissions,
         policy: String,
         groups: Vec<String>,
     ) {
@@ -450,7 +450,7 @@ impl Planner<'_> {
         let owner = &self.request.owner;
         let Some(user) = self.here.users.get(name) else { return false };
         let is_own_key =
-            |key: &KeyRights| key.user == name && key.description == marks::of_key(owner);
+            |key: &KeyPermissions| key.user == name && key.description == marks::of_key(owner);
 
         marks::is_marked(owner, &user.policy)
             || self.here.keys.get(name).is_some_and(is_own_key)
@@ -477,7 +477,7 @@ impl Planner<'_> {
     }
 
     /// The migrated users gain access to the owner's buckets, and the owner's keys to all migrated ones.
-    fn can_become_owner(&self, user: &UserRights) -> bool {
+    fn can_become_owner(&self, user: &UserPermissions) -> bool {
         let (request, here) = (self.request, self.here);
         let has_keys = here.keys.values().any(|key| key.user == request.owner);
         let has_other_buckets = here

@@ -9,7 +9,7 @@ use super::grants::revokes;
 use super::permissions::FIX_SOURCE;
 use super::statements::Statements;
 use super::{Plan, Step, asks_for_number, compare, times};
-use crate::users::export::{BucketRights, History, Rights, Times};
+use crate::users::export::{BucketPermissions, History, Rights, Times};
 
 const BUCKET_DELETED_HERE: &str = "the bucket was deleted and created again here";
 const LIMITS_ACLS: &str = "it would remove a Deny that may limit the ACLs of this cluster";
@@ -20,8 +20,8 @@ impl Plan {
     pub(super) fn bucket_policy(
         &mut self,
         bucket: &str,
-        (source, file): (&BucketRights, &Rights),
-        (found, here): (&BucketRights, &Rights),
+        (source, file): (&BucketPermissions, &Rights),
+        (found, here): (&BucketPermissions, &Rights),
         namesake: Option<&str>,
     ) {
         let wanted = &source.policy;
@@ -92,8 +92,8 @@ impl Plan {
     pub(super) fn bucket_of_other_owner(
         &mut self,
         bucket: &str,
-        (wanted, exported): (&BucketRights, &History),
-        (found, own): (&BucketRights, &History),
+        (wanted, exported): (&BucketPermissions, &History),
+        (found, own): (&BucketPermissions, &History),
         namesake: Option<&str>,
     ) {
         let subject = format!("rules of bucket {bucket}");
@@ -130,7 +130,7 @@ impl Plan {
 }
 
 /// Why a policy is not for the bucket here.
-fn unfit(bucket: &str, source: &BucketRights, found: &BucketRights) -> Option<String> {
+fn unfit(bucket: &str, source: &BucketPermissions, found: &BucketPermissions) -> Option<String> {
     let text = &source.policy;
     if text.is_empty() {
         return None;

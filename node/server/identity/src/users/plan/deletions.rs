@@ -4,7 +4,7 @@
 use vaultaire_runtime::admin::import_users_response::Outcome;
 
 use super::{Plan, Step, times};
-use crate::users::export::{Account, Rights, Times, UserRights, is_local};
+use crate::users::export::{Account, Rights, Times, UserPermissions, is_local};
 
 pub(super) const DELETED_HERE: &str = "it was deleted here; --restore-deleted restores it";
 
@@ -209,7 +209,7 @@ impl Plan {
         let subject = format!("user {user}");
         let note =
             if sso.is_some() { "its SSO account is blocked" } else { "the deletion is recorded" };
-        let rights = UserRights { sso, is_disabled: true, ..UserRights::default() };
+        let rights = UserPermissions { sso, is_disabled: true, ..UserPermissions::default() };
         let creation = Step::User { name: user.to_owned(), rights, at_ms: there.created_ms };
         let deletion = Step::DeleteUser { name: user.to_owned(), at_ms: there.deleted_ms };
         self.steps.push((subject.clone(), creation));

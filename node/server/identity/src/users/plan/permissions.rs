@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::Step;
 use super::statements::{Statement, Statements};
-use crate::users::export::{Rights, UserRights};
+use crate::users::export::{Rights, UserPermissions};
 
 /// No user has this id. It stands for that of a user who does not exist in a cluster yet.
 const NO_USER_ID: u64 = 0;
@@ -211,11 +211,11 @@ pub fn after_steps(before: &Rights, steps: &[(String, Step)]) -> Rights {
                 after.groups.remove(name);
             }
             Step::User { name, rights, .. } => {
-                let user = UserRights {
+                let user = UserPermissions {
                     id: Some(NO_USER_ID),
                     is_restricted: rights.is_restricted,
                     is_disabled: rights.is_disabled,
-                    ..UserRights::default()
+                    ..UserPermissions::default()
                 };
                 after.users.insert(name.clone(), user);
             }
@@ -249,7 +249,7 @@ pub fn after_steps(before: &Rights, steps: &[(String, Step)]) -> Rights {
 }
 
 /// A user who has or had a policy or a group is restricted.
-fn restricted<'a>(rights: &'a mut Rights, name: &str) -> &'a mut UserRights {
+fn restricted<'a>(rights: &'a mut Rights, name: &str) -> &'a mut UserPermissions {
     let user = rights.users.entry(name.to_owned()).or_default();
     user.is_restricted = true;
     user

@@ -11,7 +11,7 @@ use vaultaire_proto::policy::{Decision, Facts, Policy, Principal, Request};
 
 use super::permissions::after_steps;
 use super::{Plan, Step};
-use crate::users::export::{BucketRights, Rights, Times, UserRights};
+use crate::users::export::{BucketPermissions, Rights, Times, UserPermissions};
 
 const SEEDS: u64 = 400;
 const USERS: [&str; 3] = ["ann", "bob", "cay"];
@@ -111,9 +111,12 @@ fn clusters(seed: u64) -> (Rights, Rights) {
     let mut file = Rights::default();
     file.history.is_recorded = true;
     for (name, id) in USERS.into_iter().zip(1..) {
-        file.users.insert(name.to_owned(), UserRights { id: Some(id), ..UserRights::default() });
+        file.users.insert(
+            name.to_owned(),
+            UserPermissions { id: Some(id), ..UserPermissions::default() },
+        );
     }
-    let bucket = BucketRights { owner: "ann".to_owned(), ..BucketRights::default() };
+    let bucket = BucketPermissions { owner: "ann".to_owned(), ..BucketPermissions::default() };
     file.buckets.insert("photos".to_owned(), bucket);
     for _ in 0..10 {
         generator.change(&mut file);

@@ -5,18 +5,18 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::users::export::KeyRights;
+use crate::users::export::KeyPermissions;
 
 const READ: &str =
     r#"{"Statement": {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}}"#;
 
 fn with_key(access_key: &str, user: &str, secret_key: &str) -> Rights {
     let mut rights = Rights::default();
-    rights.users.insert(user.to_owned(), UserRights::default());
-    let key = KeyRights {
+    rights.users.insert(user.to_owned(), UserPermissions::default());
+    let key = KeyPermissions {
         user: user.to_owned(),
         secret_key: secret_key.to_owned(),
-        ..KeyRights::default()
+        ..KeyPermissions::default()
     };
     rights.keys.insert(access_key.to_owned(), key);
     rights
@@ -30,7 +30,8 @@ fn with_bucket(owner: &str, principal: &Value) -> Rights {
         Value::Null => String::new(),
         _ => json!({ "Statement": [statement] }).to_string(),
     };
-    let bucket = BucketRights { owner: owner.to_owned(), policy, ..BucketRights::default() };
+    let bucket =
+        BucketPermissions { owner: owner.to_owned(), policy, ..BucketPermissions::default() };
     Rights { buckets: [("photos".to_owned(), bucket)].into(), ..Rights::default() }
 }
 
@@ -43,7 +44,7 @@ fn a_key_is_made_after_all_that_limits_its_user() {
     let mut file = with_key("ANN", "ann", "a secret");
     file.groups.insert("readers".to_owned(), READ.to_owned());
     let groups = vec!["readers".to_owned()];
-    file.users.insert("ann".to_owned(), UserRights { groups, ..UserRights::default() });
+    file.users.insert("ann".to_owned(), UserPermissions { groups, ..UserPermissions::default() });
     file.buckets = with_bucket("bob", &json!({ "AWS": "arn:aws:iam::1:user/ann" })).buckets;
     let plan = Plan::new(&file, &with_bucket("bob", &Value::Null)).unwrap();
     let order: Vec<&str> = plan.steps.iter().map(|(subject, _)| subject.as_str()).collect();
@@ -58,11 +59,11 @@ fn what_the_file_lacks_stays_and_is_named() {
     let groups = vec!["readers".to_owned()];
     here.users.insert(
         "ann".to_owned(),
-        UserRights { policy: READ.to_owned(), groups, quota, ..UserRights::default() },
+        UserPermissions { policy: READ.to_owned(), groups, quota, ..UserPermissions::default() },
     );
     here.buckets = with_bucket("ann", &json!("*")).buckets;
     let mut file = with_bucket("ann", &Value::Null);
-    file.users.insert("ann".to_owned(), UserRights::default());
+    file.users.insert("ann".to_owned(), UserPermissions::default());
     let plan = Plan::new(&file, &here).unwrap();
     assert!(plan.steps.is_empty(), "{plan:?}");
     let subjects = [
@@ -143,7 +144,7 @@ fn a_deletion_spares_namesakes_and_only_disables_an_owner() {
 #[test]
 fn a_recreated_user_replaces_its_predecessor() {
     let mut file = without_ann();
-    file.users.insert("ann".to_owned(), UserRights::default());
+    file.users.insert("ann".to_owned(), UserPermissions::default());
     let plan = Plan::new(&file, &with_key("ANN", "ann", "a secret")).unwrap();
     assert_eq!(told(&plan), [("user ann", Outcome::Deleted), ("user ann", Outcome::Added)]);
 }
@@ -165,8 +166,11 @@ fn order(file: &Rights, here: &Rights) -> Vec<String> {
 
 fn with_grants(policy: &str, group: &str, changed_ms: u64) -> Rights {
     let times = Times { changed_ms, ..Times::default() };
-    let ann =
-        UserRights { policy: policy.into(), groups: vec![group.into()], ..UserRights::default() };
+    let ann = UserPermissions {
+        policy: policy.into(),
+        groups: vec![group.into()],
+        ..UserPermissions::default()
+    };
     let mut rights = Rights::default();
     rights.users.insert("ann".into(), ann);
     rights.groups.insert(group.into(), READ.into());
@@ -199,7 +203,7 @@ fn older_grants_are_imported_only_on_request_and_keep_their_time() {
 #[test]
 fn a_reused_name_inherits_nothing_and_blocks_no_revocation() {
     let mut here = with_bucket("bob", &json!({ "AWS": "arn:aws:iam::1:user/ann" }));
-    here.users = ["ann", "zed"].map(|name| (name.to_owned(), UserRights::default())).into();
+    here.users = ["ann", "zed"].map(|name| (name.to_owned(), UserPermissions::default())).into();
     let mut file = Rights { users: here.users.clone(), ..without_ann() };
     file.users.get_mut("zed").unwrap().is_disabled = true;
     file.history.users.insert("zed".into(), Times { status_changed_ms: 30, ..Times::default() });
@@ -285,7 +289,8 @@ fn a_deny_by_user_id_withholds_only_from_that_user_until_it_is_added_here() {
     };
     let mut file = Rights { buckets: denying("17"), ..Rights::default() };
     for (name, id) in [("ann", 17), ("bob", 18)] {
-        let user = UserRights { id: Some(id), policy: READ.into(), ..UserRights::default() };
+        let user =
+            UserPermissions { id: Some(id), policy: READ.into(), ..UserPermissions::default() };
         file.users.insert(name.into(), user);
     }
 
@@ -541,7 +546,10 @@ fn a_user_who_exists_only_here_keeps_the_deny_that_limits_a_public_bucket() {
 
 fn with_sso_user(name: &str, created_ms: u64) -> Rights {
     let mut rights = Rights::default();
-    rights.users.insert(name.into(), UserRights { sso: Some(account()), ..UserRights::default() });
+    rights.users.insert(
+        name.into(),
+        UserPermissions { sso: Some(account()), ..UserPermissions::default() },
+    );
     rights.history.users.insert(name.into(), Times { created_ms, ..Times::default() });
     rights
 }
@@ -583,7 +591,7 @@ fn a_user_who_may_be_the_deleted_one_needs_a_decision() {
 #[test]
 fn restoring_a_deleted_user_gives_nothing_to_its_namesake() {
     let mut here = Rights::default();
-    here.users.insert("ann".into(), UserRights::default());
+    here.users.insert("ann".into(), UserPermissions::default());
     let times = Times { deleted_ms: 20, created_ms: 30, ..Times::default() };
     here.history.users.insert("ann".into(), times);
 
@@ -606,9 +614,9 @@ fn a_deleted_user_is_never_restored() {
 #[test]
 fn a_bucket_policy_for_a_deleted_user_grants_nothing_to_its_namesake() {
     let mut file = with_bucket("bob", &json!({ "AWS": "arn:aws:iam::1:user/ann" }));
-    file.users.insert("ann".into(), UserRights::default());
+    file.users.insert("ann".into(), UserPermissions::default());
     let mut here = with_bucket("bob", &Value::Null);
-    here.users.insert("ann".into(), UserRights::default());
+    here.users.insert("ann".into(), UserPermissions::default());
     assert_eq!(order(&file, &here), ["policy of bucket photos"]);
 
     let reused = Times { deleted_ms: 20, created_ms: 30, ..Times::default() };
@@ -646,10 +654,10 @@ fn status_changed_at(status_changed_ms: u64) -> Times {
     Times { status_changed_ms, ..Times::default() }
 }
 
-fn with_ann(user: UserRights) -> Rights {
+fn with_ann(user: UserPermissions) -> Rights {
     let mut rights = Rights::default();
     rights.history.is_recorded = true;
-    rights.users.insert("ann".to_owned(), UserRights { is_restricted: true, ..user });
+    rights.users.insert("ann".to_owned(), UserPermissions { is_restricted: true, ..user });
     rights
 }
 
@@ -657,8 +665,11 @@ fn with_ann(user: UserRights) -> Rights {
 fn a_deny_that_is_left_out_needs_action_although_nothing_is_gained() {
     let member_of = |group: &str, changed_ms| {
         let groups = vec![group.to_owned()];
-        let mut rights =
-            with_ann(UserRights { policy: READ.to_owned(), groups, ..UserRights::default() });
+        let mut rights = with_ann(UserPermissions {
+            policy: READ.to_owned(),
+            groups,
+            ..UserPermissions::default()
+        });
         rights.groups.insert("quarantine".to_owned(), READ.replace("Allow", "Deny"));
         rights.groups.insert("readers".to_owned(), READ.to_owned());
         rights.history.memberships.insert("ann".to_owned(), changed_at(changed_ms));
@@ -673,9 +684,10 @@ fn a_deny_that_is_left_out_needs_action_although_nothing_is_gained() {
 #[test]
 fn a_user_who_is_disabled_only_at_the_source_gains_nothing() {
     let policy = READ.to_owned();
-    let mut file = with_ann(UserRights { policy, is_disabled: true, ..UserRights::default() });
+    let mut file =
+        with_ann(UserPermissions { policy, is_disabled: true, ..UserPermissions::default() });
     file.history.users.insert("ann".to_owned(), status_changed_at(10));
-    let mut here = with_ann(UserRights::default());
+    let mut here = with_ann(UserPermissions::default());
 
     let grants =
         |plan: Plan| plan.steps.iter().any(|(_, step)| matches!(step, Step::UserPolicy { .. }));
@@ -710,7 +722,7 @@ fn a_disabled_user_with_another_name_here_grants_nothing_to_its_namesake() {
     file.users.get_mut("ann").unwrap().is_disabled = true;
     file.buckets = with_bucket("bob", &json!({ "AWS": "arn:aws:iam::1:user/ann" })).buckets;
     let mut here = with_sso_user("anna", 5);
-    here.users.insert("ann".into(), UserRights::default());
+    here.users.insert("ann".into(), UserPermissions::default());
     here.buckets = with_bucket("bob", &Value::Null).buckets;
 
     assert!(needing_action(&Plan::new(&file, &here).unwrap()).contains(&"policy of bucket photos"));
@@ -766,7 +778,7 @@ fn a_deleted_account_that_cannot_be_blocked_needs_action() {
     let mut file = without_ann();
     file.history.deleted_accounts.insert("ann".into(), account());
     let mut here = with_sso_user("ann", 30);
-    here.users.insert("ann".into(), UserRights::default());
+    here.users.insert("ann".into(), UserPermissions::default());
 
     let plan = Plan::new(&file, &here).unwrap();
     assert_eq!(needing_action(&plan), ["SSO account of the deleted user ann"]);
@@ -779,7 +791,7 @@ fn a_free_name_of_a_skipped_user_gets_no_exemption_from_a_deny() {
             "Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/*",
             "Condition": { "StringNotEquals": { "aws:username": names } },
         }});
-        let bucket = BucketRights { policy: deny.to_string(), ..BucketRights::default() };
+        let bucket = BucketPermissions { policy: deny.to_string(), ..BucketPermissions::default() };
         [("photos".to_owned(), bucket)].into()
     };
     let file = Rights { buckets: exempting(&["bob", "anna"]), ..with_sso_user("anna", 5) };
@@ -798,7 +810,7 @@ fn a_new_deny_that_exempts_a_namesake_needs_action_in_both_directions() {
     let mut home = Rights { buckets: with_bucket("bob", &Value::Null).buckets, ..without_ann() };
     let mut away = with_bucket("bob", &Value::Null);
     home.buckets.get_mut("photos").unwrap().policy = deny.to_string();
-    away.users.insert("ann".into(), UserRights::default());
+    away.users.insert("ann".into(), UserPermissions::default());
     away.history.users.insert("ann".into(), Times { created_ms: 30, ..Times::default() });
     let plan = Plan::new(&home, &away).unwrap();
     assert!(plan.steps.is_empty() && needing_action(&plan).contains(&"policy of bucket photos"));
@@ -815,7 +827,7 @@ fn a_deletion_is_not_recorded_while_its_account_awaits_a_decision() {
     file.history.users.insert("ann".into(), Times { deleted_ms: 20, ..created });
     file.history.deleted_accounts.insert("ann".into(), account());
     let mut here = with_sso_user("anna", 30);
-    here.users.insert("ann".into(), UserRights::default());
+    here.users.insert("ann".into(), UserPermissions::default());
     here.history.users.insert("ann".into(), created);
 
     let plan = Plan::new(&file, &here).unwrap();
@@ -835,8 +847,11 @@ fn a_policy_that_is_skipped_for_a_namesake_withholds_what_its_deny_would_limit()
     let mut here = with_bucket("bob", &Value::Null);
     let mut file = Rights { buckets: here.buckets.clone(), ..without_ann() };
     file.buckets.get_mut("photos").unwrap().policy = deny.to_string();
-    file.users.insert("carl".into(), UserRights { policy: READ.into(), ..UserRights::default() });
-    here.users.insert("ann".into(), UserRights::default());
+    file.users.insert(
+        "carl".into(),
+        UserPermissions { policy: READ.into(), ..UserPermissions::default() },
+    );
+    here.users.insert("ann".into(), UserPermissions::default());
     here.history.users.insert("ann".into(), Times { created_ms: 30, ..Times::default() });
 
     let plan = Plan::new(&file, &here).unwrap();

@@ -37,7 +37,7 @@ use vaultaire_storage::region::{Payload, RegionError};
 
 use self::step::{Change, Step};
 use super::{PARTS_AT_ONCE, Transfer};
-use crate::regions::board::{Job, Outcome, Parcel};
+use crate::regions::board::{Job, Parcel, TransferOutcome};
 
 /// How long a write may take to land after its last byte has left.
 const LANDING: Duration = Duration::from_secs(5);
@@ -72,7 +72,7 @@ struct Leader {
 
 /// Why a key was not brought up to date.
 enum Setback {
-    Here(Outcome),
+    Here(TransferOutcome),
     There(RegionError),
 }
 
@@ -147,8 +147,8 @@ impl Debug for Leader {
     }
 }
 
-impl From<Outcome> for Setback {
-    fn from(outcome: Outcome) -> Self {
+impl From<TransferOutcome> for Setback {
+    fn from(outcome: TransferOutcome) -> Self {
         Self::Here(outcome)
     }
 }
@@ -170,16 +170,19 @@ impl Transfer {
         &self,
         store: &ForeignStore,
         job: Job,
-    ) -> Vec<(Parcel, Outcome)> {
+    ) -> Vec<(Parcel, TransferOutcome)> {
         let parcel = match job {
             // A store can only be asked about one key at a time.
             Job::Offer(parcels) => {
-                return parcels.into_iter().map(|parcel| (parcel, Outcome::Wanted)).collect();
+                return parcels
+                    .into_iter()
+                    .map(|parcel| (parcel, TransferOutcome::Wanted))
+                    .collect();
             }
             Job::Send(parcel) => parcel,
         };
         let outcome = match self.take_turn(store, &parcel).await {
-            Ok(()) => Outcome::Arrived,
+            Ok(()) => TransferOutcome::Arrived,
             Err(Setback::Here(outcome)) => outcome,
             Err(Setback::There(error)) => self.foreign_outcome(error),
         };
@@ -191,7 +194,7 @@ impl Transfer {
         self.let_writer_go_first(&parcel.row).await?;
         let (row, turn) = (&parcel.row, self.order.turn(&parcel.row.key));
         let busy = |_| {
-            Outcome::Failed(format!(
+            TransferOutcome::Failed(format!(
                 "{:?} waits until another of its versions has arrived",
                 row.key
             ))
@@ -234,7 +237,7 @@ impl Transfer {
 
     /// Stores have many codes of their own. What is not known to be about the bucket or the moment parks one
     /// version, so that it holds up no other.
-    fn foreign_outcome(&self, error: RegionError) -> Outcome {
+    fn foreign_outcome(&self, error: RegionError) -> TransferOutcome {
         let RegionError::Refused { code, .. } = &error else { return self.outcome(error) };
         let kind = match code.as_str() {
             UNFIT
@@ -244,8 +247,8 @@ impl Transfer {
             | "NoSuchBucket"
             | "RequestTimeTooSkewed"
             | "SlowDown"
-            | "XMinioStorageFull" => Outcome::Blocked,
-            "QuotaExceeded" | "XMinioAdminBucketQuotaExceeded" => Outcome::Full,
+            | "XMinioStorageFull" => TransferOutcome::Blocked,
+            "QuotaExceeded" | "XMinioAdminBucketQuotaExceeded" => TransferOutcome::Full,
             "ConditionalRequestConflict"
             | "IncompleteBody"
             | "NoSuchKey"
@@ -253,8 +256,8 @@ impl Transfer {
             | "OperationAborted"
             | "PreconditionFailed"
             | "RequestTimeout"
-            | "TooManyRequests" => Outcome::Failed,
-            _ => Outcome::Refused,
+            | "TooManyRequests" => TransferOutcome::Failed,
+            _ => TransferOutcome::Refused,
         };
         kind(format!("{} {error}", self.remote))
     }
@@ -312,7 +315,11 @@ impl Errand<'_> {
         }
 
         let remote = &self.transfer.remote;
-        Err(Outcome::Failed(format!("{:?} keeps changing in {remote}", self.parcel.row.key)).into())
+        Err(TransferOutcome::Failed(format!(
+            "{:?} keeps changing in {remote}",
+            self.parcel.row.key
+        ))
+        .into())
     }
 
     /// Only an upload that was cut is worth going on with.
@@ -370,11 +377,12 @@ impl Errand<'_> {
             Ok(()) => {}
             Err(_) if version.archived.is_some() && row.restores => {
                 transfer.restore(row).await?;
-                return Err(
-                    Outcome::Refused("it is being restored from its archive".to_owned()).into()
-                );
+                return Err(TransferOutcome::Refused(
+                    "it is being restored from its archive".to_owned(),
+                )
+                .into());
             }
-            Err(error) => return Err(Outcome::Refused(error.message().to_owned()).into()),
+            Err(error) => return Err(TransferOutcome::Refused(error.message().to_owned()).into()),
         }
         let entry = VersionEntry::Object(version.clone());
         let mut replica = transfer.replica(self.parcel, entry).await?;
@@ -409,7 +417,7 @@ impl Errand<'_> {
         self.far.complete(upload, condition).await.map_err(Setback::There)
     }
 
-    async fn confirm_lead(&self) -> Result<(), Outcome> {
-        self.transfer.order.leader.confirm().await.map_err(Outcome::Failed)
+    async fn confirm_lead(&self) -> Result<(), TransferOutcome> {
+        self.transfer.order.leader.confirm().await.map_err(TransferOutcome::Failed)
     }
 }

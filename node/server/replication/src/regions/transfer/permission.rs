@@ -6,10 +6,10 @@ use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::row::link::Lane;
 use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::{Consistency, ObjectKey};
-use vaultaire_router::regions::owner_rights::RuleChange;
+use vaultaire_router::regions::owner_permissions::RuleChange;
 
 use super::Transfer;
-use crate::regions::board::{Outcome, Parcel};
+use crate::regions::board::{Parcel, TransferOutcome};
 
 /// On whose authority a change is sent, from the most limited to the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,7 +70,7 @@ impl Transfer {
         &self,
         parcel: &Parcel,
         entry: &VersionEntry,
-    ) -> Result<Authority, Outcome> {
+    ) -> Result<Authority, TransferOutcome> {
         let authority = self.authority(parcel, Some(entry)).await?;
 
         // Without `is_whole`, only tags and locks are sent, for a version that the destination has already.
@@ -80,7 +80,7 @@ impl Transfer {
 
         let bucket =
             queries::bucket_by_id(self.proposer.catalog(), Consistency::Stale, self.bucket).await?;
-        let removed = || Outcome::Failed("the rule was removed".to_owned());
+        let removed = || TransferOutcome::Failed("the rule was removed".to_owned());
         let bucket = bucket.ok_or_else(removed)?;
         if bucket.name != self.destination && self.rules().await?.is_empty() {
             return Err(removed());
@@ -95,10 +95,10 @@ impl Transfer {
         };
         match self.reader.rule_obstacle(&bucket, change).await {
             Ok(None) => Ok(authority),
-            Ok(Some(why)) => {
-                Err(Outcome::Refused(format!("{why}; `vaultaire replication retry` tries again")))
-            }
-            Err(error) => Err(Outcome::Failed(error.message().to_owned())),
+            Ok(Some(why)) => Err(TransferOutcome::Refused(format!(
+                "{why}; `vaultaire replication retry` tries again"
+            ))),
+            Err(error) => Err(TransferOutcome::Failed(error.message().to_owned())),
         }
     }
 

@@ -10,7 +10,7 @@ use vaultaire_storage::region::RegionError;
 
 use super::Transfer;
 use super::permission::Authority;
-use crate::regions::board::Outcome;
+use crate::regions::board::TransferOutcome;
 
 impl Transfer {
     pub(super) async fn send_removal(
@@ -18,12 +18,14 @@ impl Transfer {
         row: &Unsent,
         removal: Removal,
         authority: Authority,
-    ) -> Result<Outcome, Outcome> {
+    ) -> Result<TransferOutcome, TransferOutcome> {
         let to = self.to(authority).await?;
         let mut mirrored = None;
         if to.site_epoch != 0 && self.is_mirrored().await? {
             // Without its tombstone, the version has been restored since the row was read.
-            let Some(tombstone) = self.tombstone(row).await? else { return Ok(Outcome::Arrived) };
+            let Some(tombstone) = self.tombstone(row).await? else {
+                return Ok(TransferOutcome::Arrived);
+            };
             mirrored = tombstone.mirrored;
         }
 
@@ -38,14 +40,14 @@ impl Transfer {
         let request = RegionRequest::Remove { to, removal: sent };
 
         let outcome = match self.region.ask(request, None).await {
-            Ok(RegionAnswer::Done) => Outcome::Arrived,
+            Ok(RegionAnswer::Done) => TransferOutcome::Arrived,
             Ok(other) => self.outcome(RegionError::unexpected(&other)),
             // Only a row that replaces an undelivered marker is known to be needed there.
             Err(RegionError::OlderRelease) if removal == Removal::Cleared && !row.hides => {
-                Outcome::Arrived
+                TransferOutcome::Arrived
             }
             // Only this row fails, so objects continue to replicate.
-            Err(RegionError::OlderRelease) => Outcome::Refused(format!(
+            Err(RegionError::OlderRelease) => TransferOutcome::Refused(format!(
                 "{} must be upgraded before the removal of a delete marker can be replicated",
                 self.remote
             )),
@@ -54,8 +56,8 @@ impl Transfer {
 
         // Unless it is mirrored, the removal of a data version changes nothing that clients see at the destination.
         match outcome {
-            Outcome::Refused(_) if !removal.is_of_marker() && mirrored.is_none() => {
-                Ok(Outcome::Arrived)
+            TransferOutcome::Refused(_) if !removal.is_of_marker() && mirrored.is_none() => {
+                Ok(TransferOutcome::Arrived)
             }
             outcome => Ok(outcome),
         }

@@ -1,10 +1,10 @@
 //! Carries out plans on a model of the cluster, and interrupts them after every step.
 
 use serde_json::json;
-use vaultaire_proto::policy::{Decision, Facts, NO_RIGHTS, Principal, Request};
+use vaultaire_proto::policy::{Decision, Facts, NO_PERMISSIONS, Principal, Request};
 
 use super::*;
-use crate::users::export::BucketRights;
+use crate::users::export::BucketPermissions;
 
 const OWNER: &str = "owner";
 const BUCKETS: [&str; 4] = ["a", "b", "c", "d"];
@@ -41,7 +41,7 @@ fn first_export() -> MigrateIdentitiesRequest {
         owner: OWNER.to_owned(),
         exported_ms: 10,
         users: vec![
-            user(OWNER, NO_RIGHTS.to_owned(), &[]),
+            user(OWNER, NO_PERMISSIONS.to_owned(), &[]),
             user("ann", policy("ab", ""), &["guarded"]),
             user("bob", policy("a", ""), &["guarded"]),
             user("eve", policy("a", ""), &[]),
@@ -82,7 +82,8 @@ fn carry_out(here: &mut Rights, step: Step) {
         }
         Step::CreateUser { name, policy, groups } => {
             assert!(groups.iter().all(|group| here.groups.contains_key(group)));
-            here.users.insert(name, UserRights { policy, groups, ..UserRights::default() });
+            here.users
+                .insert(name, UserPermissions { policy, groups, ..UserPermissions::default() });
         }
         Step::Suspend { name, policy } | Step::UserPolicy { name, policy } => {
             here.users.get_mut(&name).unwrap().policy = policy;
@@ -93,13 +94,13 @@ fn carry_out(here: &mut Rights, step: Step) {
         }
         Step::CreateKey(key) | Step::ReplaceKey(key) => {
             let former = here.keys.get(&key.access_key);
-            let rights = KeyRights {
+            let rights = KeyPermissions {
                 is_inactive: former.map_or(key.is_inactive, |former| former.is_inactive),
                 user: key.user,
                 secret_key: key.secret_key,
                 policy: key.policy,
                 description: marks::of_key(OWNER),
-                ..KeyRights::default()
+                ..KeyPermissions::default()
             };
             here.keys.insert(key.access_key, rights);
         }
@@ -201,7 +202,7 @@ fn what_an_operator_has_revoked_stays_revoked() {
 #[test]
 fn a_policy_that_an_operator_has_replaced_stops_the_import() {
     let mut here = imported(&first_export(), empty());
-    here.users.get_mut("ann").unwrap().policy = NO_RIGHTS.to_owned();
+    here.users.get_mut("ann").unwrap().policy = NO_PERMISSIONS.to_owned();
     here.groups.insert("guarded".to_owned(), policy("", "abcd"));
 
     assert_blocked(&second_export(), &here, "user ann was changed");
@@ -221,9 +222,9 @@ fn an_older_export_and_another_source_are_refused() {
 fn identities_of_the_cluster_are_never_taken_over() {
     let export = MigrateIdentitiesRequest { overwrite: true, ..first_export() };
     let mut here = empty();
-    here.users.insert("ann".to_owned(), UserRights::default());
+    here.users.insert("ann".to_owned(), UserPermissions::default());
     here.groups.insert("guarded".to_owned(), String::new());
-    here.keys.insert("job".to_owned(), KeyRights::default());
+    here.keys.insert("job".to_owned(), KeyPermissions::default());
 
     for subject in ["user ann", "group guarded", "access key job"] {
         assert_blocked(&export, &here, &format!("{subject} already exists"));
@@ -233,8 +234,8 @@ fn identities_of_the_cluster_are_never_taken_over() {
 #[test]
 fn an_existing_owner_must_own_only_buckets_of_the_source() {
     let mut here = empty();
-    here.users.insert(OWNER.to_owned(), UserRights::default());
-    let bucket = BucketRights { owner: OWNER.to_owned(), ..BucketRights::default() };
+    here.users.insert(OWNER.to_owned(), UserPermissions::default());
+    let bucket = BucketPermissions { owner: OWNER.to_owned(), ..BucketPermissions::default() };
     here.buckets.insert("a".to_owned(), bucket);
     assert_blocked(&first_export(), &here, "buckets of its own");
 
@@ -249,7 +250,8 @@ fn a_former_root_key_does_not_stay_active() {
         carry_out(&mut here, step);
     }
     let description = marks::of_root_key(OWNER);
-    let former = KeyRights { user: OWNER.to_owned(), description, ..KeyRights::default() };
+    let former =
+        KeyPermissions { user: OWNER.to_owned(), description, ..KeyPermissions::default() };
     here.keys.insert("former".to_owned(), former);
 
     let mut export = first_export();

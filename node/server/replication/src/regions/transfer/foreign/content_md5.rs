@@ -6,7 +6,7 @@ use vaultaire_proto::object::{Body, Version};
 use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 use vaultaire_storage::region::RegionError;
 
-use crate::regions::board::Outcome;
+use crate::regions::board::TransferOutcome;
 use crate::regions::transfer::Transfer;
 
 /// The MD5 of the blob at `place`. The version must have been read with its parts.
@@ -15,7 +15,7 @@ pub(super) async fn of(
     key: &ObjectKey,
     version: &Version,
     place: usize,
-) -> Result<[u8; 16], Outcome> {
+) -> Result<[u8; 16], TransferOutcome> {
     let (blob, etag) = match &version.body {
         Body::Whole(blob) => (blob, version.etag.md5),
         Body::Parts(parts) => (&parts[place].blob, parts[place].md5),
@@ -34,9 +34,10 @@ async fn compute(
     key: &ObjectKey,
     version: &Version,
     place: usize,
-) -> Result<[u8; 16], Outcome> {
+) -> Result<[u8; 16], TransferOutcome> {
     let stream = transfer.reader.replica_blob(transfer.bucket, key, version, place);
-    let mut stream = stream.map_err(|error| Outcome::Refused(error.message().to_owned()))?;
+    let mut stream =
+        stream.map_err(|error| TransferOutcome::Refused(error.message().to_owned()))?;
 
     let mut digests = Digests::new(Algorithms { md5: true, ..Algorithms::default() });
     let unreadable = |error| transfer.outcome(RegionError::Unreadable(error));

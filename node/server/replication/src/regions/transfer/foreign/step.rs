@@ -9,7 +9,7 @@ use vaultaire_proto::{CatalogError, Consistency, VersionId};
 use vaultaire_storage::region::foreign::description::{FarObject, Standing};
 
 use super::{Errand, Setback};
-use crate::regions::board::Outcome;
+use crate::regions::board::TransferOutcome;
 use crate::regions::newest::Search;
 
 pub(super) enum Step {
@@ -53,7 +53,7 @@ impl Errand<'_> {
             }
             Standing::Itself => "this version: it is this cluster, or one of its regions",
         };
-        Err(Outcome::Refused(format!("{} has {why}", self.transfer.remote)).into())
+        Err(TransferOutcome::Refused(format!("{} has {why}", self.transfer.remote)).into())
     }
 
     /// For the row of a removal. If the store serves a version that a client has erased here, the version

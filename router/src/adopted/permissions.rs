@@ -1,4 +1,4 @@
-//! The rights that a request needs beyond those of its operation, since another store carries it out.
+//! The permissions that a request needs beyond those of its operation, since another store carries it out.
 
 use std::collections::BTreeSet;
 
@@ -6,14 +6,14 @@ use tokio::time::Instant;
 use vaultaire_proto::ObjectKey;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::origin::AdoptionMode;
-use vaultaire_storage::origin::deed;
+use vaultaire_storage::origin::ownership_marker;
 
 use crate::access::{self, Wanted};
 use crate::call::{Call, Context};
 use crate::encryption::{KMS_KEY, customer};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::Operation;
+use crate::operation::S3Operation;
 use crate::{acl, gate, limits, object_lock};
 
 pub async fn to_read(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
@@ -39,7 +39,7 @@ pub async fn to_read(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
 pub async fn to_write(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
     let bucket = to_read(ctx, call).await?;
     check_shared(call, &bucket)?;
-    call.key.as_ref().map_or(Ok(()), check_not_deed)?;
+    call.key.as_ref().map_or(Ok(()), check_not_ownership_marker)?;
     acl::of_new(ctx, call, &bucket).await?;
     let wanted = Wanted::of(call);
     // The cluster's key may use any key of its account. Naming one is as much as choosing the bucket's.
@@ -47,7 +47,7 @@ pub async fn to_write(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
         let actions = &["s3:PutEncryptionConfiguration"];
         access::check(ctx, &bucket, Wanted { actions, key: None, ..wanted }).await?;
     }
-    if call.operation != Operation::DeleteObjects {
+    if call.operation != S3Operation::DeleteObjects {
         check_bypass(ctx, &bucket, wanted).await?;
     }
     Ok(bucket)
@@ -71,8 +71,8 @@ pub async fn confirm(
     access::confirm(ctx, call, &now, began).await
 }
 
-pub fn check_not_deed(key: &ObjectKey) -> Result<(), Error> {
-    match key.as_str() == deed::KEY {
+pub fn check_not_ownership_marker(key: &ObjectKey) -> Result<(), Error> {
+    match key.as_str() == ownership_marker::KEY {
         true => Err(Error::with(
             Code::AccessDenied,
             "Access Denied: this key is the cluster's ownership marker.",
@@ -83,7 +83,7 @@ pub fn check_not_deed(key: &ObjectKey) -> Result<(), Error> {
 
 /// The origin of an owned bucket still gets restores, and the rest of uploads that were begun there.
 fn check_shared(call: &Call, bucket: &Bucket) -> Result<(), Error> {
-    let goes_on = call.query.has("uploadId") || call.operation == Operation::RestoreObject;
+    let goes_on = call.query.has("uploadId") || call.operation == S3Operation::RestoreObject;
     match bucket.rules.adoption {
         Some(AdoptionMode::ReadOnly) => Err(Error::with(
             Code::AccessDenied,

@@ -56,7 +56,7 @@ const LACKS_REMOTE: &str = "`replication.require_remote` is set, and this cluste
 const STALE: Consistency = Consistency::Stale;
 
 #[derive(Debug)]
-pub struct Homecoming {
+pub struct Failback {
     proposer: Proposer,
     clients: Arc<RegionClients>,
     requires_remote: bool,
@@ -73,7 +73,7 @@ struct Return {
     rounds: Mutex<BTreeMap<BucketId, Arc<tokio::sync::Mutex<Option<Instant>>>>>,
 }
 
-impl Homecoming {
+impl Failback {
     pub fn new(proposer: Proposer, clients: Arc<RegionClients>, requires_remote: bool) -> Self {
         let started = proposer.clock().now();
         Self { proposer, clients, requires_remote, started, state: Mutex::default() }
@@ -290,7 +290,7 @@ impl Homecoming {
 }
 
 #[async_trait]
-impl Regions for Homecoming {
+impl Regions for Failback {
     async fn check_rules(
         &self,
         bucket: &Bucket,

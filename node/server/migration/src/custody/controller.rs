@@ -24,19 +24,19 @@ use super::listings::OpenListings;
 use super::remains::Deleter;
 use super::rollback::{self, SourceCheck};
 use super::uploads::UploadWait;
-use super::{Estate, PAUSE, audit, homeward, unanswered};
+use super::{MigrationState, PAUSE, audit, unanswered, write_back};
 use crate::custody::progress::Progress;
 
 /// Requests to a store cost money, so the pause doubles with each failure.
 const BACKOFF: Backoff = Backoff::new(PAUSE, Duration::from_secs(300));
 
-/// Then a store that does not answer keeps the deed, and the bucket goes on without it.
-const DEED_FAILURES_MAX: u32 = 4;
+/// Then a store that does not answer keeps the ownership marker, and the bucket goes on without it.
+const OWNERSHIP_MARKER_FAILURES_MAX: u32 = 4;
 
 const AUDITED_EVERY_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 const OBSTACLE_CHARS_MAX: usize = 2000;
 
-pub struct Steward {
+pub struct MigrationController {
     deleter: Deleter,
     final_check: FinalCheck,
     source_check: SourceCheck,
@@ -46,7 +46,7 @@ pub struct Steward {
     failures: u32,
 }
 
-impl Steward {
+impl MigrationController {
     pub fn new(context: &WorkerContext, limits: Arc<MoveLimits>) -> Self {
         Self {
             deleter: Deleter::new(&context.garbage),
@@ -62,25 +62,25 @@ impl Steward {
     pub async fn run(mut self, context: WorkerContext, custodian: Custodian, id: BucketId) {
         let (mut rest, mut was_read) = (None, true);
         loop {
-            let read = Estate::read(&context.proposer, &custodian, id).await;
+            let read = MigrationState::read(&context.proposer, &custodian, id).await;
             if was_read && let Err(error) = &read {
                 tracing::info!(bucket = id.0, %error, "a migration is suspended for now");
             }
             was_read = read.is_ok();
-            let Ok(estate) = read else {
+            let Ok(migration) = read else {
                 sleep(PAUSE).await;
                 continue;
             };
             // Every command of an operator changes one of the two, and so ends a rest.
-            let mut orders = (estate.row().generation, estate.custody.clone());
+            let mut orders = (migration.row().generation, migration.custody.clone());
             if rest
                 .as_ref()
                 .is_none_or(|(former, until)| *former != orders || *until <= Instant::now())
             {
-                let outcome = self.step(&context, &estate).boxed().await;
+                let outcome = self.step(&context, &migration).boxed().await;
                 self.failures = if outcome.is_ok() { 0 } else { self.failures + 1 };
                 let pause = self.failures.checked_sub(1).map_or(Duration::ZERO, |n| BACKOFF.nth(n));
-                orders.1.obstacle = report(&estate, &outcome).await;
+                orders.1.obstacle = report(&migration, &outcome).await;
                 rest = Some((orders, Instant::now() + pause));
                 if matches!(outcome, Ok(Progress::Made)) {
                     continue;
@@ -93,22 +93,22 @@ impl Steward {
     async fn step(
         &mut self,
         context: &WorkerContext,
-        estate: &Estate<'_>,
+        migration: &MigrationState<'_>,
     ) -> Result<Progress, Error> {
-        let outcome = match estate.mode {
+        let outcome = match migration.mode {
             ReadOnly | Shared => Ok(Progress::Idle),
             Indexing => {
-                audit::advance(estate, &mut self.listings, &mut self.upload_wait).boxed().await
+                audit::advance(migration, &mut self.listings, &mut self.upload_wait).boxed().await
             }
-            Owned => self.keep(context, estate).boxed().await,
-            Parting => self.part(context, estate).boxed().await,
-            Returning | Closing if estate.is_versioned() => {
-                rollback::step(estate, &mut self.source_check).boxed().await
+            Owned => self.keep(context, migration).boxed().await,
+            Parting => self.part(context, migration).boxed().await,
+            Returning | Closing if migration.is_versioned() => {
+                rollback::step(migration, &mut self.source_check).boxed().await
             }
             Returning | Closing => {
-                homeward::step(context, estate, &mut self.deleter, &self.limits).boxed().await
+                write_back::step(context, migration, &mut self.deleter, &self.limits).boxed().await
             }
-            Clearing | Parted => self.purge(estate).boxed().await,
+            Clearing | Parted => self.purge(migration).boxed().await,
         };
         match outcome {
             Err(error @ Error::DeletionsPaused) => Ok(Progress::Held(error.to_string())),
@@ -124,19 +124,19 @@ impl Steward {
     async fn keep(
         &mut self,
         context: &WorkerContext,
-        estate: &Estate<'_>,
+        migration: &MigrationState<'_>,
     ) -> Result<Progress, Error> {
         let (Custody { audit, last_audit, .. }, now) =
-            (&estate.custody, context.proposer.clock().now());
+            (&migration.custody, context.proposer.clock().now());
         if audit.is_none()
             && last_audit.as_ref().is_none_or(|last| now.since_ms(last.began) >= AUDITED_EVERY_MS)
         {
-            estate.change(CustodyChange::BeginAudit).await?;
+            migration.change(CustodyChange::BeginAudit).await?;
         }
-        let audited = audit::advance(estate, &mut self.listings, &mut self.upload_wait).await?;
-        let collected = match estate.totals().await?.strays {
-            0 => self.deleter.collect(context, estate).await?,
-            strays => Progress::Held(with_strays(estate.row(), strays)),
+        let audited = audit::advance(migration, &mut self.listings, &mut self.upload_wait).await?;
+        let collected = match migration.totals().await?.strays {
+            0 => self.deleter.collect(context, migration).await?,
+            strays => Progress::Held(with_strays(migration.row(), strays)),
         };
         Ok(if collected == Progress::Idle { audited } else { collected })
     }
@@ -145,40 +145,41 @@ impl Steward {
     async fn part(
         &mut self,
         context: &WorkerContext,
-        estate: &Estate<'_>,
+        migration: &MigrationState<'_>,
     ) -> Result<Progress, Error> {
-        let (totals, Custody { terms, audit, .. }) = (estate.totals().await?, &estate.custody);
-        let has_copies = totals.remnants > 0 || estate.is_versioned();
-        let next = match estate.check_parting(&totals, terms.is_store_gone) {
+        let (totals, Custody { terms, audit, .. }) =
+            (migration.totals().await?, &migration.custody);
+        let has_copies = totals.remnants > 0 || migration.is_versioned();
+        let next = match migration.check_parting(&totals, terms.is_store_gone) {
             Err(_) => Owned,
             Ok(()) if terms.is_store_gone => Parted,
             Ok(()) if totals.remnants > 0 && !terms.keeps_originals => {
                 // Only a comparison after the last deletion shows what the deleted objects hid.
                 if audit.as_ref().is_none_or(|audit| !audit.after.is_empty()) {
-                    estate.change(CustodyChange::BeginAudit).await?;
+                    migration.change(CustodyChange::BeginAudit).await?;
                 }
-                return self.deleter.collect(context, estate).await;
+                return self.deleter.collect(context, migration).await;
             }
-            Ok(()) if has_copies && !self.final_check.is_complete(estate) => {
-                return self.final_check.advance(estate).await;
+            Ok(()) if has_copies && !self.final_check.is_complete(migration) => {
+                return self.final_check.advance(migration).await;
             }
             Ok(()) if audit.is_some() => {
-                return audit::advance(estate, &mut self.listings, &mut self.upload_wait).await;
+                return audit::advance(migration, &mut self.listings, &mut self.upload_wait).await;
             }
             // The operator may have chosen to keep the originals after `finish`.
-            Ok(()) => match estate.doubt_completeness(&totals).await? {
+            Ok(()) => match migration.doubt_completeness(&totals).await? {
                 Some(doubt) => return Ok(Progress::Held(doubt)),
                 None => Parted,
             },
         };
-        estate.enter(Some(next)).await.map(|()| Progress::Made)
+        migration.enter(Some(next)).await.map(|()| Progress::Made)
     }
 
-    async fn purge(&self, estate: &Estate<'_>) -> Result<Progress, Error> {
-        let (bucket, mut is_left) = (estate.row().id, false);
-        for shard in estate.proposer.shards() {
+    async fn purge(&self, migration: &MigrationState<'_>) -> Result<Progress, Error> {
+        let (bucket, mut is_left) = (migration.row().id, false);
+        for shard in migration.proposer.shards() {
             let Response::Pruned { more } =
-                estate.proposer.commit(shard, Operation::PurgeOrigin { bucket }).await?
+                migration.proposer.commit(shard, Operation::PurgeOrigin { bucket }).await?
             else {
                 return Err(Error::Unmet(format!(
                     "shard {shard} has objects that would be lost with their metadata, as happens \
@@ -188,35 +189,39 @@ impl Steward {
             is_left |= more;
         }
         if !is_left {
-            // An origin that must stay unchanged keeps its deed, unless it is used again.
-            let is_left_alone = estate.custody.terms.is_store_gone
-                || estate.is_versioned()
-                || estate.keeps_origin_unchanged && estate.mode == Parted;
-            if !is_left_alone && self.failures < DEED_FAILURES_MAX {
-                estate.deed().remove(estate.bucket.client()).await.map_err(unanswered)?;
+            // An origin that must stay unchanged keeps its ownership marker, unless it is used again.
+            let is_left_alone = migration.custody.terms.is_store_gone
+                || migration.is_versioned()
+                || migration.keeps_origin_unchanged && migration.mode == Parted;
+            if !is_left_alone && self.failures < OWNERSHIP_MARKER_FAILURES_MAX {
+                migration
+                    .ownership_marker()
+                    .remove(migration.bucket.client())
+                    .await
+                    .map_err(unanswered)?;
             }
-            estate.enter((estate.mode == Clearing).then_some(Shared)).await?;
+            migration.enter((migration.mode == Clearing).then_some(Shared)).await?;
         }
         Ok(Progress::Made)
     }
 }
 
 /// Returns the obstacle that the bucket's row has afterwards.
-async fn report(estate: &Estate<'_>, outcome: &Result<Progress, Error>) -> String {
+async fn report(migration: &MigrationState<'_>, outcome: &Result<Progress, Error>) -> String {
     let obstacle = match outcome {
         Ok(Progress::Made | Progress::Idle) => String::new(),
         Ok(Progress::Held(why)) => why.clone(),
         Err(error) => error.to_string().chars().take(OBSTACLE_CHARS_MAX).collect(),
     };
-    if obstacle == estate.custody.obstacle {
+    if obstacle == migration.custody.obstacle {
         return obstacle;
     }
     if !obstacle.is_empty() {
-        tracing::warn!(bucket = %estate.row().name, obstacle, "a migration is blocked");
+        tracing::warn!(bucket = %migration.row().name, obstacle, "a migration is blocked");
     }
-    if let Err(error) = estate.change(CustodyChange::Obstacle(obstacle.clone())).await {
+    if let Err(error) = migration.change(CustodyChange::Obstacle(obstacle.clone())).await {
         tracing::debug!(%error, "the reason for a blocked migration could not be recorded; will retry");
-        return estate.custody.obstacle.clone();
+        return migration.custody.obstacle.clone();
     }
     obstacle
 }

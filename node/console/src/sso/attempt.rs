@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use vaultaire_cluster::data_dir::secrets::generate_token;
 use vaultaire_router::reply::Reply;
 
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::PageRequest;
 
 /// A fixed set, since proxies limit the size of headers.
@@ -42,7 +42,7 @@ impl Attempt {
     }
 
     /// Takes an unused cookie, or that of the oldest attempt.
-    pub fn store(&self, request: &PageRequest, reply: &mut Reply) -> Outcome<()> {
+    pub fn store(&self, request: &PageRequest, reply: &mut Reply) -> PageResult<()> {
         let mut cookies = COOKIES;
         cookies
             .sort_by_cached_key(|cookie| Self::read(request, cookie).map(|other| other.began_ms));
@@ -53,7 +53,7 @@ impl Attempt {
     }
 
     /// The attempt that the provider's redirect belongs to, and its cookie.
-    pub fn find(request: &PageRequest) -> Outcome<(Self, &'static str)> {
+    pub fn find(request: &PageRequest) -> PageResult<(Self, &'static str)> {
         let mut all =
             COOKIES.into_iter().filter_map(|cookie| Some((Self::read(request, cookie)?, cookie)));
         all.find(|(attempt, _)| attempt.state == request.field("state")).ok_or_else(|| {

@@ -10,10 +10,10 @@ use vaultaire_runtime::config::http::OidcSettings;
 use vaultaire_runtime::outside::request::Request;
 use vaultaire_runtime::outside::{self, Failure};
 
-use crate::company::attempt::Attempt;
-use crate::company::{redirect_uri, unusable};
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::PageRequest;
+use crate::sso::attempt::Attempt;
+use crate::sso::{redirect_uri, unusable};
 
 /// An account whose ID token is verified.
 pub struct Account {
@@ -28,7 +28,7 @@ impl Account {
         request: &PageRequest,
         oidc: &OidcSettings,
         attempt: &Attempt,
-    ) -> Outcome<Self> {
+    ) -> PageResult<Self> {
         if request.has("error") {
             return Err(Problem::forbidden(format!(
                 "The provider has refused: {} {}",
@@ -60,7 +60,7 @@ impl Account {
     }
 
     /// Adds the claims that the ID token lacks, and fails if the groups cannot be known.
-    pub async fn complete(&mut self, oidc: &OidcSettings) -> Outcome<()> {
+    pub async fn complete(&mut self, oidc: &OidcSettings) -> PageResult<()> {
         if self.lacks_groups(oidc) || self.claims["preferred_username"].is_null() {
             self.merge_user_info(oidc).await?;
         }
@@ -81,7 +81,7 @@ impl Account {
         !oidc.groups.is_empty() && self.claims["groups"].is_null()
     }
 
-    async fn merge_user_info(&mut self, oidc: &OidcSettings) -> Outcome<()> {
+    async fn merge_user_info(&mut self, oidc: &OidcSettings) -> PageResult<()> {
         let Some((url, token)) = &self.user_info else { return Ok(()) };
         let request = Request::to_identity_provider(&oidc.tokens, Method::GET, url)
             .and_then(|request| request.bearer_auth(token))

@@ -1,4 +1,4 @@
-//! Requests that would give their sender more rights than the policies do.
+//! Requests that would give their sender more permissions than the policies do.
 
 use crate::test_support::access::{policy, statement};
 use crate::test_support::world::World;

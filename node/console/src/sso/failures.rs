@@ -5,7 +5,7 @@ use parking_lot::Mutex;
 use vaultaire_proto::row::audit::Attribution;
 use vaultaire_runtime::outside;
 
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::{self, PageRequest};
 
 const RECORDS_PER_HOUR_MAX: u32 = 30;
@@ -36,8 +36,8 @@ impl Budget {
 pub async fn recorded<T>(
     request: &PageRequest,
     account: Option<&str>,
-    step: impl Future<Output = Outcome<T>>,
-) -> Outcome<T> {
+    step: impl Future<Output = PageResult<T>>,
+) -> PageResult<T> {
     let problem = match step.await {
         Ok(value) => return Ok(value),
         Err(problem) => problem,

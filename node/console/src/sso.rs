@@ -12,7 +12,7 @@ use ring::digest;
 use serde_json::Value;
 use vaultaire_cluster::catalog::commands::unexpected;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::policy::NO_RIGHTS;
+use vaultaire_proto::policy::NO_PERMISSIONS;
 use vaultaire_proto::row::audit::Attribution;
 use vaultaire_proto::row::{User, replication};
 use vaultaire_proto::site::change::SiteChange;
@@ -24,24 +24,24 @@ use vaultaire_runtime::admin;
 use vaultaire_runtime::config::http::OidcSettings;
 use vaultaire_runtime::grpc::names::{self, USERS};
 
-use crate::company::attempt::Attempt;
-use crate::company::claims::Account;
-use crate::company::failures::recorded;
 use crate::html::frame;
 use crate::html::words::quoted;
-use crate::problem::{Outcome, Problem};
+use crate::problem::{PageResult, Problem};
 use crate::request::{self, PageRequest};
 use crate::session::{self, Proof};
+use crate::sso::attempt::Attempt;
+use crate::sso::claims::Account;
+use crate::sso::failures::recorded;
 use crate::visit::call;
 
 /// As OpenID Connect has it.
 const SUBJECT_LEN_MAX: usize = 255;
 
-pub async fn leave(request: &PageRequest) -> Outcome {
+pub async fn leave(request: &PageRequest) -> PageResult {
     recorded(request, None, redirect_to_provider(request, settings(request)?)).await
 }
 
-pub async fn come_back(request: &PageRequest) -> Outcome {
+pub async fn come_back(request: &PageRequest) -> PageResult {
     let oidc = settings(request)?;
     let (attempt, cookie) = recorded(request, None, async { Attempt::find(request) }).await?;
     let account = recorded(request, None, Account::authenticate(request, oidc, &attempt)).await?;
@@ -53,7 +53,7 @@ pub async fn come_back(request: &PageRequest) -> Outcome {
     Ok(reply)
 }
 
-async fn redirect_to_provider(request: &PageRequest, oidc: &OidcSettings) -> Outcome {
+async fn redirect_to_provider(request: &PageRequest, oidc: &OidcSettings) -> PageResult {
     let discovery = request.console.providers.discover(&oidc.tokens).await.map_err(unusable)?;
     let endpoint = discovery.authorization_endpoint;
     let mut url = Url::parse(&endpoint.unwrap_or_default())
@@ -83,11 +83,11 @@ async fn sign_in(
     oidc: &OidcSettings,
     mut account: Account,
     to: &str,
-) -> Outcome {
+) -> PageResult {
     account.complete(oidc).await?;
     let user = enrol(request, oidc, &account.claims).await?;
     let missing = follow_groups(request, oidc, &user, &account.claims["groups"]).await?;
-    let mut reply = session::begin(request, user.id, Proof::CompanyAccount, to).await?;
+    let mut reply = session::begin(request, user.id, Proof::ProviderAccount, to).await?;
 
     if account.lacks_groups(oidc) {
         tracing::warn!(user = user.name, "the identity provider sent no groups claim");
@@ -105,7 +105,7 @@ async fn sign_in(
 }
 
 /// `apply` refuses the account of a disabled or deleted user.
-async fn enrol(request: &PageRequest, oidc: &OidcSettings, claims: &Value) -> Outcome<User> {
+async fn enrol(request: &PageRequest, oidc: &OidcSettings, claims: &Value) -> PageResult<User> {
     let subject =
         claims["sub"].as_str().filter(|subject| (1..=SUBJECT_LEN_MAX).contains(&subject.len()));
     let mut offered = ["preferred_username", "email", "sub"]
@@ -153,7 +153,7 @@ async fn follow_groups(
     oidc: &OidcSettings,
     row: &User,
     claim: &Value,
-) -> Outcome<Vec<String>> {
+) -> PageResult<Vec<String>> {
     let (ctx, user) = (&request.console.admin, format!("{USERS}{}", row.name));
     let caller = || Attribution { user: Some(row.id), ..request::caller(request) };
     let claimed = claim.as_array().map_or(std::slice::from_ref(claim), Vec::as_slice);
@@ -180,7 +180,10 @@ async fn follow_groups(
             call(
                 ctx,
                 caller(),
-                admin::SetUserPolicyRequest { user: user.clone(), policy: NO_RIGHTS.to_owned() },
+                admin::SetUserPolicyRequest {
+                    user: user.clone(),
+                    policy: NO_PERMISSIONS.to_owned(),
+                },
             )
             .await?;
         }
@@ -207,7 +210,7 @@ async fn revoke_at_other_sites(
     admin.control.propose_anywhere("the groups of your account", restate).await.map(drop)
 }
 
-fn settings(request: &PageRequest) -> Outcome<&OidcSettings> {
+fn settings(request: &PageRequest) -> PageResult<&OidcSettings> {
     let oidc = request.console.settings.oidc.as_ref();
     oidc.ok_or_else(|| Problem::absent("This node has no section `[http.oidc]`."))
 }

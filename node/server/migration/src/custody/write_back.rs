@@ -1,4 +1,4 @@
-//! The way home: rounds over all deviations, while clients make new ones. Once a round is short, writes wait for a
+//! The rollback: rounds over all deviations, while clients make new ones. Once a round is short, writes wait for a
 //! last one. They never wait for an obstacle.
 
 use std::time::Duration;
@@ -15,7 +15,7 @@ use vaultaire_proto::{BucketName, GroupId, ObjectKey};
 use vaultaire_runtime::workers::WorkerContext;
 
 use super::remains::Deleter;
-use super::{Estate, FRESH, KEYS_AT_ONCE, STEP_MAX};
+use super::{FRESH, KEYS_AT_ONCE, MigrationState, STEP_MAX};
 use crate::custody::progress::Progress;
 
 const PAGE: usize = 256;
@@ -34,7 +34,7 @@ const OUTRUN: &str = "clients change objects faster than they can be written bac
 
 struct Round<'a> {
     context: &'a WorkerContext,
-    estate: &'a Estate<'a>,
+    migration: &'a MigrationState<'a>,
     limits: &'a MoveLimits,
     /// The first of each. One key does not keep the others from going home.
     held: Option<String>,
@@ -63,23 +63,30 @@ enum Errand {
 
 pub async fn step(
     context: &WorkerContext,
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     deleter: &mut Deleter,
     limits: &MoveLimits,
 ) -> Result<Progress, Error> {
     let (began, mut round) = (
         Instant::now(),
-        Round { context, estate, limits, held: None, failure: None, refused: Refusals::default() }
-            .run(deleter)
-            .boxed(),
+        Round {
+            context,
+            migration,
+            limits,
+            held: None,
+            failure: None,
+            refused: Refusals::default(),
+        }
+        .run(deleter)
+        .boxed(),
     );
-    if estate.mode == AdoptionMode::Returning {
-        let backlog = estate.totals().await?.deviations;
+    if migration.mode == AdoptionMode::Returning {
+        let backlog = migration.totals().await?.deviations;
         return match round.await? {
             Progress::Made if began.elapsed() < SHORT_ROUND_MAX => {
-                estate.enter(Some(AdoptionMode::Closing)).await.map(|()| Progress::Made)
+                migration.enter(Some(AdoptionMode::Closing)).await.map(|()| Progress::Made)
             }
-            Progress::Made if estate.totals().await?.deviations > backlog => {
+            Progress::Made if migration.totals().await?.deviations > backlog => {
                 Ok(Progress::Held(OUTRUN.to_owned()))
             }
             progress => Ok(progress),
@@ -87,8 +94,8 @@ pub async fn step(
     }
     let outcome = timeout(STEP_MAX, &mut round).await;
     let is_home =
-        matches!(outcome, Ok(Ok(Progress::Made))) && estate.totals().await?.deviations == 0;
-    let entered = estate
+        matches!(outcome, Ok(Ok(Progress::Made))) && migration.totals().await?.deviations == 0;
+    let entered = migration
         .enter(Some(if is_home { AdoptionMode::Clearing } else { AdoptionMode::Returning }))
         .await;
     // A round that is cut off would leave its claims to expire.
@@ -105,14 +112,14 @@ impl Round<'_> {
     async fn run(mut self, deleter: &mut Deleter) -> Result<Progress, Error> {
         // It replaces objects at the origin, and releases those here.
         self.context.may_delete().await?;
-        let (catalog, row) = (self.context.proposer.catalog(), self.estate.row());
+        let (catalog, row) = (self.context.proposer.catalog(), self.migration.row());
         // All shards go together, since clients are the faster ones if a round has many steps.
         let mut cursors =
             Vec::from_iter(self.context.proposer.shards().map(|shard| (shard, String::new())));
         while !cursors.is_empty() {
             let page = self.next_page(&mut cursors).await?;
             let now = queries::bucket_by_id(catalog, FRESH, row.id).await?;
-            if now.and_then(|now| now.rules.adoption) != Some(self.estate.mode) {
+            if now.and_then(|now| now.rules.adoption) != Some(self.migration.mode) {
                 return Ok(Progress::Idle);
             }
             if queries::cluster_status(catalog, FRESH).await?.transitions_paused_at.is_some() {
@@ -127,7 +134,7 @@ impl Round<'_> {
         Ok(self
             .held
             .take()
-            .or(open_upload(self.estate).await?)
+            .or(open_upload(self.migration).await?)
             .map_or(Progress::Made, Progress::Held))
     }
 
@@ -136,7 +143,7 @@ impl Round<'_> {
         &self,
         cursors: &mut Vec<(GroupId, String)>,
     ) -> Result<Vec<(GroupId, Deviation)>, Error> {
-        let (catalog, bucket) = (self.context.proposer.catalog(), self.estate.row().id);
+        let (catalog, bucket) = (self.context.proposer.catalog(), self.migration.row().id);
         let (count, mut page) = (PAGE.div_ceil(cursors.len()), Vec::new());
         for (shard, from) in std::mem::take(cursors) {
             let rows = queries::deviations(catalog, FRESH, shard, bucket, from, count).await?;
@@ -151,7 +158,7 @@ impl Round<'_> {
         page: Vec<(GroupId, Deviation)>,
         deleter: &mut Deleter,
     ) -> Result<(), Error> {
-        let Self { context, estate, limits, .. } = *self;
+        let Self { context, migration, limits, .. } = *self;
         let (mut objects, mut deleted) = (Vec::new(), Vec::new());
         let looks = Vec::from_iter(page.into_iter().map(|(shard, row)| self.errand(shard, row)));
         let errands: Vec<_> = stream::iter(looks).buffered(KEYS_AT_ONCE).try_collect().await?;
@@ -163,21 +170,23 @@ impl Round<'_> {
             }
         }
         for batch in deleted.chunks(KEYS_AT_ONCE) {
-            match deleter.delete(context, estate, batch).await {
+            match deleter.delete(context, migration, batch).await {
                 Ok(Progress::Made | Progress::Idle) => {}
                 Ok(Progress::Held(why)) => _ = self.held.get_or_insert(why),
                 Err(error) => _ = self.failure.get_or_insert(error),
             }
         }
         if !objects.is_empty() {
-            estate.check_deed().await?;
+            migration.check_ownership_marker().await?;
             context.may_delete().await?;
         }
         let (small, large): (Vec<_>, Vec<_>) =
             objects.into_iter().partition(|(_, size_bytes)| *size_bytes <= SMALL_BYTES_MAX);
         for (objects, at_once) in [(small, SMALL_AT_ONCE), (large, LARGE_AT_ONCE)] {
             let sends = Vec::from_iter(
-                objects.into_iter().map(|(key, size_bytes)| send(estate, limits, key, size_bytes)),
+                objects
+                    .into_iter()
+                    .map(|(key, size_bytes)| send(migration, limits, key, size_bytes)),
             );
             let outcomes: Vec<_> = stream::iter(sends).buffer_unordered(at_once).collect().await;
             for refusal in outcomes.into_iter().filter_map(Result::err) {
@@ -191,7 +200,7 @@ impl Round<'_> {
         if let Some(why) = self.hindrance(shard, &row).await? {
             return Ok(Errand::Wait(format!("{:?} {why}", row.key.as_str())));
         }
-        let (catalog, bucket) = (self.context.proposer.catalog(), self.estate.row().id);
+        let (catalog, bucket) = (self.context.proposer.catalog(), self.migration.row().id);
         let head = queries::version_without_parts(catalog, FRESH, bucket, row.key.clone(), None);
         let Some(head) = head.await?.and_then(VersionEntry::object) else {
             return Ok(Errand::Delete(row));
@@ -202,7 +211,7 @@ impl Round<'_> {
 
     /// Why a key is left alone in this round.
     async fn hindrance(&self, shard: GroupId, row: &Deviation) -> Result<Option<String>, Error> {
-        let (proposer, bucket) = (&self.context.proposer, self.estate.row());
+        let (proposer, bucket) = (&self.context.proposer, self.migration.row());
         if row.is_claimed(proposer.clock().now()) {
             return Ok(Some(
                 "waits for gc.drain, since a request for it got no answer and may still arrive"
@@ -223,9 +232,9 @@ impl Round<'_> {
 }
 
 /// The store would not know an upload that was begun here. The mover ends those of moves.
-pub async fn open_upload(estate: &Estate<'_>) -> Result<Option<String>, Error> {
-    let list = ListUploads { bucket: estate.row().id, limit: 1, ..ListUploads::default() };
-    let page = queries::list_uploads(estate.proposer.catalog(), FRESH, list).await?;
+pub async fn open_upload(migration: &MigrationState<'_>) -> Result<Option<String>, Error> {
+    let list = ListUploads { bucket: migration.row().id, limit: 1, ..ListUploads::default() };
+    let page = queries::list_uploads(migration.proposer.catalog(), FRESH, list).await?;
     let Some(ListItem::Entry(upload)) = page.items.first() else { return Ok(None) };
     Ok(Some(format!(
         "the upload {} of {:?} is open; it must be completed, or aborted with `aws s3api abort-multipart-upload`",
@@ -260,12 +269,12 @@ impl Refusals {
 
 /// The error names the key and the reason.
 async fn send(
-    estate: &Estate<'_>,
+    migration: &MigrationState<'_>,
     limits: &MoveLimits,
     key: ObjectKey,
     size_bytes: u64,
 ) -> Result<bool, String> {
     limits.bytes.take(size_bytes).await;
-    let outcome = estate.bucket.send_home(&key, estate.custody.terms).await;
+    let outcome = migration.bucket.send_home(&key, migration.custody.terms).await;
     outcome.map_err(|error| format!("{:?}: {}", key.as_str(), error.message()))
 }

@@ -17,7 +17,7 @@ pub const KEY: &str = ".vaultaire/origin.json";
 const FORMAT: u32 = 1;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Deed {
+pub struct OwnershipMarker {
     format: u32,
     pub cluster: String,
     bucket: u64,
@@ -25,7 +25,7 @@ pub struct Deed {
     survivor: Option<u64>,
 }
 
-impl Deed {
+impl OwnershipMarker {
     pub fn new(cluster: &ClusterRow, bucket: BucketId) -> Self {
         Self {
             format: FORMAT,
