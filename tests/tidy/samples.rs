@@ -182,7 +182,8 @@ const USES_REPAIR: (&str, &str) = ("regions.rs", "use crate::repair;");
 fn layer_messages(files: &[(&str, &str)]) -> Vec<String> {
     let source =
         |(path, text): &(&str, &str)| Source::new(&format!("node/server/data/src/{path}"), text);
-    let sources: Vec<Source> = files.iter().chain(&[("repair.rs", "")]).map(source).collect();
+    let sources: Vec<Source> =
+        files.iter().chain(&[("repair.rs", ""), ("tiers.rs", "")]).map(source).collect();
     layers::check(&sources, &[]).into_iter().map(|finding| finding.message).collect()
 }
 

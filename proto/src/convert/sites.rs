@@ -172,6 +172,6 @@ record!(
     SiteDirection, "direction between sites",
     {
         to, pending_changes, change_lag_ms, pending_versions, version_lag_ms, blocked_versions,
-        copying_buckets, note, has_unsent_buckets, agreement,
+        copying_buckets, note, has_unsent_buckets, lacks_recovery_point, agreement,
     }
 );

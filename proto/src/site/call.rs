@@ -269,5 +269,7 @@ pub struct SiteDirection {
     pub note: String,
     /// Some bucket has no rule for the destination, so its versions are not counted.
     pub has_unsent_buckets: bool,
+    /// The destination has no recovery point for some bucket, as while it repairs the data of a lost backend.
+    pub lacks_recovery_point: bool,
     pub agreement: Agreement,
 }

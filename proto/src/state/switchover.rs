@@ -134,7 +134,15 @@ fn existing_bucket(reader: &dyn Reader, id: BucketId) -> Option<Bucket> {
 }
 
 fn update_block(context: &mut Context<'_>, switchover: &Switchover) {
-    let Some(id) = switchover.bucket else { return site::touch_all_buckets(context) };
+    let Some(id) = switchover.bucket else {
+        // A site that has left the others has no entries, and its buckets are still blocked.
+        if switchover.blocked_until().is_none() {
+            for row in rows::all::<Bucket>(context.tables, &key::all(Prefix::Bucket)) {
+                follow_site_block(context, row, false);
+            }
+        }
+        return site::touch_all_buckets(context);
+    };
 
     if let Some(mut row) = existing_bucket(context.tables, id) {
         row.rules.handed_over_until = switchover.blocked_until();
@@ -147,6 +155,13 @@ pub(crate) fn note_replaced_block(context: &mut Context<'_>, bucket: Option<Buck
     if let Some(mut row) = find(context.tables, bucket) {
         cancel(context, &mut row);
         rows::put(context.tables, key::switchover(bucket), &row);
+    }
+}
+
+/// The block of a completed switchover outlasts the site's membership, because its clients are elsewhere.
+pub(crate) fn note_left_sites(context: &mut Context<'_>) {
+    if find(context.tables, None).is_some_and(|row| row.is_running()) {
+        note_replaced_block(context, None);
     }
 }
 

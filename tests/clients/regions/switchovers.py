@@ -148,6 +148,19 @@ def switchover_to_failed_site(case):
     check(is_writable(eu), "a failure has left the block")
 
 
+def retired_site(case):
+    """A site that is removed after its switchover takes no clients until an operator ends its block."""
+    eu, us = joined(case, "eu", "us", shards=1)
+    eu.cli("site", "switchover", "--to", "us")
+    us.cli("site", "remove", "eu")
+
+    check(not is_writable(eu), "the removed site accepts writes")
+    becomes_unready(eu, "switchover --cancel")
+
+    eu.cli("site", "switchover", "--cancel")
+    check(is_writable(eu), "the block has not ended")
+
+
 def switchover_with_third_site(case):
     """A site that lacks the writes of a third one would refuse reads, so it does not get the clients."""
     eu, _, ap = joined(case, "eu", "us", "ap", shards=1)
@@ -156,7 +169,7 @@ def switchover_with_third_site(case):
     put(ap, "unsent", b"x")
     time.sleep(FAILBACK_LAG_MAX_S)
 
-    eu.refuses("site", "switchover", "--to", "us", saying=["at us", "ap"])
+    eu.refuses("site", "switchover", "--to", "us", "--no-verify", saying=["at us", "allow-stale-reads"])
     for remote in ("eu", "us"):
         ap.cli("remote", "resume", remote)
     eu.cli("site", "switchover", "--to", "us")

@@ -43,7 +43,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("status --data-dir d", "node status --data-dir d"),
     ("gc --data-dir d pause", "cluster --data-dir d gc pause"),
     ("group delete g --if-revision 3", "user --if-revision 3 group delete g"),
-    ("share delete s --request-id r", "bucket share delete s --request-id r"),
+    ("share delete ann s --request-id r", "bucket share delete ann s --request-id r"),
     ("remote list --admin a --token-file t", "replication --admin a --token-file t remote list"),
     ("evacuate a --to b --data-dir d", "tier evacuate a --to b --data-dir d"),
     ("savings --stores --data-dir d", "costs --data-dir d savings --stores"),

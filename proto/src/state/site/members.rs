@@ -273,7 +273,7 @@ fn leave(context: &mut Context<'_>) {
         entry.delete();
         store::put(context, entry);
     }
-    switchover::note_replaced_block(context, None);
+    switchover::note_left_sites(context);
     rules::maintain_all(context);
     store::delete_all(context);
 

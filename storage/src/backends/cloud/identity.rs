@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use object_store::list::PaginatedListOptions;
 use object_store::{GetOptions, PutMode, UpdateVersion};
+use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 use tracing::{error, warn};
 use vaultaire_proto::BackendKey;
@@ -36,21 +37,12 @@ static KEY: LazyLock<BackendKey> =
 
 /// Verifies that the prefix is this backend. A fresh prefix becomes it, if `expect` allows that.
 pub async fn establish(cloud: &Cloud, expect: ExpectedIdentity) -> Result<(), Error> {
-    let verified = match expect {
-        ExpectedIdentity::FreshOrOurs => verify(cloud).await,
-        ExpectedIdentity::Ours => {
-            timeout(START_WAIT_MAX, verify(cloud)).await.unwrap_or_else(|elapsed| {
-                Err(Error::Unavailable {
-                    backend: cloud.id,
-                    operation: "get",
-                    subject: NAME.to_owned(),
-                    source: elapsed.into(),
-                })
-            })
-        }
+    let read_max = match expect {
+        ExpectedIdentity::FreshOrOurs => Duration::MAX,
+        ExpectedIdentity::Ours => START_WAIT_MAX,
     };
 
-    match verified {
+    match verify_within(cloud, read_max).await {
         Err(Error::IdentityMissing { .. }) => {}
         // A node can start while an endpoint that it has used before is down. Nothing is written or
         // swept there before its identity was verified.
@@ -123,7 +115,12 @@ pub async fn stored(cloud: &Cloud) -> Result<Option<Identity>, Error> {
 
 /// Verifies that the prefix is this backend. A success counts until a response contradicts it.
 pub async fn verify(cloud: &Cloud) -> Result<(), Error> {
-    let outcome = read_and_verify(cloud).await;
+    verify_within(cloud, Duration::MAX).await
+}
+
+/// `read_max` limits only the reads, because a replacement must not be abandoned halfway.
+async fn verify_within(cloud: &Cloud, read_max: Duration) -> Result<(), Error> {
+    let outcome = read_and_verify(cloud, read_max).await;
     match outcome.as_ref().map_err(Error::class) {
         Ok(()) => cloud.is_verified.store(true, Ordering::Relaxed),
         Err(Class::Operator | Class::Corrupt) => cloud.is_verified.store(false, Ordering::Relaxed),
@@ -134,9 +131,16 @@ pub async fn verify(cloud: &Cloud) -> Result<(), Error> {
 
 /// Reads the identity. That of an earlier generation is replaced, and what is there afterwards decides:
 /// another node may have done the same.
-async fn read_and_verify(cloud: &Cloud) -> Result<(), Error> {
+async fn read_and_verify(cloud: &Cloud, read_max: Duration) -> Result<(), Error> {
+    let timed_out = |elapsed: Elapsed| Error::Unavailable {
+        backend: cloud.id,
+        operation: "get",
+        subject: KEY.to_string(),
+        source: elapsed.into(),
+    };
+
     for _attempt in 0..REPLACEMENTS_MAX {
-        let (text, version) = match read(cloud).await {
+        let (text, version) = match timeout(read_max, read(cloud)).await.map_err(timed_out)? {
             Err(Error::NotFound { .. }) => {
                 return Err(cloud.identity.missing(&place(cloud), "the backend is to have one"));
             }

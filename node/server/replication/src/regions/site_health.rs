@@ -99,9 +99,6 @@ pub async fn obstacle(
     sites: &SiteView,
     remotes: &[Remote],
 ) -> Result<Option<String>, Error> {
-    if sites.membership.is_none() {
-        return Ok(None);
-    }
     if let Some(why) = incomplete_restore(proposer, sites, remotes).await? {
         return Ok(Some(why));
     }

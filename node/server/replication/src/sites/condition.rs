@@ -40,6 +40,14 @@ pub async fn blocked_buckets(ctx: &ReplicationContext) -> Result<Vec<String>, Er
     Ok(shared.iter().map(|bucket| bucket.name.to_string()).collect())
 }
 
+/// Answers [`SiteRequest::GetCondition`]. Only the site that takes the clients has to be fit for them.
+pub async fn of_destination(ctx: &ReplicationContext) -> Result<SiteCondition, Error> {
+    let condition = of_this_site(ctx).await?;
+    let Fitness { obstacle, request_problem } = fitness::check(ctx).await?;
+
+    Ok(SiteCondition { obstacle: condition.obstacle.or(obstacle), request_problem, ..condition })
+}
+
 pub async fn of_this_site(ctx: &ReplicationContext) -> Result<SiteCondition, Error> {
     let attention = entries::read_all(ctx, None, entries::needing_attention).await?;
     let unapplied_change = attention.iter().find_map(|entry| {
@@ -56,11 +64,10 @@ pub async fn of_this_site(ctx: &ReplicationContext) -> Result<SiteCondition, Err
     });
     let holding = stored_switchovers::holding_site(&ctx.proposer, FRESH).await?;
     let status = queries::cluster_status(ctx.proposer.catalog(), STALE).await?;
-    let Fitness { write_problem, request_problem } = fitness::check(ctx).await?;
 
     Ok(SiteCondition {
-        obstacle: obstacle(ctx).await?.or(write_problem),
-        request_problem,
+        obstacle: obstacle(ctx).await?,
+        request_problem: None,
         blocking_switchover: holding.map(|row| row.id),
         unapplied_change,
         encrypts_all: status.exported_ring_key > 0 || encrypts_for_sites,

@@ -20,8 +20,8 @@ const PARTIAL_FAILURES: [Code; 4] =
 
 #[derive(Debug)]
 pub struct Fitness {
-    /// Why new objects cannot be stored.
-    pub write_problem: Option<String>,
+    /// Why the site would not become ready, or could not store new objects.
+    pub obstacle: Option<String>,
     /// Why some requests would fail.
     pub request_problem: Option<String>,
 }
@@ -29,18 +29,23 @@ pub struct Fitness {
 pub async fn check(ctx: &ReplicationContext) -> Result<Fitness, Error> {
     let Some(problems) = ctx.health.problems() else {
         let why = "its health is not known yet: `vaultaire info` there shows its state";
-        return Ok(Fitness { write_problem: Some(why.to_owned()), request_problem: None });
+        return Ok(Fitness { obstacle: Some(why.to_owned()), request_problem: None });
     };
 
     let find =
         |codes: &[Code]| problems.iter().find(|one| codes.contains(&one.code)).map(Problem::line);
     let failed_cloud = failed_cloud(ctx).await?;
-    let missing_writes = ctx.failback.missing_writes().await?;
+    let refused_writes =
+        find(&[Code::WritesRefused]).map(|why| format!("new objects cannot be stored: {why}"));
+    let missing_writes = ctx.failback.missing_writes().await?.map(|why| {
+        format!(
+            "{why}. Wait for them, or run `vaultaire replication allow-stale-reads BUCKET` there"
+        )
+    });
 
     Ok(Fitness {
-        write_problem: find(&[Code::WritesRefused])
-            .map(|why| format!("new objects cannot be stored: {why}")),
-        request_problem: find(&PARTIAL_FAILURES).or(failed_cloud).or(missing_writes),
+        obstacle: refused_writes.or(missing_writes),
+        request_problem: find(&PARTIAL_FAILURES).or(failed_cloud),
     })
 }
 

@@ -100,7 +100,7 @@ async fn drain(ctx: &ReplicationContext, site: &SiteMember) -> Result<(), Error>
 fn has_backlog(one: &SiteDirection) -> bool {
     let counted =
         one.pending_changes + one.pending_versions + one.blocked_versions + one.copying_buckets;
-    counted > 0 || one.has_unsent_buckets
+    counted > 0 || one.has_unsent_buckets || one.lacks_recovery_point
 }
 
 async fn tell(

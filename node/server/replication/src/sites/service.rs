@@ -152,7 +152,7 @@ async fn dispatch(
             Ok(SiteAnswer::Done)
         }
         (Caller::Site(_), SiteRequest::GetCondition) => {
-            Ok(SiteAnswer::Condition { condition: condition::of_this_site(ctx).await? })
+            Ok(SiteAnswer::Condition { condition: condition::of_destination(ctx).await? })
         }
         (Caller::Site(site), SiteRequest::AcceptWrites { switchover }) if !site.is_pending => {
             tracing::info!(by = site.name, "accepting writes again after a switchover");

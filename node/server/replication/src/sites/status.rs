@@ -133,6 +133,7 @@ pub(super) async fn outgoing(
             direction.version_lag_ms = direction.version_lag_ms.max(link.lag_ms);
             direction.blocked_versions += link.parked + link.held + link.skipped;
             direction.copying_buckets += u64::from(is_copying);
+            direction.lacks_recovery_point |= link.complete_until_ms.is_none();
             if direction.note.is_empty() && !link.note.is_empty() {
                 direction.note = format!("bucket {}: {}", link.bucket, link.note);
             }

@@ -126,5 +126,8 @@ fn the_block_of_a_site_covers_exactly_its_shared_buckets() {
     assert!(!sites[0].is_blocked("here") && sites[0].is_blocked("there"));
 
     sites[0].change(SiteChange::Remove { name: "eu".to_owned() });
+    assert!(sites[0].is_blocked("photos") && sites[0].is_blocked("there"));
+
+    sites[0].step(SITE, 1, SwitchoverChange::Cancel);
     assert!(!sites[0].is_blocked("photos") && !sites[0].is_blocked("there"));
 }
