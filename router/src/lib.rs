@@ -30,6 +30,7 @@ pub mod copy;
 pub mod cors;
 pub mod custody;
 pub mod damage;
+pub mod failed_uploads;
 pub mod early_answer;
 pub mod encryption;
 pub mod epochs;

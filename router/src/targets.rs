@@ -19,6 +19,7 @@ use vaultaire_storage::registry::Registry;
 use vaultaire_storage::space::Space;
 
 use crate::damage::DamagedCopies;
+use crate::failed_uploads::FailedUploads;
 use crate::place::balance::Balance;
 use crate::place::plan::{self, BackendStates, Desired, Step, Topology};
 use crate::place::tier::TierError;
@@ -105,6 +106,7 @@ pub struct BackendSelector {
     trusted: Mutex<BTreeMap<BackendId, Instant>>,
     /// Copies that reads found damaged or missing.
     pub damaged: DamagedCopies,
+    pub failed_uploads: FailedUploads,
     /// Counts the choices, so that backends take turns.
     turn: AtomicUsize,
 }

@@ -343,6 +343,11 @@ async fn try_write(
             let verdict = verdict.lock().take();
             if let (Some(backend), None) = (backend, &verdict) {
                 targets.note(backend, &error);
+                targets.failed_uploads.note_failure(
+                    backend,
+                    stored_bytes.unwrap_or_default(),
+                    &error,
+                );
                 if is_replaceable(ctx, (bucket, tier), size_bytes.unwrap_or_default(), backend)
                     || targets.welcome_back(&ctx.registry).await
                 {
@@ -352,6 +357,10 @@ async fn try_write(
             return Err(verdict.unwrap_or_else(|| Error::from(error)));
         }
     };
+    for backend in &backends {
+        targets.failed_uploads.note_success(backend.id(), !backend.kind().is_of_node(), stored);
+    }
+
     let sums = slot.get().ok_or_else(|| unexpected("checksums of a finished body"))?;
     let blob = describe(&sums, compressed, master.zip(sealed_slot));
     let (Some(blob), Some(md5), Some(value)) =

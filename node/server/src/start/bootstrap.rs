@@ -132,8 +132,10 @@ pub async fn open_backends(
     for backend in backends {
         let is_kept = backend.record.is_some() || settings.taken_over.contains(&backend.tier);
         let cluster = proposer.catalog().cluster().cluster;
-        if !is_kept && existing::is_removed(&backend.named, cluster, node, &rows).await {
-            opened.absent.note_removed(&backend.named);
+        if !is_kept
+            && let Some(former) = existing::find_former(&backend.named, cluster, node, &rows).await
+        {
+            opened.absent.note_removed(former);
             if backend.named.takes == Takes::NewObjects {
                 opened.write_names.push(backend.tier);
             }

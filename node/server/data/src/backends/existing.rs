@@ -18,6 +18,7 @@ use vaultaire_storage::backends::cloud::Cloud;
 use vaultaire_storage::backends::disk::identity;
 use vaultaire_storage::backends::disk::opening::OPENS_WITHIN;
 use vaultaire_storage::config::BackendConfig;
+use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::identity::Identity;
 
 /// The identity at a configured location, if it names this cluster. Nothing is written there.
@@ -29,34 +30,33 @@ pub async fn stored_identity(
     Ok(any_identity(named).await?.filter(|found| found.cluster() == cluster))
 }
 
-/// Whether a section still leads to a backend that an operator has removed. A disk that is still being
-/// replaced is not one of these: [`explain_mismatch`] tells how to recover its data.
-pub async fn is_removed(
+/// The removed or lost backend to which a section still leads.
+pub async fn find_former<'rows>(
     named: &NamedBackend,
     cluster: ClusterId,
     node: NodeId,
-    rows: &[BackendRow],
-) -> bool {
+    rows: &'rows [BackendRow],
+) -> Option<&'rows BackendRow> {
     let owner = named.kind().is_of_node().then_some(node);
-    let mut same_name =
-        rows.iter().filter(|row| row.name == named.name && row.node == owner).peekable();
-    if same_name.peek().is_none()
-        || same_name.clone().any(|row| !row.state.is_gone() && row.settled)
-    {
-        return false;
+    let mut same_name = rows.iter().filter(|row| row.name == named.name && row.node == owner);
+
+    // A former disk in the place of its successor is a mistake. Another node may have replaced a cloud.
+    let has_successor =
+        owner.is_some() && same_name.clone().any(|row| !row.state.is_gone() && row.settled);
+    if has_successor || !same_name.clone().any(|row| row.state.is_gone()) {
+        return None;
     }
 
-    let Ok(Some(found)) = stored_identity(named, cluster).await else { return false };
-    let is_final = |row: &BackendRow| {
-        row.state == BackendState::Removed || owner.is_none() && row.state.is_gone()
-    };
-    same_name.any(|row| row.id == found.backend() && is_final(row))
+    let found = stored_identity(named, cluster).await.ok()??;
+    same_name.find(|row| row.id == found.backend() && row.state.is_gone())
 }
 
 /// The identity at a configured location, of whichever cluster.
 pub async fn any_identity(named: &NamedBackend) -> Result<Option<Identity>, Error> {
     let BackendConfig::Disk(disk) = &named.config else {
-        return Ok(Cloud::stored_identity(&named.name, &named.config).await?);
+        let found = timeout(OPENS_WITHIN, Cloud::stored_identity(&named.name, &named.config)).await;
+        let reason = "its endpoint does not respond".to_owned();
+        return Ok(found.map_err(|_| StorageError::Config { name: named.name.clone(), reason })??);
     };
 
     read_disk(&disk.path, |path| {

@@ -49,7 +49,8 @@ pub fn of_node(
     let open = registry.all().into_iter().filter(is_reported).filter_map(|backend| {
         let condition = targets.condition(backend.id());
         let code = if condition.is_only_full { Code::BackendFull } else { Code::BackendFailed };
-        Some(problem(code, full_name(&*backend, node), condition.problem?))
+        let why = condition.problem.or_else(|| targets.failed_uploads.problem(backend.id()))?;
+        Some(problem(code, full_name(&*backend, node), why))
     });
     open.chain(absent.all().into_iter().map(|(name, why)| problem(Code::BackendFailed, name, why)))
         .collect()

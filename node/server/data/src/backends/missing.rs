@@ -11,7 +11,7 @@ use parking_lot::RwLock;
 use vaultaire_cluster::blobs::client::name_with_node;
 use vaultaire_cluster::blobs::{capped, reserve};
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::row::BackendRow;
+use vaultaire_proto::row::{BackendRow, BackendState};
 use vaultaire_proto::{BackendId, NodeId};
 use vaultaire_runtime::config::settings::NamedBackend;
 use vaultaire_runtime::grpc::labels::full_backend;
@@ -153,12 +153,18 @@ impl MissingBackends {
     }
 
     /// Reports a section that still leads to a removed backend.
-    pub fn note_removed(&self, named: &NamedBackend) {
-        let subject = format!("[backends.{}] on node {}", named.name, self.node);
-        let message = format!(
+    pub fn note_removed(&self, former: &BackendRow) {
+        let subject = format!("[backends.{}] on node {}", former.name, self.node);
+        let mut message = format!(
             "{subject} is not used, because it leads to a backend that was removed or declared lost: \
              delete the section, or give it an empty disk or prefix, and restart the node"
         );
+        if former.state == BackendState::Lost && former.node.is_some() {
+            message += &format!(
+                ". Do not erase the disk while objects are unreadable: `vaultaire backend recover {} --from DIRECTORY` copies them",
+                full_backend(former)
+            );
+        }
         self.unused.write().push(Problem::new(Code::PathUnused, &subject, message));
     }
 

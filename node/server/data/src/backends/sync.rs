@@ -257,6 +257,12 @@ impl BackendSync {
         });
         join_all(probes).await;
 
+        for id in self.registry.all().iter().map(|backend| backend.id()) {
+            if self.trials.is_silent(id) || self.trials.has_failed_write(id) {
+                self.targets.failed_uploads.forget(id);
+            }
+        }
+
         // A node does without one of its disks as it does without another node.
         let is_down = |id: &BackendId| self.absent.why(*id).is_some() || self.trials.is_silent(*id);
         let mut away = self.trials.away();
