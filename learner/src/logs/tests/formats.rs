@@ -57,7 +57,7 @@ fn tables_are_read_as_people_save_them() {
     tells_the_story(&text.replace("GET", "get").replace("bucket,key", "Bucket,KEY"));
     tells_the_story(&format!("sep=,\nmy log\n,,,,,\n{text}"));
     tells_the_story(&lines(|place, operation, time| {
-        let header = "Size,Host,LoggedOperation,Key,Bucket,Timestamp,Bytes\n";
+        let header = "Size,Host,Operation,Key,Bucket,Timestamp,Bytes\n";
         let header = if place == 0 { header } else { "" };
         let sent = if place == 0 { "" } else { "100000000000" };
         let time = time.replace('T', " ");

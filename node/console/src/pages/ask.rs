@@ -111,6 +111,6 @@ fn not_built() -> Problem {
 }
 
 #[cfg(not(feature = "graphql"))]
-async fn answer(_: &Visit<'_>, _: Question) -> PageResult<Answer> {
+async fn answer(_: &Visit<'_>, _: Question) -> PageResult<crate::query_types::Answer> {
     Err(not_built())
 }
