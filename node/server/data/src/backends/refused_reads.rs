@@ -9,13 +9,14 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use vaultaire_cluster::data_dir::files::{self, Readers};
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::executor::{Executor, blocking};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::stored::Stored;
 use vaultaire_proto::{BackendId, Consistency};
 use vaultaire_runtime::health::Problem;
 use vaultaire_runtime::health::code::Code;
-use vaultaire_storage::error::Class;
+use vaultaire_storage::error::{Class, Error as StorageError};
 
 use super::condition::archive_backends;
 use super::health::full_name;
@@ -27,7 +28,8 @@ const FILE: &str = "refused-reads.json";
 
 /// Each check of a backend costs a request.
 const CHECK_EVERY: Duration = Duration::from_secs(30);
-const CHECK_MAX: Duration = Duration::from_secs(10);
+const READ_MAX: Duration = Duration::from_secs(10);
+const CHECK_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
 pub struct RefusedReads {
@@ -36,6 +38,7 @@ pub struct RefusedReads {
     /// `None`: nothing is saved.
     path: Option<PathBuf>,
     saved: BTreeSet<Location>,
+    next_save: Option<Instant>,
 }
 
 enum Access {
@@ -47,8 +50,12 @@ enum Access {
 impl RefusedReads {
     pub fn new(context: &DataContext, data_dir: Option<&Path>) -> Self {
         let path = data_dir.map(|folder| folder.join(FILE));
-        let bytes = path.as_ref().and_then(|path| std::fs::read(path).ok()).unwrap_or_default();
-        let encoded: Vec<Vec<u8>> = serde_json::from_slice(&bytes).unwrap_or_default();
+        let stored = path.as_deref().map_or(Ok(None), files::read_json::<Vec<Vec<u8>>>);
+        let stored = stored.unwrap_or_else(|error| {
+            tracing::warn!(%error, "the refused reads from before the restart are not known; `vaultaire verify` finds them again");
+            None
+        });
+        let encoded = stored.unwrap_or_default();
 
         let saved =
             BTreeSet::from_iter(encoded.iter().filter_map(|copy| Location::decode(copy).ok()));
@@ -83,17 +90,22 @@ impl RefusedReads {
         let refused = context.targets.damaged.refused();
         self.problems.retain(|backend, _| refused.iter().any(|copy| copy.backend == *backend));
         context.metrics.health.set("refused-reads", self.problems.values().cloned());
-        self.save(refused);
+        self.save(refused).await;
     }
 
-    fn save(&mut self, refused: BTreeSet<Location>) {
-        let Some(path) = self.path.as_ref().filter(|_| refused != self.saved) else { return };
+    async fn save(&mut self, refused: BTreeSet<Location>) {
+        let is_due = refused != self.saved && self.next_save.is_none_or(|at| at <= Instant::now());
+        let Some(path) = self.path.clone().filter(|_| is_due) else { return };
 
         let encoded = Vec::from_iter(refused.iter().map(Stored::encode));
-        if let Err(error) = files::write_json(path, &encoded, Readers::Owner) {
-            tracing::warn!(%error, "the refused reads could not be recorded, and a restart would forget them");
+        let write = move || files::write_json(&path, &encoded, Readers::Owner);
+        match blocking(&Executor::Threads, write).await {
+            Ok(()) => self.saved = refused,
+            Err(error) => {
+                tracing::warn!(%error, "the refused reads could not be recorded; will retry");
+                self.next_save = Some(Instant::now() + CHECK_EVERY);
+            }
         }
-        self.saved = refused;
     }
 }
 
@@ -108,7 +120,15 @@ async fn check(context: &DataContext, copy: Location, is_reported: bool) -> Resu
 
     let backend = context.registry.get(copy.backend)?;
     let key = copy.stored().key.backend_key(catalog.cluster().cluster);
-    let Err(error) = backend.get(&key, Some(0..1)).await else { return Ok(Access::Resolved) };
+    let read = timeout(READ_MAX, backend.get(&key, Some(0..1))).await.unwrap_or_else(|elapsed| {
+        Err(StorageError::Unavailable {
+            backend: copy.backend,
+            operation: "read",
+            subject: key.to_string(),
+            source: elapsed.into(),
+        })
+    });
+    let Err(error) = read else { return Ok(Access::Resolved) };
 
     let next_step = match error.class() {
         Class::Archived => {
@@ -146,7 +166,6 @@ mod tests {
     use vaultaire_runtime::config::settings::GcSettings;
     use vaultaire_storage::backend::{Backend, BlobReader};
     use vaultaire_storage::backends::memory::Memory;
-    use vaultaire_storage::error::Error as StorageError;
     use vaultaire_storage::layer::Layer;
 
     use super::*;
