@@ -172,7 +172,7 @@ pub struct MirrorSurvey {
 pub struct SiteCondition {
     /// Why it must not take the clients of another site.
     pub obstacle: Option<String>,
-    /// Why some requests would fail there.
+    /// Why some requests may fail there.
     pub request_problem: Option<String>,
     /// The completed switchover that blocks its writes.
     pub blocking_switchover: Option<u64>,

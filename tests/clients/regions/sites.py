@@ -481,6 +481,20 @@ def merged_buckets(case):
     eventually(lambda: us.s3.get_object(Bucket=BUCKET, Key="report")["Body"].read() == b"newest", "the merge")
 
 
+def unversioned_copies(case):
+    """An inclusion does not merge two buckets that each have versions from before replication."""
+    eu, us = sites = [new_site(case, name) for name in ("eu", "us")]
+    for site in sites:
+        site.s3.put_object(Bucket=BUCKET, Key=site.name, Body=b"x")
+    join(us, token_of(eu, *address(eu)), "--exclude", BUCKET)
+    settled(*sites)
+    eu.refuses("site", "bucket", BUCKET, "--include", saying=["their order is unknown"])
+
+    us.s3.delete_object(Bucket=BUCKET, Key="us")
+    eu.cli("site", "bucket", BUCKET, "--include")
+    eventually(lambda: outcome(us.s3.head_object, Bucket=BUCKET, Key="eu") == "ok", "the merge")
+
+
 def user_id_variables(case):
     """A policy variable with a user ID grants nothing in a replicated bucket, and its Deny stays effective."""
     eu, us = (new_site(case, name) for name in ("eu", "us"))

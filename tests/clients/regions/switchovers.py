@@ -2,6 +2,7 @@
 
 import functools
 import itertools
+import os
 import shutil
 import subprocess
 import threading
@@ -11,13 +12,14 @@ from pathlib import Path
 from case import PATIENCE_S, equal, eventually, put, refused, versions
 from cluster import BUCKET
 from failback import becomes_ready
-from harness import check
+from harness import check, find
 from load import at_work
 from site_safety import becomes_unready, reports
 from sites import buckets, console_page, joined, notes, outcome, settled
 
 WRITE_PAUSE_S = 0.02
 FAILBACK_LAG_MAX_S = 10
+HEALTH_AGE_MAX_S = 7
 # The comparison of several buckets then takes long enough to be interrupted.
 SLOW_ROUND_TRIP_S = 0.5
 
@@ -146,6 +148,34 @@ def switchover_to_failed_site(case):
     for options in ([], ["--no-verify"]):
         eu.refuses("site", "switchover", "--to", "us", *options, saying=["at us", "cannot be stored"])
     check(is_writable(eu), "a failure has left the block")
+
+
+def site_in_repair(case):
+    """A site that repairs its objects from another one gets no clients, and the other one cannot be removed."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    content = os.urandom(200_000)
+    keys = [f"object-{number}" for number in range(8)]
+    for key in keys:
+        put(eu, key, content)
+    settled(*sites)
+
+    us.configure("", '[repair]\nbytes_per_second = "1KiB"\n')
+    for path in find(us.folder, "disk-1/blobs/w/**/@*"):
+        path.unlink()
+    us.refuses("verify")
+    time.sleep(HEALTH_AGE_MAX_S)
+
+    eu.refuses("site", "switchover", "--to", "us", saying=["at us", "--no-verify"])
+    eu.refuses("site", "leave", saying=["site us may need the objects of eu"])
+    us.refuses("site", "remove", "eu", saying=["site us may need the objects of eu"])
+
+    config = Path(us.nodes[0].config)
+    config.write_text(config.read_text().replace('"1KiB"', '"100MiB"'))
+    us.configure("")
+    eventually(lambda: us.attempt("verify").returncode == 0, "the repair")
+    eventually(lambda: us.attempt("site", "remove", "eu").returncode == 0, "the removal")
+    for key in keys:
+        check(us.s3.get_object(Bucket=BUCKET, Key=key)["Body"].read() == content, f"{key} differs")
 
 
 def retired_site(case):

@@ -41,6 +41,8 @@ pub struct SiteClient {
 pub enum SiteError {
     UnknownKey,
     Removed,
+    /// Its release does not know the request.
+    OlderRelease,
     Other(String),
 }
 
@@ -49,6 +51,7 @@ impl std::fmt::Display for SiteError {
         formatter.write_str(match self {
             Self::UnknownKey => "does not know this site's key: either it was created again, or it has removed this site",
             Self::Removed => "has removed this site",
+            Self::OlderRelease => "does not support site replication: upgrade all its nodes",
             Self::Other(text) => text,
         })
     }
@@ -61,9 +64,7 @@ impl From<RegionError> for SiteError {
             RegionError::Refused { code, .. } if code == Code::InvalidAccessKeyId.name() => {
                 Self::UnknownKey
             }
-            RegionError::OlderRelease => {
-                Self::Other("does not support site replication: upgrade all its nodes".to_owned())
-            }
+            RegionError::OlderRelease => Self::OlderRelease,
             other => Self::Other(other.to_string().trim_end_matches('.').to_owned()),
         }
     }

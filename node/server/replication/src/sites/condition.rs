@@ -19,7 +19,7 @@ use crate::sites::client::{SiteClient, SiteError};
 use crate::sites::entries::{self, FRESH, Roster, STALE};
 use crate::sites::fitness::{self, Fitness};
 
-const ANSWER_MAX: Duration = Duration::from_secs(20);
+pub const ANSWER_MAX: Duration = Duration::from_secs(20);
 
 /// In the order of their names.
 pub async fn shared_buckets(ctx: &ReplicationContext) -> Result<Vec<Bucket>, Error> {

@@ -14,22 +14,32 @@ use crate::sites::entries::STALE;
 
 const PROBE_MAX: Duration = Duration::from_secs(5);
 
-/// The problems that fail requests for some objects or buckets.
-const PARTIAL_FAILURES: [Code; 4] =
-    [Code::ObjectsUnreadable, Code::ObjectsUnavailable, Code::ReadsRefused, Code::KeyUnusable];
+/// The problems that may fail requests for some objects or buckets. Until repair has examined a damaged
+/// copy, nothing is known about the other copies of its object.
+const PARTIAL_FAILURES: [Code; 6] = [
+    Code::ObjectsUnreadable,
+    Code::ObjectsUnavailable,
+    Code::ReadsRefused,
+    Code::KeyUnusable,
+    Code::CopiesDamaged,
+    Code::CopiesInRepair,
+];
 
 #[derive(Debug)]
 pub struct Fitness {
     /// Why the site would not become ready, or could not store new objects.
     pub obstacle: Option<String>,
-    /// Why some requests would fail.
+    /// Why some requests may fail. Such a site may need the objects of another one.
     pub request_problem: Option<String>,
 }
 
 pub async fn check(ctx: &ReplicationContext) -> Result<Fitness, Error> {
     let Some(problems) = ctx.health.problems() else {
         let why = "its health is not known yet: `vaultaire info` there shows its state";
-        return Ok(Fitness { obstacle: Some(why.to_owned()), request_problem: None });
+        return Ok(Fitness {
+            obstacle: Some(why.to_owned()),
+            request_problem: Some(why.to_owned()),
+        });
     };
 
     let find =

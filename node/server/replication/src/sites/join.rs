@@ -195,7 +195,9 @@ fn not_joined(site: &str, error: SiteError) -> Error {
         SiteError::UnknownKey | SiteError::Removed => format!(
             "nothing was joined: {site} does not accept the token, which may have expired or been revoked; create another with `vaultaire site token`, and check `vaultaire site status` there"
         ),
-        SiteError::Other(why) => format!("nothing was joined: {site} {why}"),
+        SiteError::OlderRelease | SiteError::Other(_) => {
+            format!("nothing was joined: {site} {error}")
+        }
     })
 }
 

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Operation;
-use vaultaire_proto::site::call::{SiteDirection, SiteRequest};
+use vaultaire_proto::site::call::{SiteAnswer, SiteDirection, SiteRequest};
 use vaultaire_proto::site::change::SiteChange;
 use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::site::field;
@@ -16,9 +16,9 @@ use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::{admin, handlers};
 
 use crate::regions::ReplicationContext;
-use crate::sites::client::SiteClient;
+use crate::sites::client::{SiteClient, SiteError};
 use crate::sites::entries::{self, FRESH, Roster};
-use crate::sites::{inclusion, status, token};
+use crate::sites::{condition, fitness, inclusion, status, token};
 
 const ANSWER_MAX: Duration = Duration::from_secs(6);
 
@@ -51,6 +51,7 @@ async fn remove(
     let is_forced = request.force || site.is_pending;
     if !is_forced {
         drain(ctx, &site).await?;
+        require_intact_site(ctx, &roster, &site).await?;
     }
 
     // The other side is told first, since afterwards neither accepts the other's key.
@@ -95,6 +96,49 @@ async fn drain(ctx: &ReplicationContext, site: &SiteMember) -> Result<(), Error>
         }
         sleep(DRAIN_PAUSE).await;
     }
+}
+
+/// A site repairs its objects from the other sites, so one that remains must be able to read its own.
+async fn require_intact_site(
+    ctx: &ReplicationContext,
+    roster: &Roster,
+    removed: &SiteMember,
+) -> Result<(), Error> {
+    let mut first_refusal = None;
+
+    for site in roster.members().filter(|site| site.name != removed.name && !site.is_pending) {
+        let refusal = match request_problem(ctx, roster, &site).await? {
+            Ok(None) | Err(SiteError::OlderRelease) => return Ok(()),
+            Ok(Some(problem)) => Error::Unmet(format!(
+                "nothing was changed, because site {} may need the objects of {}: {}. Correct that, \
+                 or pass --force",
+                site.name,
+                removed.name,
+                problem.trim_end_matches('.')
+            )),
+            Err(error) => not_removed(&format!("site {} {error}", site.name)),
+        };
+        first_refusal.get_or_insert(refusal);
+    }
+    first_refusal.map_or(Ok(()), Err)
+}
+
+/// Why some requests may fail at a site. The outer error is this site's, the inner one that of the other.
+async fn request_problem(
+    ctx: &ReplicationContext,
+    roster: &Roster,
+    site: &SiteMember,
+) -> Result<Result<Option<String>, SiteError>, Error> {
+    if site.name == roster.membership.name {
+        return Ok(Ok(fitness::check(ctx).await?.request_problem));
+    }
+
+    let client = SiteClient::of_peer(ctx, roster, site).await?;
+    let answer = client.ask(SiteRequest::GetCondition, condition::ANSWER_MAX).await;
+    Ok(answer.and_then(|answer| match answer {
+        SiteAnswer::Condition { condition } => Ok(condition.request_problem),
+        _ => Err(SiteError::unexpected()),
+    }))
 }
 
 fn has_backlog(one: &SiteDirection) -> bool {

@@ -111,6 +111,13 @@ pub async fn conflict(
                 continue;
             }
 
+            // Both copies have numbered their versions, so equal IDs may stand for different data.
+            if are_unordered[first] && are_unordered[second] {
+                return Ok(Some(format!(
+                    "bucket {bucket} has versions from before replication at several sites, and their order is unknown; copy the objects of one bucket into the other with `aws s3 sync` and delete the first, or keep the bucket excluded"
+                )));
+            }
+
             let misordered = mixing::first_misordered(&copies[first], &copies[second]).await;
             if let Some(key) = misordered.map_err(unknown)? {
                 return Ok(Some(format!(

@@ -62,8 +62,8 @@ async fn check_address(
         SiteError::UnknownKey | SiteError::Removed => {
             format!("{url} leads to another cluster than the one that is joining; correct --url")
         }
-        SiteError::Other(why) => {
-            format!("{} at {url} {why}; check --url and --ca-file", joining.name)
+        SiteError::OlderRelease | SiteError::Other(_) => {
+            format!("{} at {url} {error}; check --url and --ca-file", joining.name)
         }
     }))
 }
