@@ -1,13 +1,14 @@
 //! Merges the entry of another site, and puts the result into effect.
 
+use crate::level::MIRROR_LEVEL;
 use crate::row::identity::Entity;
 use crate::site::entry::SiteEntry;
 use crate::site::field;
 use crate::site::problem::Problem;
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
-use crate::state::revision;
 use crate::state::site::{accounts, buckets, capture, endings, export, identities, members, store};
+use crate::state::{cluster_status, revision};
 
 pub(super) type Effect = Result<(), Problem>;
 
@@ -33,8 +34,8 @@ pub(super) fn merge_entry(context: &mut Context<'_>, incoming: &SiteEntry) {
     if is_new {
         keep_revocations(context, &mut entry);
     }
-    if revokes_sessions {
-        identities::revoke_sessions(context, subject, changes_status);
+    if revokes_sessions || is_new && has_missed_revocation(context, &entry) {
+        identities::revoke_sessions(context, subject, changes_status && !is_new);
     }
     put_into_effect(context, entry);
 }
@@ -43,6 +44,13 @@ pub(super) fn retry(context: &mut Context<'_>, subject: &Subject) {
     if let Some(entry) = store::get(context.tables, subject) {
         put_into_effect(context, entry);
     }
+}
+
+/// A site that joins again may have been removed before the other sites revoked the subject's sessions.
+fn has_missed_revocation(context: &Context<'_>, entry: &SiteEntry) -> bool {
+    cluster_status::get(context.tables).kinds >= MIRROR_LEVEL
+        && store::is_receiving(context.tables)
+        && entry.is_set(field::SESSIONS_REVOKED)
 }
 
 /// A user, key or role can be deleted on one side while a join is in progress. The deletion wins.

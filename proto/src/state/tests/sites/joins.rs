@@ -5,7 +5,7 @@ use super::world::{Site, exchange, joined, member};
 use crate::command::Operation;
 use crate::command::identity::IdentityChange;
 use crate::id::NodeId;
-use crate::level::EVALUATOR_LEVEL;
+use crate::level::{EVALUATOR_LEVEL, MIRROR_LEVEL};
 use crate::row::AccessKey;
 use crate::row::audit::Attribution;
 use crate::site::change::{SiteChange, SiteQuery};
@@ -114,6 +114,31 @@ fn the_key_of_a_pending_site_ends_with_its_token() {
 
     eu.accepts(Operation::DeleteAccessKey { access_key: "TOKEN".into() });
     assert!(is_expired(&eu, "VTSITEap") && !is_expired(&eu, "VTSITEus"));
+}
+
+#[test]
+fn a_join_repeats_the_session_revocations_of_the_other_sites() {
+    let revoked_at = |site: &Site, name: &str| {
+        user_rules::of(&site.control.tables, site.user(name).unwrap()).sessions_revoked
+    };
+    let [mut eu] = joined(["eu"]);
+    let mut us = Site::alone("us");
+    for site in [&mut eu, &mut us] {
+        site.accepts(Operation::RaiseKinds { kinds: MIRROR_LEVEL });
+        site.add_user("ann");
+        site.add_user("bob");
+    }
+
+    eu.accepts(Operation::RevokeSessions { user: eu.user("ann").unwrap() });
+    let before = revoked_at(&eu, "ann");
+    eu.admit(member("us"));
+    us.begin(eu.view(SiteQuery::Members).entries);
+
+    let mut sites = [eu, us];
+    exchange(&mut sites);
+    assert!(revoked_at(&sites[1], "ann") > 0);
+    assert_eq!(revoked_at(&sites[1], "bob"), 0);
+    assert_eq!(revoked_at(&sites[0], "ann"), before);
 }
 
 #[test]
