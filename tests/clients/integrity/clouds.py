@@ -9,6 +9,7 @@ import urllib.parse
 
 from case import client, eventually, put
 from cluster import ACCESS_KEY, BUCKET, wait_until
+from corrupting_proxy import CORRUPTIBLE, CorruptingProxy
 from deployment import CLOUD, start_minio
 from harness import find, same
 
@@ -46,6 +47,23 @@ def lost_after_move(case):
     eventually(lambda: here.attempt("verify").returncode == 0, "the repair")
     for key in ("object", "object-encrypted"):
         same(here.s3.get_object(Bucket=BUCKET, Key=key)["Body"].read(), CONTENT, key)
+
+
+def corrupting_cloud(case):
+    """The store corrupts every copy, also those that repair writes. The object returns to the disk."""
+    here = case.region("here")
+    minio = start_minio(case)
+    content = CORRUPTIBLE * 2000
+
+    with CorruptingProxy(urllib.parse.urlsplit(minio.url).port) as proxy:
+        use_cloud(here, proxy.port)
+        put(here, "object", content)
+        here.cli("tier", "move", URL, "--to", "cloud", "--wait")
+
+        proxy.corrupts = True
+        here.refuses("verify")
+        eventually(lambda: here.attempt("verify").returncode == 0, "the repair")
+        same(here.s3.get_object(Bucket=BUCKET, Key="object")["Body"].read(), content, "the object")
 
 
 def repair_backlog(case):
@@ -215,11 +233,15 @@ def corrupt_relinked_copy(case):
 
 def add_cloud(case, region, sections=""):
     minio = start_minio(case)
+    use_cloud(region, urllib.parse.urlsplit(minio.url).port, sections)
+    return client(minio)
+
+
+def use_cloud(region, port, sections=""):
     region.kill()
     with open(region.nodes[0].config, "a") as file:
-        file.write(CLOUD.format(port=urllib.parse.urlsplit(minio.url).port, access_key=ACCESS_KEY) + sections)
+        file.write(CLOUD.format(port=port, access_key=ACCESS_KEY) + sections)
     region.start()
-    return client(minio)
 
 
 def blobs(store):

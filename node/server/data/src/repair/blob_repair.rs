@@ -94,7 +94,7 @@ impl BlobRepair<'_> {
 
         if let Preparation::Ready(repair) = &preparation {
             for new in repair.change.moved.new_copies() {
-                Box::pin(read_back::verify(context, blob, new)).await?;
+                Box::pin(read_back::verify(context, blob, new, &change.remove)).await?;
             }
         }
         Ok(preparation)
@@ -194,7 +194,7 @@ impl BlobRepair<'_> {
         removed: &[Location],
     ) -> Result<RepairOutcome, Error> {
         let new = Location { backend: to, key: lease.key };
-        Box::pin(read_back::verify(self.context, blob, new)).await?;
+        Box::pin(read_back::verify(self.context, blob, new, removed)).await?;
 
         commit(self.context, self.shard, vec![self.with_copy(blob, to, lease, removed)]).await
     }

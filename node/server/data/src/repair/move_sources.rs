@@ -74,7 +74,10 @@ impl MoveSources {
                 match repair.copy_from(&context.registry, &blob, source, to).await {
                     Ok(lease) => {
                         tracing::warn!(?copy, ?source, %to, "a corrupt or missing copy is replaced from the source of its move");
-                        return repair.commit_copy(&blob, to, lease, &[copy]).await.map(Some);
+                        match repair.commit_copy(&blob, to, lease, &[copy]).await {
+                            Ok(outcome) => return Ok(Some(outcome)),
+                            Err(error) => failure = Some(error),
+                        }
                     }
                     Err(CopyError::Source(error)) if error.is_not_found() => break,
                     Err(CopyError::Source(error @ StorageError::Corrupt { .. })) => {

@@ -1,4 +1,4 @@
-//! Reads each copy that repair has written to a disk, before the copy counts.
+//! Reads the copies that repair has written, before they count.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::object::{Blob, Location};
@@ -12,9 +12,15 @@ use crate::repair::failing_disks;
 const ATTEMPTS: usize = 3;
 
 /// Marks the disk as failing if the copy is not intact. The rate limit has already counted the write.
-pub async fn verify(context: &DataContext, blob: &Blob, new: Location) -> Result<(), Error> {
-    // A cloud would charge for the read, and verifies its own writes.
-    if !is_on_disk(&context.registry, new) {
+pub async fn verify(
+    context: &DataContext,
+    blob: &Blob,
+    new: Location,
+    replaced: &[Location],
+) -> Result<(), Error> {
+    // A cloud charges for the read, so it is trusted unless it has damaged an earlier copy of this blob.
+    let is_disk = is_on_disk(&context.registry, new);
+    if !is_disk && replaced.iter().all(|copy| copy.backend != new.backend) {
         return Ok(());
     }
 
@@ -30,8 +36,10 @@ pub async fn verify(context: &DataContext, blob: &Blob, new: Location) -> Result
         }
     }
 
-    let evidence = format!("a copy that was just written cannot be read: {reason}");
-    failing_disks::record(context, new.backend, &evidence).await?;
+    if is_disk {
+        let evidence = format!("a copy that was just written cannot be read: {reason}");
+        failing_disks::record(context, new.backend, &evidence).await?;
+    }
 
     let subject = format!("a new copy on backend {}", new.backend);
     Err(StorageError::Corrupt { subject, reason }.into())

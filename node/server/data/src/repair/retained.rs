@@ -294,7 +294,9 @@ impl<'step> RetainedRepair<'step> {
         blob_copy::store(&*target, &key.backend_key(cluster), &label, size_bytes, bytes).await?;
 
         let written = Location { backend: to, key };
-        read_back::verify(self.repair.context, &blob, written).await.map_err(CopyError::Other)?;
+        read_back::verify(self.repair.context, &blob, written, &[])
+            .await
+            .map_err(CopyError::Other)?;
         Ok((key, lease))
     }
 }
