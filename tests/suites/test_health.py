@@ -193,6 +193,19 @@ def test_a_network_fault(site, monitor, fault):
     prometheus.expect_health()
 
 
+def test_info_shows_a_broken_link_between_two_other_nodes(site):
+    network = Network(site)
+    first, _, _ = site.three_nodes()
+
+    def unreachable():
+        problems = json.loads(first.attempt("info").stdout)["problems"]
+        return sorted(one["subject"] for one in problems if one["code"] == "node_unreachable")
+
+    with network.dropping(between(2, 3), ""):
+        eventually(unreachable, lambda subjects: subjects == ["node 2", "node 3"], "the reports of both nodes")
+    eventually(unreachable, lambda subjects: not subjects, "the end of the reports")
+
+
 def test_a_wrong_clock(site, monitor):
     nodes = site.three_nodes()
     set_offset = restart_with_clock(site, nodes[1], "+0")

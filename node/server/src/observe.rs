@@ -6,6 +6,7 @@ pub mod readiness;
 pub mod maintenance;
 pub mod http;
 pub mod status;
+pub mod broken_links;
 pub mod info;
 pub mod monitor;
 pub mod tolerance;

@@ -21,9 +21,10 @@ use vaultaire_runtime::grpc::handler::reads;
 use vaultaire_runtime::grpc::labels::full_backend;
 use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::health::code::Code;
-use vaultaire_runtime::health::{self, Problem};
+use vaultaire_runtime::health::{self, Board, Problem};
 use vaultaire_runtime::{admin, handlers};
 
+use crate::observe::broken_links;
 use crate::observe::status::StatusContext;
 use crate::observe::tolerance::{self, Evidence};
 
@@ -38,12 +39,17 @@ handlers! {
 }
 
 /// Keeps the health in this node's metrics up to date.
-pub async fn step(ctx: &StatusContext) {
+pub async fn step(ctx: &StatusContext, board: &Board) {
     if ctx.monitor.is_configuration_due() {
         check_configuration(ctx).await;
     }
-    let checked = info(ctx, admin::GetInfoRequest {}).await;
-    *ctx.monitor.cluster.lock() = checked.ok();
+    let checked = info(ctx, admin::GetInfoRequest {}).await.ok();
+
+    if let Some(info) = &checked {
+        let has_quorum = info.problems.iter().all(|one| one.code != Code::NoQuorum.name());
+        board.set("health", ctx.monitor.silent_nodes.lock().update(&info.nodes, has_quorum));
+    }
+    *ctx.monitor.cluster.lock() = checked;
 }
 
 async fn info(
@@ -74,6 +80,7 @@ async fn info(
     let nodes = Vec::from_iter(
         rows.iter().zip(replies).map(|(row, reply)| to_proto(row, reply, &furthest)),
     );
+    broken_links::drop_known(&mut reported, &nodes, ctx.node);
 
     let check = async {
         if let Some(usable) = &usable_backends {

@@ -8,6 +8,8 @@ use vaultaire_data::repair::copy_policies::CopyPolicies;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::health::{ClusterHealth, Problem};
 
+use crate::observe::broken_links::SilentNodes;
+
 pub const PAUSE: Duration = Duration::from_secs(5);
 
 /// The checks of the configuration read all users, buckets and share links.
@@ -18,6 +20,7 @@ pub struct HealthMonitor {
     /// `None` while the node starts, and after a failed check.
     pub cluster: Mutex<Option<admin::GetInfoResponse>>,
     pub policies: tokio::sync::Mutex<CopyPolicies>,
+    pub silent_nodes: Mutex<SilentNodes>,
     configuration: Mutex<Option<(Instant, Vec<Problem>)>>,
 }
 

@@ -366,7 +366,9 @@ impl Readiness for NodeReadiness {
 impl SelfDiagnosis for NodeReadiness {
     fn report(&self) -> wire::DescribeResponse {
         let problems = self.problems();
-        let errors = problems.iter().filter(|problem| !problem.is_warning());
+        let errors = problems
+            .iter()
+            .filter(|problem| !problem.is_warning() && problem.code != Code::NodeUnreachable);
         let backends = self.watched.get().into_iter().flat_map(|watched| watched.registry.all());
 
         wire::DescribeResponse {

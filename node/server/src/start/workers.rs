@@ -143,7 +143,8 @@ pub fn spawn_all(
         "generations", generations::PAUSE, ()
             => |(), node| generations::step(&node.data.registry, &node.engine.pool);
         "command-level", command_level::PAUSE, () => |(), node| node.agree_on_level();
-        "health", monitor::PAUSE, () => |(), node| info::step(&node.status);
+        "health", monitor::PAUSE, ()
+            => |(), node| info::step(&node.status, &node.context.metrics.health);
         "compare", compare::PAUSE, () => |(), node| node.comparer.step();
 
         "settle", settle::PAUSE, () => |(), node| settle::step(&node.engine.proposer);

@@ -9,6 +9,7 @@ use vaultaire_data::decommission::losses;
 use vaultaire_proto::BackendId;
 use vaultaire_runtime::admin::{Backend, BackendState, MemberRole, NodeInfo};
 use vaultaire_runtime::health::Problem as HealthProblem;
+use vaultaire_runtime::health::cluster::id_of;
 use vaultaire_runtime::health::code::Code;
 
 use crate::html::parts::named_link;
@@ -84,8 +85,10 @@ fn by_cause<'a>(
     let dead: Vec<_> = nodes.iter().filter(|node| !node.error.is_empty()).collect();
     let mut outages: Vec<_> = dead.iter().map(|node| of_dead_node(node, nodes, backends)).collect();
 
-    let mut reports =
-        Vec::from_iter(problems.iter().filter(|problem| problem.code != Code::NodeUnreachable));
+    let is_of_dead_node = |problem: &HealthProblem| {
+        problem.code == Code::NodeUnreachable && dead.iter().any(|node| id_of(node) == problem.node)
+    };
+    let mut reports = Vec::from_iter(problems.iter().filter(|problem| !is_of_dead_node(problem)));
 
     for backend in backends {
         let name = bare(&backend.full_name);

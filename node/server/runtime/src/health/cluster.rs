@@ -76,7 +76,7 @@ fn explains(cause: &Problem, effect: &Problem) -> bool {
     }
 }
 
-fn id_of(node: &NodeInfo) -> Option<NodeId> {
+pub fn id_of(node: &NodeInfo) -> Option<NodeId> {
     node.name.rsplit('/').next()?.parse().ok().map(NodeId)
 }
 
