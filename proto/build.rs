@@ -13,10 +13,10 @@ use std::path::PathBuf;
 const FILES: [&str; 18] = [
     "vaultaire/v1/blob.proto",
     "vaultaire/v1/command.proto",
-    "vaultaire/v1/custody.proto",
     "vaultaire/v1/exchange.proto",
     "vaultaire/v1/identity.proto",
     "vaultaire/v1/inventory.proto",
+    "vaultaire/v1/migration.proto",
     "vaultaire/v1/object.proto",
     "vaultaire/v1/peer.proto",
     "vaultaire/v1/people.proto",

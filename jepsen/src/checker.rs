@@ -68,7 +68,7 @@ pub enum ViolationKind {
     /// A version has a tag that it never got, or that was replaced.
     Tags,
     /// A region lacked a version that a mark said it had.
-    Mark,
+    RecoveryPoint,
     /// A version has a retention or legal hold that it never got, or that was replaced.
     Locks,
     /// A switchover succeeded although the destination differed from the source.

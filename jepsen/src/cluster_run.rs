@@ -23,10 +23,10 @@ use crate::cluster::Cluster;
 use crate::cluster::site::{FakeClock, Layout};
 use crate::error::Error;
 use crate::faults::Nemesis;
-use crate::faults::custody::{self, Origin};
 use crate::faults::disasters::{self, hanging};
 use crate::faults::execution::{self, Aftermath};
 use crate::faults::injector::RunContext;
+use crate::faults::migration::{self, SourceBucket};
 use crate::history::{CoverageGoal, Line, Recorder};
 use crate::html;
 use crate::operation::Call;
@@ -82,7 +82,7 @@ pub struct Args {
     /// Inject the faults of objects and the disasters too. Each takes half a minute or so.
     #[arg(long, conflicts_with_all = ["nemeses", "peace"])]
     all: bool,
-    /// Let the clients work in an adopted bucket, and add the fault `custody` to the usual ones.
+    /// Let the clients work in an adopted bucket, and add the fault `migration` to the usual ones.
     #[arg(long, conflicts_with_all = ["nemeses", "peace", "all", "clusters"])]
     adopted: bool,
     /// How often each disaster comes.
@@ -196,7 +196,7 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
         has_small_disk: sandbox::is_inside() && nemeses.contains(&Nemesis::DiskFull),
         has_tiers: nemeses.iter().any(|nemesis| nemesis.needs_tiers()),
         round_trip: args.round_trip,
-        is_origin: false,
+        is_source: false,
     };
     let mut cluster = Cluster::start(program, &dir, layout).await?;
     let ready = cluster.site.endpoints();
@@ -205,13 +205,13 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
     cluster.site.compress(&[PLAIN_BUCKET, VERSIONED_BUCKET]).await?;
     cluster.site.pack(PLAIN_BUCKET).await?;
     eprintln!("{} nodes serve, and {} gateway(s)", args.nodes, args.gateways);
-    let (mut store, mut origin) = (S3::new(seed, &ready, &connections), None);
-    if nemeses.contains(&Nemesis::Custody) {
-        origin = Some(Origin::adopt(&binary, Arc::clone(&cluster.site)).await?);
+    let (mut store, mut source_bucket) = (S3::new(seed, &ready, &connections), None);
+    if nemeses.contains(&Nemesis::Migration) {
+        source_bucket = Some(SourceBucket::adopt(&binary, Arc::clone(&cluster.site)).await?);
         store = store.for_adopted_bucket();
     }
-    let workloads = match origin.is_some() && args.workloads.is_empty() {
-        true => &custody::WORKLOADS,
+    let workloads = match source_bucket.is_some() && args.workloads.is_empty() {
+        true => &migration::WORKLOADS,
         false => selected_workloads(&args.workloads),
     };
     let recorder = Recorder::create(&dir)?;
@@ -260,7 +260,7 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
         let recorder = &shared.recorder;
         let stop = &shared.stop;
         let ctx = RunContext { recorder, time: args.time, restarts_min: args.restarts, stop };
-        execution::run(&mut cluster, origin.as_ref(), seed, &possible, ctx).await
+        execution::run(&mut cluster, source_bucket.as_ref(), seed, &possible, ctx).await
     };
     if let Some(damage) = args.damage() {
         plant::damage(&mut cluster, damage).await?;
@@ -382,7 +382,7 @@ fn nemeses(args: &Args) -> Vec<Nemesis> {
         (true, _) => Vec::new(),
         (false, []) => {
             let fits = |nemesis: &Nemesis| {
-                let is_asked = match *nemesis == Nemesis::Custody {
+                let is_asked = match *nemesis == Nemesis::Migration {
                     true => args.adopted,
                     false => args.all || !nemesis.is_slow(),
                 };

@@ -3,7 +3,7 @@
 //! out.
 
 pub mod blobs;
-pub mod custody;
+pub mod migration;
 pub mod execution;
 pub mod injector;
 mod damage;
@@ -95,14 +95,14 @@ pub enum Nemesis {
     /// A lifecycle rule lets objects go by their tag, and some are tagged anew meanwhile.
     Retag,
     /// The clients' bucket is adopted. It is owned, emptied and given back, while somebody writes at its store.
-    Custody,
+    Migration,
     /// After the load, all nodes start with a clock that is 400 days ahead, and then with the right one.
     YearsAhead,
     /// After the load, the clock of one running node jumps, and then those of all that were paused.
     ClockJump,
-    /// After the load, every data directory is put back from an older copy, each of another moment.
-    PutBack,
-    /// After the load, all data directories are put back to one moment, and the disks are not.
+    /// After the load, every data directory is rolled back from an older copy, each of another moment.
+    Rollback,
+    /// After the load, all data directories are rolled back to one moment, and the disks are not.
     Rewind,
     /// After the load, two nodes are told to go on alone. One does, and the others join it.
     Recover,
@@ -182,10 +182,10 @@ impl Nemesis {
             Nemesis::Drain => ("drain", Object),
             Nemesis::Evacuate => ("evacuate", Object),
             Nemesis::Retag => ("retag", Object),
-            Nemesis::Custody => ("custody", Object),
+            Nemesis::Migration => ("migration", Object),
             Nemesis::YearsAhead => ("years ahead", Disaster),
             Nemesis::ClockJump => ("clock jump", Disaster),
-            Nemesis::PutBack => ("put back", Disaster),
+            Nemesis::Rollback => ("rollback", Disaster),
             Nemesis::Rewind => ("rewind", Disaster),
             Nemesis::Recover => ("recover", Disaster),
             Nemesis::Restore => ("restore", Disaster),

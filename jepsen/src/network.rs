@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
-use self::addresses::{HARNESS, ORIGIN_PORT, PEER_PORT, address};
+use self::addresses::{HARNESS, PEER_PORT, SOURCE_PORT, address};
 use self::detour::{DetourMode, Detours, Route};
 use crate::error::Error;
 
@@ -72,11 +72,11 @@ impl Network {
 
     /// Lets each node find the store of an adopted bucket on its own loopback interface, where it
     /// needs no certificate.
-    pub async fn lead_to_origin(&self) -> Result<(), Error> {
+    pub async fn lead_to_source(&self) -> Result<(), Error> {
         let rules = format!(
             "table ip origin {{\n\
-             chain goes {{ type nat hook output priority -100; tcp dport {ORIGIN_PORT} dnat to {HARNESS}; }}\n\
-             chain leaves {{ type nat hook postrouting priority 100; tcp dport {ORIGIN_PORT} masquerade; }}\n}}\n"
+             chain goes {{ type nat hook output priority -100; tcp dport {SOURCE_PORT} dnat to {HARNESS}; }}\n\
+             chain leaves {{ type nat hook postrouting priority 100; tcp dport {SOURCE_PORT} masquerade; }}\n}}\n"
         );
         let script = "echo 1 > /proc/sys/net/ipv4/conf/eth0/route_localnet; nft --file -";
         for node in 0..self.nodes {

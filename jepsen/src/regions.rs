@@ -177,9 +177,9 @@ async fn settle(world: &World, mut auditors: Vec<Auditor>, limit: Duration) -> R
     }
     try_join_all(auditors.iter_mut().map(Auditor::look_at_all)).await?;
     // No region forwards what it has received. So what a region had sent to only one of two others
-    // before it was put back takes an operator's command. That comes after the last look, since it
+    // before it was rolled back takes an operator's command. That comes after the last look, since it
     // would hide all other losses too.
-    if world.regions.len() > 2 && differ_by_put_back(world).await? {
+    if world.regions.len() > 2 && differ_by_rollback(world).await? {
         eprintln!("the regions differ since one was put back; offering existing objects again");
         world.history.record(Event::OfferedAgain);
         region::offer_existing(&world.regions).await?;
@@ -189,7 +189,7 @@ async fn settle(world: &World, mut auditors: Vec<Auditor>, limit: Duration) -> R
 }
 
 /// Whether the regions differ in a key that one of them changed between a copy and its return to it.
-async fn differ_by_put_back(world: &World) -> Result<bool, Error> {
+async fn differ_by_rollback(world: &World) -> Result<bool, Error> {
     let keys = world.history.keys_at_stake();
     let reads = world.regions.iter().map(|region| audit::read(region, |key| keys.contains(key)));
     Ok(try_join_all(reads).await?.windows(2).any(|pair| pair[0].keys != pair[1].keys))

@@ -7,7 +7,7 @@ use crate::error::Error;
 
 const FAILURE_SIGNS: &str = include_str!("../../tests/src/failure_signs.txt");
 
-/// Logs are in the run's directory, or in that of a region or an origin directly below it.
+/// Logs are in the run's directory, or in that of a region or a source bucket directly below it.
 const DEPTH_MAX: u8 = 1;
 
 /// The first failure in each log of a run.

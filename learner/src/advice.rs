@@ -42,7 +42,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::advice::actions::{Action, SAVING_MIN_NANOUSD};
 use crate::advice::appraisal::Evidence;
-use crate::advice::besides::{Beside, Besides, FormerVersions};
+use crate::advice::besides::{Beside, Besides, NoncurrentVersions};
 use crate::advice::census::Census;
 use crate::advice::choice::Chooser;
 use crate::advice::outlook::Outlook;
@@ -86,7 +86,8 @@ pub struct Advice {
     pub paid: Paid,
     /// What is paid and is not in `today`, the dearest first.
     pub besides: Vec<Beside>,
-    pub former_versions: FormerVersions,
+    #[serde(rename = "former_versions")]
+    pub noncurrent_versions: NoncurrentVersions,
     /// Everything to do, with the largest saving first.
     pub actions: Vec<Action>,
     /// The rules that the file adds, with the largest saving first, and those that it drops.
@@ -185,7 +186,7 @@ impl Advice {
         advice.objects = folders.iter().map(|folder| folder.objects).sum();
         advice.paid.month_nanousd = unread::month(book, &buckets);
         advice.unread = unread::by_tier(book, &options.allowed(book), &buckets);
-        advice.besides = advice.former_versions.beside().into_iter().collect();
+        advice.besides = advice.noncurrent_versions.beside().into_iter().collect();
         advice.actions = actions::all(&advice, options, false);
         advice.add_compact(book, options, &buckets);
         Ok(advice)
@@ -211,7 +212,7 @@ impl Advice {
             hot: book.hot_tier().name.clone(),
             known_classes: classes.iter().map(|(_, count)| count).sum(),
             unpriced_classes: present::unpriced(book, classes.iter().copied()),
-            former_versions: FormerVersions::of(book, &stats.inventory)?,
+            noncurrent_versions: NoncurrentVersions::of(book, &stats.inventory)?,
             lacks_present_rules: rules_provider.is_some()
                 && !present.is_given
                 && classes.iter().any(is_cold),

@@ -32,7 +32,7 @@ use crate::digest::events::{Entry, Event, EventKind};
 use crate::error::Error;
 use crate::logs::access::LoggedOperation;
 use crate::spill::fields::{invalid, read_number, write_number};
-use crate::spill::file::{FRAME_BYTES, Reader, SealedFile, Writer};
+use crate::spill::file::{EncryptedFile, FRAME_BYTES, Reader, Writer};
 use crate::spill::read_array;
 use crate::spill::spool::Spool;
 
@@ -45,7 +45,7 @@ pub type Sources = BTreeMap<String, u64>;
 
 #[derive(Clone, Debug)]
 pub struct Digest {
-    file: Arc<SealedFile>,
+    file: Arc<EncryptedFile>,
     contents: Contents,
 }
 
@@ -73,7 +73,7 @@ pub struct Traffic {
 impl Digest {
     /// Reads all of a file. None: it is missing, damaged, cut, or of another secret or format.
     pub fn open(path: &Path, secret: &[u8]) -> Option<Self> {
-        let file = Arc::new(SealedFile::open(path, secret).ok()?);
+        let file = Arc::new(EncryptedFile::open(path, secret).ok()?);
         Some(Self { contents: Contents::read(&file).ok()?, file })
     }
 
@@ -136,7 +136,7 @@ impl Contents {
         writer.flush().map(drop)
     }
 
-    fn read(file: &Arc<SealedFile>) -> io::Result<Self> {
+    fn read(file: &Arc<EncryptedFile>) -> io::Result<Self> {
         let all = file.extent()?;
         let last_begins = all.end.saturating_sub(FRAME_BYTES as u64);
         let mut last = Reader::new(file, last_begins..all.end);

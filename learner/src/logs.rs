@@ -14,7 +14,7 @@
 //! requests              what is paid for besides accesses: lists, parts of uploads
 //! stored, sizes         inventory objects and missing sizes; ranges: range requests -> one read
 //! unlogged              inventory objects that the log never names, in a temporary file
-//! versions              former versions of inventories, each counted once
+//! versions              noncurrent versions of inventories, each counted once
 //! classes               the storage class that each object is in, and when it changed
 //! access, accesses      one access; all of a log, in memory or in a temporary file
 //! read_stats, inventory_stats, reasons

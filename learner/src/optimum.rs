@@ -5,16 +5,16 @@
 //! Moves are those of a worker; where the provider's own rules cost less, `simulation` takes them.
 //!
 //! **Search.** A path is a sequence of tiers up to some time. Its future depends only on the
-//! present tier, the end of the minimum stay, the start of the idle time and the expiry of a
+//! present tier, the end of the minimum storage duration, the start of the idle time and the expiry of a
 //! restored copy. A path is dropped if another one in the same tier is at least as good in all of
 //! these and costs no more, or is cheaper by enough to pay for the difference. A copy is renewed in
 //! hindsight: when it is needed after its expiry, that is tried beside another restore.
-//! A minimum stay is charged when a tier is entered, so leaving early costs nothing more. Only the
+//! A minimum storage duration is charged when a tier is entered, so leaving early costs nothing more. Only the
 //! part after the end of the log is charged when a version leaves that goes on after it.
 //!
 //! **Which midnights.** Between two events (a read or the end), moving later or earlier changes
 //! only storage charges, in proportion to the day's price. So there is a cheapest plan with all
-//! moves at *corners*: next to an event, at the beginning of a month, or where a minimum stay or an
+//! moves at *corners*: next to an event, at the beginning of a month, or where a minimum storage duration or an
 //! idle age of the old or new tier ends, counted from a corner. Only these midnights are tried.
 //!
 //! **Two passes.** `lower_bound` knows the least that the remaining time can cost. The first pass
@@ -102,7 +102,7 @@ pub fn itinerary(prices: Prices<'_>, allowed: &[usize], life: &Life) -> (Itinera
 fn corners(prices: Prices<'_>, allowed: &[usize], life: &Life) -> Vec<bool> {
     let cards = || allowed.iter().map(|tier| &prices.cards[*tier]);
     let ends = cards()
-        .flat_map(|card| card.phases.iter().map(|phase| phase.idle_s).chain([card.stay_min_s]));
+        .flat_map(|card| card.phases.iter().map(|phase| phase.idle_s).chain([card.min_duration_s]));
     // A restored copy is paid for one day, or until the object ends.
     let copies = cards().filter(|card| card.restore.is_some()).map(|_| DAY_S);
     let mut offsets: Vec<u64> = ends.chain(copies).chain([0]).map(|end_s| end_s / DAY_S).collect();
@@ -171,7 +171,7 @@ impl Search<'_> {
         }
     }
 
-    /// Until when a minimum stay is paid for on entry.
+    /// Until when a minimum storage duration is paid for on entry.
     fn paid_until(&self, bound_until_s: u64) -> u64 {
         if self.life.has_ended { bound_until_s } else { bound_until_s.min(self.life.until_s) }
     }
@@ -179,7 +179,7 @@ impl Search<'_> {
     /// Adds a path that is in `tier` from now on.
     fn enter(&mut self, tier: usize, cost: ExactAmount, before: Option<usize>) {
         let card = &self.prices.cards[tier];
-        let bound_until_s = self.now_s + card.stay_min_s;
+        let bound_until_s = self.now_s + card.min_duration_s;
         let paid_until_s = self.paid_until(bound_until_s);
         let stay = card.storage().times(self.prices.ticks.between(self.now_s, paid_until_s));
         self.decisions.push((Decision::Move(TierStep { at_s: self.now_s, tier }), before));
@@ -321,7 +321,7 @@ impl Search<'_> {
         for place in 0..self.paths.len() {
             let path = self.paths[place];
             let (cost, last) = self.leave(&path);
-            leaving.push((path.cost + self.unpaid_stay(&path) + cost, path.tier, last));
+            leaving.push((path.cost + self.unpaid_duration(&path) + cost, path.tier, last));
         }
         leaving.sort_unstable_by_key(|(cost, ..)| *cost);
         for tier in self.allowed.iter().copied() {
@@ -347,8 +347,8 @@ impl Search<'_> {
         }
     }
 
-    /// The part of the minimum stay that is charged only if the version leaves its tier.
-    fn unpaid_stay(&self, path: &TierPath) -> ExactAmount {
+    /// The part of the minimum storage duration that is charged only if the version leaves its tier.
+    fn unpaid_duration(&self, path: &TierPath) -> ExactAmount {
         let paid_until_s = self.paid_until(path.bound_until_s);
         if paid_until_s == path.bound_until_s {
             return ExactAmount::ZERO;
@@ -380,8 +380,9 @@ impl Search<'_> {
         {
             return false;
         }
-        // What it may still have to pay for its minimum stay, and the other path does not.
-        let leaving = (self.unpaid_stay(better) - self.unpaid_stay(path)).max(ExactAmount::ZERO);
+        // What it may still have to pay for its minimum storage duration, and the other path does not.
+        let leaving =
+            (self.unpaid_duration(better) - self.unpaid_duration(path)).max(ExactAmount::ZERO);
         let from_s = self.paid_until(better.bound_until_s).max(self.now_s);
         let rest = self.prices.ticks.between(from_s, self.paid_until(path.bound_until_s));
         let renewing = self.renewal_cost(better, path.readable_until_s);

@@ -36,7 +36,7 @@ pub struct Options {
     pub present_rules: LifecycleFile,
     /// Who moves objects today: the provider, or the workers of a cluster, for which no rules are written.
     pub mover: Mover,
-    /// New rules delete former versions after this many days. None: they delete none.
+    /// New rules delete noncurrent versions after this many days. None: they delete none.
     pub versions_days: Option<u32>,
     /// The budget of each bucket under `guarded`. None: a cluster's default.
     pub budget: Option<NanoUsd>,

@@ -51,8 +51,8 @@ pub struct Situation<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seat {
     pub tier: usize,
-    /// The rest of the minimum stay, in half days.
-    pub stay_left: i64,
+    /// The rest of the minimum storage duration, in half days.
+    pub duration_left: i64,
     /// How long the tier has counted the object as idle, in half days.
     pub idle: i64,
     /// There is a restored copy, which lasts for another day.
@@ -95,7 +95,7 @@ pub fn plan(situation: &Situation<'_>) -> Plan {
         return Plan { tier: seat.tier, costs: Vec::new(), stays: None, dropped_bits };
     };
     let copy_spans = if seat.has_copy { kept(&tiers[from], &curve) } else { 0 };
-    let here = Stay { left: seat.stay_left, idle: seat.idle, copy_spans };
+    let here = Stay { left: seat.duration_left, idle: seat.idle, copy_spans };
     let leaving = here.exit(&tiers[from]) + tiers[from].rest(here.left);
     let going = |to: usize| match to == from {
         true => ahead.waiting(from, here),
@@ -136,7 +136,7 @@ fn copy_rent(tier: &Costs, curve: &Curve, span: usize) -> i64 {
 /// What the costs of an object that stays in its tier depend on.
 #[derive(Clone, Copy)]
 struct Stay {
-    /// The rest of the minimum stay, and the idle time, in half days.
+    /// The rest of the minimum storage duration, and the idle time, in half days.
     left: i64,
     idle: i64,
     /// For how many spans there is a restored copy.
@@ -168,7 +168,7 @@ struct Worth {
 struct AfterRead {
     /// If the object stays there.
     stays: Vec<i64>,
-    /// If it leaves, without the fee for the rest of the minimum stay.
+    /// If it leaves, without the fee for the rest of the minimum storage duration.
     leaves: Vec<i64>,
 }
 

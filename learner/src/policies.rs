@@ -146,7 +146,7 @@ pub fn itinerary(
     if life.is_new {
         view.forecast = next_forecast();
         view.tier = policy.place(view);
-        view.bound_until_s = life.from_s + view.card(view.tier).stay_min_s;
+        view.bound_until_s = life.from_s + view.card(view.tier).min_duration_s;
         let step = TierStep { at_s: life.from_s, tier: view.tier };
         decided(view, step);
         steps.push(step);
@@ -172,7 +172,7 @@ pub fn itinerary(
             steps.push(step);
             view.tier = wanted;
             view.entered_s = point.at_s;
-            view.bound_until_s = point.at_s + view.card(wanted).stay_min_s;
+            view.bound_until_s = point.at_s + view.card(wanted).min_duration_s;
             view.reads_there = ReadTotals::default();
             view.readable_until_s = 0;
         } else if let Some(renewal) = policy.renewal(view) {

@@ -1,11 +1,11 @@
 //! What an object version costs with a given sequence of tiers. All charges come from here, whether
 //! a rule, a network or the optimum made the decisions.
 //!
-//! A move pays the rest of the minimum stay in the old tier, the transition into the new one and,
+//! A move pays the rest of the minimum storage duration in the old tier, the transition into the new one and,
 //! unless the provider moves the object by itself, for reading all of it. Reading an archived object
 //! first restores a copy, which lasts until the midnight (UTC) at least a day later, as S3 counts it.
 //! Keeping it longer costs its storage until it expires or the object moves; the request is left out.
-//! An object that is deleted or replaced pays the rest of its minimum stay. One that outlives the log
+//! An object that is deleted or replaced pays the rest of its minimum storage duration. One that outlives the log
 //! does not: whether it will ever have to is not known.
 
 use std::ops::Range;
@@ -99,7 +99,7 @@ pub fn charge(
 }
 
 /// Charges a version. New ones start in the tier of the first step, others where they are today.
-/// Returns the fee for deleting it now, if it has not ended: the rest of its minimum stay.
+/// Returns the fee for deleting it now, if it has not ended: the rest of its minimum storage duration.
 pub fn charge_moves(
     mover: Mover,
     prices: Prices<'_>,
@@ -111,7 +111,7 @@ pub fn charge_moves(
 }
 
 /// Charges a version as if it had been in the tier `start` before. A step before its beginning is not
-/// charged, but its minimum stay holds.
+/// charged, but its minimum storage duration holds.
 pub fn charge_from(
     start: usize,
     mover: Mover,
@@ -161,7 +161,7 @@ pub struct TierState {
     pub tier: usize,
     /// All charges up to this time have been made.
     pub charged_until_s: u64,
-    /// The end of the minimum stay, which is paid for in any case.
+    /// The end of the minimum storage duration, which is paid for in any case.
     pub bound_until_s: u64,
     /// The time from which the tier counts the object as idle.
     pub idle_since_s: u64,
@@ -197,7 +197,7 @@ impl TierState {
     fn since(self, prices: Prices<'_>, step: TierStep) -> Self {
         Self {
             tier: step.tier,
-            bound_until_s: step.at_s + prices.cards[step.tier].stay_min_s,
+            bound_until_s: step.at_s + prices.cards[step.tier].min_duration_s,
             idle_since_s: self.idle_since_s.max(step.at_s),
             ..self
         }
@@ -209,7 +209,7 @@ impl TierState {
         meter.charge_once(ChargeKind::Requests, tier, life.from_s, card.put);
         Self {
             tier,
-            bound_until_s: life.from_s + card.stay_min_s,
+            bound_until_s: life.from_s + card.min_duration_s,
             idle_since_s: life.from_s,
             ..Self::existing(tier, life)
         }
@@ -229,7 +229,7 @@ impl TierState {
         let entered = &prices.cards[step.tier];
         meter.charge_once(ChargeKind::Transitions, step.tier, step.at_s, entered.transition);
         self.tier = step.tier;
-        self.bound_until_s = step.at_s + entered.stay_min_s;
+        self.bound_until_s = step.at_s + entered.min_duration_s;
         self.idle_since_s = step.at_s;
         self.readable_until_s = 0;
     }
@@ -311,12 +311,12 @@ impl TierState {
         }
     }
 
-    /// What is owed after the end: by an object that goes on, the rest of its minimum stay.
+    /// What is owed after the end: by an object that goes on, the rest of its minimum storage duration.
     pub fn owed(&self, prices: Prices<'_>) -> ExactAmount {
         if self.has_ended { ExactAmount::ZERO } else { self.early_delete_fee(prices) }
     }
 
-    /// The rest of the minimum stay, which is due if the object leaves its tier now.
+    /// The rest of the minimum storage duration, which is due if the object leaves its tier now.
     pub fn early_delete_fee(&self, prices: Prices<'_>) -> ExactAmount {
         let ticks = prices.ticks.between(self.charged_until_s, self.bound_until_s);
         prices.cards[self.tier].storage().times(ticks)

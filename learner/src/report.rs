@@ -74,7 +74,7 @@ const LAST_MOVE_DAYS: u64 = 90;
 /// How long a log shows what moves save: until the last objects of its beginning have moved and have
 /// stayed in their tier for the shortest time that is charged there.
 pub fn days_enough(book: &Book, allowed: &[usize]) -> u64 {
-    let stays = allowed.iter().map(|tier| u64::from(book.tiers[*tier].stay_days_min));
+    let stays = allowed.iter().map(|tier| u64::from(book.tiers[*tier].min_duration_days));
     LAST_MOVE_DAYS + stays.max().unwrap_or(0)
 }
 
@@ -197,7 +197,7 @@ pub struct Bill {
     pub by_day: BTreeMap<String, i128>,
     pub transitions: u64,
     pub restores: u64,
-    /// The rest of the minimum stays at the end, which is not in the total.
+    /// The rest of the minimum storage duration at the end, which is not in the total.
     pub owed_nanousd: i128,
     /// How much less the same restores would have cost at the slowest speed.
     pub slow_restores_saving_nanousd: i128,

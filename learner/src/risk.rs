@@ -11,7 +11,7 @@ const COPY_TICKS_MAX: i128 = MONTH_TICKS as i128 / 14;
 
 /// The most that a move can cost compared with staying, if the object moves to a tier with cheaper
 /// storage, is read as a whole on another day, and is back in the hot tier at the next midnight:
-/// both moves, the whole minimum stay and the read. Further reads on that day pay the retrieval fee
+/// both moves, the whole minimum storage duration and the read. Further reads on that day pay the retrieval fee
 /// again until the object is promoted, which is not included.
 ///
 /// A return to the hot tier risks nothing more: it was included when the object left.
@@ -21,18 +21,18 @@ pub fn risk(view: ObjectView<'_>, to: usize) -> ExactAmount {
         return ExactAmount::ZERO;
     }
     let entered = view.card(to);
-    let stay_until_s = at_s + entered.stay_min_s;
-    let stay = entered.storage().times(prices.ticks.between(at_s, stay_until_s));
+    let billed_until_s = at_s + entered.min_duration_s;
+    let stay = entered.storage().times(prices.ticks.between(at_s, billed_until_s));
     // A tier that monitors its objects costs more than it saves until it finds them idle.
     let idle_s = entered.phases.get(1).map_or(0, |phase| phase.idle_s);
-    let watched_until_s = stay_until_s.max(at_s + idle_s);
+    let watched_until_s = billed_until_s.max(at_s + idle_s);
     let watched = entered.monitoring.times(prices.ticks.between(at_s, watched_until_s));
     let read = entered.get + retrieved(entered, size_bytes);
     let back = retrieved(entered, size_bytes) + view.card(prices.book.hot).transition;
     fee(view, to) + stay + watched + read + back
 }
 
-/// What a move costs when it is made: the rest of the minimum stay, the read and the transition.
+/// What a move costs when it is made: the rest of the minimum storage duration, the read and the transition.
 pub fn fee(view: ObjectView<'_>, to: usize) -> ExactAmount {
     let left = view.card(view.tier);
     let rest = view.prices.ticks.between(view.at_s, view.bound_until_s);
@@ -110,7 +110,7 @@ mod tests {
                         is_new: false,
                         tier: from,
                         entered_s,
-                        bound_until_s: entered_s + cards[from].stay_min_s,
+                        bound_until_s: entered_s + cards[from].min_duration_s,
                         readable_until_s: 0,
                         idle_s: 0,
                         reads_there: ReadTotals::default(),

@@ -19,14 +19,14 @@ use crate::object::{Blob, Location, Version, VersionEntry};
 use crate::response::Response;
 use crate::row::audit::AuditRecord;
 use crate::row::completed_call::CompletedCall;
-use crate::row::custody::{Deviation, OriginTotals, Stray, WritePermit};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::identity::{ChangeRecord, Entity, SsoAccount, SsoBinding};
 use crate::row::inventory::Inventory;
 use crate::row::link::{Lane, Links, Taken, Unsent, UnsentPlace};
+use crate::row::migration::{OutOfBandWrite, PendingWriteBack, SourceTotals, WritePermit};
 use crate::row::move_source::{MoveSource, Successor};
 use crate::row::named_key::NamedKey;
-use crate::row::replication::{MarkNote, Remote};
+use crate::row::replication::{RecoveryPointNote, Remote};
 use crate::row::role::Role;
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::share::Share;
@@ -136,7 +136,7 @@ pub enum Query {
     UnsettledBuckets {
         limit: usize,
     },
-    /// One access key, with its sealed secret, unless it is inactive, revoked or of a disabled user.
+    /// One access key, with its encrypted secret, unless it is inactive, revoked or of a disabled user.
     AccessKey(String),
     /// Access keys of one user or of all.
     AccessKeys {
@@ -182,7 +182,7 @@ pub enum Query {
     /// Every remote.
     Remotes,
     /// The last notes of all regions that send here, by sender and shard.
-    MarkNotes,
+    RecoveryPointNotes,
     /// The last switchover of the site, and those of buckets.
     Switchovers,
     StoredOperations,
@@ -421,33 +421,33 @@ pub enum Query {
         shard: GroupId,
         bucket: BucketId,
     },
-    /// How much of an owned bucket is at its origin.
-    OriginTotals {
+    /// How much of a migrating bucket is at its source bucket.
+    SourceTotals {
         shard: GroupId,
         bucket: BucketId,
     },
-    /// Its deviations, from a key on.
-    Deviations {
+    /// Its pending write-backs, from a key on.
+    PendingWriteBacks {
         shard: GroupId,
         bucket: BucketId,
         from: String,
         limit: usize,
     },
     /// Those whose remains may be deleted at `until`.
-    Remnants {
+    StaleObjects {
         shard: GroupId,
         bucket: BucketId,
         until: TimeMs,
         limit: usize,
     },
-    /// Its strays, from a key on.
-    Strays {
+    /// Its out-of-band writes, from a key on.
+    OutOfBandWrites {
         shard: GroupId,
         bucket: BucketId,
         from: String,
         limit: usize,
     },
-    /// The oldest permits for writes to an adopted bucket's origin.
+    /// The oldest permits for writes to an adopted bucket's source bucket.
     WritePermits {
         shard: GroupId,
         bucket: BucketId,
@@ -613,7 +613,7 @@ pub enum Answer {
     Outboxes(Vec<(String, Outbox)>),
     PendingEvents(Vec<(u64, PendingEvent)>),
     Remotes(Vec<Remote>),
-    MarkNotes(Vec<MarkNote>),
+    RecoveryPointNotes(Vec<RecoveryPointNote>),
     Switchovers(Vec<Switchover>),
     StoredOperations(Vec<StoredOperation>),
     Links(Links),
@@ -632,9 +632,9 @@ pub enum Answer {
     Shares(Vec<Share>),
     AuditRecords(Vec<AuditRecord>),
     NamedKeys(Vec<NamedKey>),
-    OriginTotals(OriginTotals),
-    Deviations(Vec<Deviation>),
-    Strays(Vec<Stray>),
+    SourceTotals(SourceTotals),
+    PendingWriteBacks(Vec<PendingWriteBack>),
+    OutOfBandWrites(Vec<OutOfBandWrite>),
     WritePermits(Vec<WritePermit>),
 }
 
@@ -675,7 +675,7 @@ impl Query {
             | Self::KeyRing
             | Self::Webhooks
             | Self::Remotes
-            | Self::MarkNotes
+            | Self::RecoveryPointNotes
             | Self::Switchovers
             | Self::StoredOperations
             | Self::DeletedBuckets
@@ -717,10 +717,10 @@ impl Query {
             | Self::TombstoneOf { shard, .. }
             | Self::Tombstones { shard, .. }
             | Self::ErasedElsewhere { shard, .. }
-            | Self::OriginTotals { shard, .. }
-            | Self::Deviations { shard, .. }
-            | Self::Remnants { shard, .. }
-            | Self::Strays { shard, .. }
+            | Self::SourceTotals { shard, .. }
+            | Self::PendingWriteBacks { shard, .. }
+            | Self::StaleObjects { shard, .. }
+            | Self::OutOfBandWrites { shard, .. }
             | Self::WritePermits { shard, .. }
             | Self::Successors { shard, .. }
             | Self::SourcesOf { shard, .. }

@@ -2,7 +2,7 @@
 
 pub mod archives;
 pub mod changes;
-pub mod custody;
+pub mod migration;
 pub mod disks;
 pub mod identity;
 pub mod members;
@@ -15,10 +15,10 @@ pub mod tiers;
 
 use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::command::changes::{BucketChange, SetGuard, UserRulesChange};
-use crate::command::custody::{CustodyChange, OriginalChange, PermitChange};
 use crate::command::disks::{MoveCopy, PutDisk};
 use crate::command::identity::ChangeIdentity;
 use crate::command::members::MemberChange;
+use crate::command::migration::{MigrationChange, OriginalChange, PermitChange};
 use crate::command::packs::PackBlobs;
 use crate::command::placement::SetPlacement;
 use crate::command::replication::{
@@ -36,17 +36,17 @@ use crate::object::guards::{Acl, Guards};
 use crate::object::selector::VersionSelector;
 use crate::object::{Attributes, Blob, Checksum, ChecksumAlgorithm, ChecksumScope, Location};
 use crate::row::audit::Attribution;
-use crate::row::custody::Fingerprint;
-use crate::row::events::{Origin, ShardEvents, Webhook};
+use crate::row::events::{Initiator, ShardEvents, Webhook};
 use crate::row::history::History;
 use crate::row::identity::Entity;
 use crate::row::inventory::{Inventory, NightlyRun};
+use crate::row::migration::Fingerprint;
 use crate::row::named_key::NamedKey;
-use crate::row::origin::{AdoptionMode, OriginBucket};
-use crate::row::replication::{MarkNote, Remote, ShardReplication};
+use crate::row::replication::{RecoveryPointNote, Remote, ShardReplication};
 use crate::row::role::Role;
 use crate::row::rules::BucketRules;
 use crate::row::share::Share;
+use crate::row::source_bucket::{AdoptionMode, SourceBucket};
 use crate::row::stored_operation::StoredOperationChange;
 use crate::row::switchover::SwitchoverChange;
 use crate::row::watermark::Watermark;
@@ -150,7 +150,7 @@ pub enum Operation {
     CreateAccessKey {
         user: UserId,
         access_key: String,
-        sealed_secret: Vec<u8>,
+        encrypted_secret: Vec<u8>,
     },
     /// Revokes a key: no later request can use it.
     DeleteAccessKey {
@@ -185,17 +185,17 @@ pub enum Operation {
     AdoptBucket {
         name: BucketName,
         owner: UserId,
-        origin: OriginBucket,
+        source_bucket: SourceBucket,
         mode: AdoptionMode,
     },
     /// Deletes such a bucket here, and leaves its objects there.
-    ForgetOrigin {
+    ForgetSource {
         bucket: BucketId,
     },
     /// Takes such a bucket over, step by step, or gives it back.
-    ChangeCustody {
+    ChangeMigration {
         bucket: BucketId,
-        change: CustodyChange,
+        change: MigrationChange,
     },
     /// Adds a role, or replaces the one of this name.
     PutRole {
@@ -259,7 +259,7 @@ pub enum Operation {
     RewrapNamedKey {
         number: u32,
         former: Vec<u8>,
-        sealed_key: Vec<u8>,
+        encrypted_key: Vec<u8>,
     },
     /// Frees the name of a key that no bucket asks for.
     DeleteNamedKey {
@@ -268,7 +268,7 @@ pub enum Operation {
     /// Adds a key to the ring, if `number` is the next one.
     AddRingKey {
         number: u32,
-        sealed_key: Vec<u8>,
+        encrypted_key: Vec<u8>,
     },
     /// Postpones the rebuild of unreachable disks for this long from now. Zero ends that.
     SetMaintenance {
@@ -289,7 +289,7 @@ pub enum Operation {
     /// Stores the response of an admin call for repeats with its idempotency key.
     CompleteCall {
         call: RequestId,
-        sealed_response: Vec<u8>,
+        encrypted_response: Vec<u8>,
     },
     /// Somebody has a copy of all keys of the ring up to this one.
     NoteKeyExport {
@@ -356,7 +356,7 @@ pub enum Operation {
     },
     /// Deletions begin that a new generation has to wait for.
     LetUnknownGo,
-    /// Deletions wait until then, since stores have more than the rows know: the rows were put back to
+    /// Deletions wait until then, since stores have more than the rows know: the rows were rolled back to
     /// an earlier moment.
     KeepUnknown,
     /// The time was confirmed, and goes on from there. `since` is when it went on from the last change
@@ -422,7 +422,7 @@ pub enum Operation {
         paused: bool,
     },
     /// Takes the note of another region, which shows its last receipt, and answers with the next one.
-    NoteMarks(MarkNote),
+    NoteRecoveryPoints(RecoveryPointNote),
 
     // Every group.
     /// Another command, which leaves an audit record if it is accepted.
@@ -438,7 +438,7 @@ pub enum Operation {
     /// One node goes on as the only member, with what it has.
     BeginGeneration {
         generation: u32,
-        survivor: NodeId,
+        recovered_node: NodeId,
     },
     /// The settings take effect with the next command.
     PutSettings(Settings),
@@ -478,7 +478,7 @@ pub enum Operation {
         epoch: EpochId,
     },
     /// Closes an epoch that no row knows, so that it is swept. It is of an earlier generation, or else
-    /// `is_forgotten`: the rows were put back to a moment before it was opened.
+    /// `is_forgotten`: the rows were rolled back to a moment before it was opened.
     AdoptEpoch {
         generation: u32,
         node: NodeId,
@@ -527,7 +527,7 @@ pub enum Operation {
     },
     /// Changes one guard of a version, and nothing else.
     SetGuard(SetGuard),
-    /// Lets go what a lifecycle rule says.
+    /// Expires the versions that a lifecycle rule selects.
     Expire(Expire),
     /// Replaces the tags of a version, and nothing else.
     SetTags {
@@ -667,15 +667,15 @@ pub enum Operation {
         has_locks: bool,
         histories: Vec<History>,
     },
-    /// Changes what is known of one key at the origin. `owner` is the bucket's.
+    /// Changes what is known of one key at the source bucket. `owner` is the bucket's.
     ChangeOriginal {
         bucket: BucketId,
         owner: UserId,
         key: ObjectKey,
         change: OriginalChange,
     },
-    /// Removes a page of the rows about the origin.
-    PurgeOrigin {
+    /// Removes a page of the rows about the source bucket.
+    PurgeSource {
         bucket: BucketId,
     },
     ChangePermit {
@@ -736,7 +736,7 @@ pub struct ConfigureBucket {
 /// written together with the change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reported {
-    pub origin: Origin,
+    pub initiator: Initiator,
     pub operation: Box<Operation>,
 }
 
@@ -804,7 +804,7 @@ pub struct PutVersion {
 impl PutVersion {
     /// Whether it has guards or encrypted bytes, which older releases do not know.
     pub fn is_guarded(&self) -> bool {
-        self.attributes.guards != Guards::default() || self.blob.sealing.is_some()
+        self.attributes.guards != Guards::default() || self.blob.blob_encryption.is_some()
     }
 }
 
@@ -840,7 +840,7 @@ pub enum DeleteMode {
     Governed,
 }
 
-/// Lets go what a lifecycle rule says. It is a compare-and-set: what was replaced or became current
+/// Expires the versions that a lifecycle rule selects. It is a compare-and-set: what was replaced or became current
 /// meanwhile stays.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expire {
@@ -854,7 +854,7 @@ pub struct Expire {
     pub tags: Vec<(String, String)>,
 }
 
-/// What lifecycle rules can let go of a key.
+/// What lifecycle rules can expire of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expiring {
     /// The current object: as a DELETE would.

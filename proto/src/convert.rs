@@ -5,7 +5,7 @@
 mod shape;
 mod command;
 mod twins;
-mod custody;
+mod migration;
 pub mod details;
 mod events;
 mod field;

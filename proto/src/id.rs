@@ -216,7 +216,7 @@ impl BlobKey {
     }
 
     /// The log index of a change that was acknowledged before this key was given out. A log that ends
-    /// before it was put back to an earlier moment. So the list of a store tells, without reading anything.
+    /// before it was rolled back to an earlier moment. So the list of a store tells, without reading anything.
     /// Zero: none had been, or an earlier release gave the key out.
     pub fn acknowledged(&self) -> u64 {
         self.seq >> COUNT_BITS

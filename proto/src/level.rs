@@ -48,7 +48,7 @@ pub const MOVE_SOURCES_LEVEL: u32 = 22;
 pub const TOMBSTONES_LEVEL: u32 = 22;
 
 /// From this level on, a cluster accepts replicas of SSE-C objects.
-pub const SEALED_REPLICAS_LEVEL: u32 = 22;
+pub const ENCRYPTED_REPLICAS_LEVEL: u32 = 22;
 
 /// From this level on, shards know which remotes are plain S3 services.
 pub const FOREIGN_CONTACT_LEVEL: u32 = 22;

@@ -20,7 +20,7 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 /// them costs more than it saves.
 const TRANSITION_BYTES_MIN: u64 = 128 * 1024;
 
-/// Something that the rules let go.
+/// Something that the rules expire.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expired {
     pub key: ObjectKey,

@@ -120,7 +120,7 @@ pub struct Blob {
     pub crc64nvme: u64,
     /// In the order in which they are tried.
     pub copies: Vec<Location>,
-    pub sealing: Option<Sealing>,
+    pub blob_encryption: Option<BlobEncryption>,
     pub compression: Option<Compression>,
     /// Verify ranges of a plain blob; `vaultaire_storage::pipeline::blocks` has the layout. Empty if
     /// the blob is small, compressed or encrypted, or was written below command level 21.
@@ -139,7 +139,7 @@ pub struct Compression {
 
 /// How a blob is encrypted. Whoever only moves or compares blobs needs no key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sealing {
+pub struct BlobEncryption {
     /// Of the bytes before they were encrypted, as the checksum is.
     pub size_bytes: u64,
     pub crc64nvme: u64,
@@ -155,33 +155,38 @@ pub struct Sealing {
 impl Blob {
     /// The number of bytes that the client sent.
     pub fn content_bytes(&self) -> u64 {
-        self.compression.as_ref().map_or(self.unsealed_bytes(), |content| content.size_bytes)
+        self.compression.as_ref().map_or(self.decrypted_bytes(), |content| content.size_bytes)
     }
 
     /// Whether only the client has the key that encrypts it (SSE-C).
     pub fn has_customer_key(&self) -> bool {
-        self.sealing.as_ref().is_some_and(|sealing| sealing.ring_key == 0)
+        self.blob_encryption.as_ref().is_some_and(|blob_encryption| blob_encryption.ring_key == 0)
     }
 
     /// The CRC-64/NVME of the bytes that the client sent.
     pub fn content_crc64nvme(&self) -> u64 {
-        let unsealed = self.sealing.as_ref().map_or(self.crc64nvme, |sealing| sealing.crc64nvme);
-        self.compression.as_ref().map_or(unsealed, |content| content.crc64nvme)
+        let decrypted = self
+            .blob_encryption
+            .as_ref()
+            .map_or(self.crc64nvme, |blob_encryption| blob_encryption.crc64nvme);
+        self.compression.as_ref().map_or(decrypted, |content| content.crc64nvme)
     }
 
     /// The MD5 of the bytes that the client sent. None: the ETag has it, or the client has the key.
     pub fn content_md5(&self) -> Option<[u8; 16]> {
-        self.sealing.as_ref()?.content_md5
+        self.blob_encryption.as_ref()?.content_md5
     }
 
     /// Its size without encryption.
-    pub fn unsealed_bytes(&self) -> u64 {
-        self.sealing.as_ref().map_or(self.size_bytes, |sealing| sealing.size_bytes)
+    pub fn decrypted_bytes(&self) -> u64 {
+        self.blob_encryption
+            .as_ref()
+            .map_or(self.size_bytes, |blob_encryption| blob_encryption.size_bytes)
     }
 
     /// The bytes that compression spares each copy.
     pub fn spared_bytes(&self) -> u64 {
-        self.content_bytes().saturating_sub(self.unsealed_bytes())
+        self.content_bytes().saturating_sub(self.decrypted_bytes())
     }
 }
 
@@ -218,11 +223,12 @@ pub const PARTS_PER_ROW: usize = 250;
 pub enum Body {
     /// Put whole.
     Whole(Blob),
-    /// Multipart, few parts, in order. An object that came whole from an origin has one part if its ETag is no MD5.
+    /// Multipart, few parts, in order. An object that came whole from a source bucket has one part if its ETag is
+    /// no MD5.
     Parts(Vec<Part>),
     /// Multipart, many parts: they are in manifest rows, under [`Version::manifest_id`].
     Manifest { parts: u16 },
-    /// At the origin of an adopted bucket, under its own key. So are its headers, and its tags until they are
+    /// At the source bucket of an adopted bucket, under its own key. So are its headers, and its tags until they are
     /// changed here. In a bucket with Object Lock, its retention and legal hold are unknown until they
     /// have been read there.
     Original { is_retagged: bool, has_unread_locks: bool },

@@ -53,7 +53,7 @@ pub enum PlantedFault {
     MovedEarly,
     /// A start does not ask the stores whether they know of later changes than its log.
     OldRowsTrusted,
-    /// A node that was put back goes on, though it knows more than the cluster.
+    /// A node that was rolled back goes on, though it knows more than the cluster.
     AheadGoesOn,
     /// A clock is believed after a boot, however far ahead it is.
     BootClockTrusted,
@@ -67,11 +67,11 @@ pub enum PlantedFault {
     SentBeforeTaken,
     /// A delete marker of another region removes the newest version.
     MarkerRemovesVersion,
-    /// An object is deleted at its origin without `If-Match`.
-    OriginDeletedBlindly,
+    /// An object is deleted at its source bucket without `If-Match`.
+    SourceDeletedBlindly,
     /// An object is sent home while a DELETE of its key may still be on its way.
     ClaimIgnored,
-    /// A write that was forwarded to an origin gets no row.
+    /// A write that was forwarded to a source bucket gets no row.
     ForwardedUnnoted,
     /// A pack is collected while one of its members is live.
     PackCollectedEarly,
@@ -108,7 +108,7 @@ pub const ALL: [PlantedFault; 32] = [
     PlantedFault::LastArrivalWins,
     PlantedFault::SentBeforeTaken,
     PlantedFault::MarkerRemovesVersion,
-    PlantedFault::OriginDeletedBlindly,
+    PlantedFault::SourceDeletedBlindly,
     PlantedFault::ClaimIgnored,
     PlantedFault::ForwardedUnnoted,
     PlantedFault::PackCollectedEarly,

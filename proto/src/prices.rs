@@ -57,7 +57,7 @@ pub struct Tier {
     /// Per object that is moved here.
     pub transition: NanoUsd,
     /// Objects that leave or are deleted earlier are charged for the rest.
-    pub stay_days_min: u32,
+    pub min_duration_days: u32,
     /// Smaller objects are billed as if they had this size.
     pub billed_bytes_min: u64,
     /// Metadata of each object, billed at this tier's storage price.

@@ -38,7 +38,7 @@ pub enum RegionRequest {
     Greet,
     /// An encrypted `site::call::SiteCall`.
     Site {
-        sealed: Vec<u8>,
+        encrypted: Vec<u8>,
     },
     /// Could this bucket take replicas, in these classes, and locked ones?
     Inspect {
@@ -114,7 +114,7 @@ pub enum RegionAnswer {
     },
     /// An encrypted `site::call::SiteAnswer`.
     Site {
-        sealed: Vec<u8>,
+        encrypted: Vec<u8>,
     },
     /// One for each offered version.
     Verdicts {
@@ -124,11 +124,11 @@ pub enum RegionAnswer {
     Begun {
         parts: Vec<u32>,
     },
-    /// `buckets` has an id for each mark, or 0.
+    /// `buckets` has an id for each recovery point, or 0.
     Noted {
         cluster: ClusterId,
         receipt: Receipt,
-        is_mending: bool,
+        is_repairing: bool,
         buckets: Vec<u64>,
         taken: Vec<Taken>,
     },
@@ -252,18 +252,18 @@ pub struct FarNote {
     pub shards: u16,
     pub receipt: Receipt,
     pub sent_at: TimeMs,
-    pub marks: Vec<FarMark>,
+    pub recovery_points: Vec<RemoteRecoveryPoint>,
     /// When the shard last found that it had lost what it had sent. 0: never.
     pub lost_at: TimeMs,
     /// Those of which it asks what was taken last.
     pub sources: Vec<u64>,
 }
 
-/// A mark, for a bucket as its sender knows it.
+/// A recovery point, for a bucket as its sender knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FarMark {
+pub struct RemoteRecoveryPoint {
     pub bucket: BucketName,
-    /// The mark does not count for another bucket of that name.
+    /// The recovery point does not count for another bucket of that name.
     pub id: Option<BucketId>,
     pub until: Option<TimeMs>,
     pub except: u64,

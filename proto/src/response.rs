@@ -62,7 +62,7 @@ pub enum Response {
         index: u64,
         is_newest: bool,
     },
-    /// `NoteMarks`: what the sender has to show next time.
+    /// `NoteRecoveryPoints`: what the sender has to show next time.
     Noted {
         receipt: Receipt,
     },

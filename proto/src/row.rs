@@ -5,7 +5,7 @@
 pub mod archive;
 pub mod audit;
 pub mod completed_call;
-pub mod custody;
+pub mod migration;
 pub mod disk;
 pub mod endpoint;
 pub mod events;
@@ -19,7 +19,7 @@ pub mod link;
 pub mod mirror;
 pub mod move_source;
 pub mod named_key;
-pub mod origin;
+pub mod source_bucket;
 pub mod key_rules;
 pub mod pack;
 pub mod quota;
@@ -35,19 +35,19 @@ pub mod watermark;
 pub mod website;
 
 use self::archive::ArchiveRules;
-use self::custody::Custody;
 use self::events::EventRule;
 use self::function::Function;
 use self::identity::KeyLimits;
 use self::import::ImportRecord;
 use self::lifecycle::LifecycleRule;
-use self::origin::{AdoptionMode, OriginBucket};
+use self::migration::Migration;
 use self::pack::PackUsage;
 use self::quota::{Quota, QuotaShare};
 use self::replication::{Replication, SharedBucket};
 use self::role::Session;
 use self::rules::{BucketRules, EncryptionRule};
 use self::share::ShareSettings;
+use self::source_bucket::{AdoptionMode, SourceBucket};
 use self::time_gap::TimeGap;
 use self::website::Website;
 use crate::id::form::BlobForm;
@@ -80,7 +80,7 @@ pub enum BucketPhase {
 
 /// The failure domain that no two copies of a blob share, if there is a choice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Spread {
+pub enum FailureDomain {
     #[default]
     Node,
     Zone,
@@ -92,7 +92,7 @@ pub enum Spread {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CopyPolicy {
     pub count: u32,
-    pub spread: Spread,
+    pub failure_domain: FailureDomain,
 }
 
 impl CopyPolicy {
@@ -102,7 +102,7 @@ impl CopyPolicy {
 
 impl Default for CopyPolicy {
     fn default() -> Self {
-        Self { count: 2, spread: Spread::Node }
+        Self { count: 2, failure_domain: FailureDomain::Node }
     }
 }
 
@@ -212,8 +212,8 @@ pub struct BucketExtras {
     /// Features of AWS that no bucket has here, and that a client has switched off all the same.
     pub switched_off: Vec<String>,
     /// Where the objects of an adopted bucket are.
-    pub origin: Option<OriginBucket>,
-    pub custody: Custody,
+    pub source_bucket: Option<SourceBucket>,
+    pub migration: Migration,
     /// In the order of their names.
     pub functions: Vec<Function>,
     pub sharing: ShareSettings,
@@ -223,12 +223,12 @@ pub struct BucketExtras {
     pub former_owners: Vec<UserId>,
 }
 
-/// A key of the ring that objects are encrypted with. `secrets.key` has sealed it.
+/// A key of the ring that objects are encrypted with. Encrypted with `secrets.key`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RingKey {
     /// From 1 up. The newest one that was exported is for new objects.
     pub number: u32,
-    pub sealed_key: Vec<u8>,
+    pub encrypted_key: Vec<u8>,
     pub created: TimeMs,
 }
 
@@ -393,7 +393,7 @@ pub struct MoveFailures {
     /// Those in which a store was paid for a transfer.
     pub paid_attempts: u32,
     /// It is not tried again until an operator resumes it.
-    pub is_parked: bool,
+    pub is_suspended: bool,
     /// Why the last attempt failed.
     pub reason: String,
 }
@@ -417,8 +417,8 @@ pub struct RestoreRow {
 pub struct TransitionTotals {
     pub objects: u64,
     pub size_bytes: u64,
-    /// How many of the objects are parked.
-    pub parked: u64,
+    /// How many of the objects are suspended.
+    pub suspended: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -433,7 +433,7 @@ pub struct User {
 pub struct AccessKey {
     pub access_key: String,
     pub user: UserId,
-    pub sealed_secret: Vec<u8>,
+    pub encrypted_secret: Vec<u8>,
     pub created: TimeMs,
     /// When the policies of its user changed last, as a place in the log. 0: it has none. Answers
     /// have it, rows do not.
@@ -515,8 +515,8 @@ pub struct ClusterRow {
     pub region: String,
     pub token_key: Vec<u8>,
     /// The node that went on alone when the generation began. Stores are its cluster's, and not those
-    /// of another survivor of the same disaster.
-    pub survivor: Option<NodeId>,
+    /// of another recovered node of the same disaster.
+    pub recovered_node: Option<NodeId>,
 }
 
 /// Facts and switches of the whole cluster.

@@ -45,12 +45,12 @@ pub mod object;
 pub mod order;
 pub mod deleted_bucket;
 pub mod deletion_guard;
-pub mod origin;
-pub mod custody;
+pub mod source_bucket;
+pub mod migration;
 mod damage;
 pub mod original;
 mod permit;
-pub mod deviation;
+pub mod pending_write_back;
 pub mod pack;
 pub mod pass;
 pub mod placement;
@@ -177,7 +177,7 @@ fn execute(context: &mut Context<'_>, command: &Command) -> ApplyResult {
     attempt::admit(context, command)?;
 
     if let Operation::Reported(reported) = &command.operation {
-        context.cause = Some(Cause::Request(reported.origin.clone()));
+        context.cause = Some(Cause::Request(reported.initiator.clone()));
         return carry_out(context, &reported.operation);
     }
     carry_out(context, &command.operation)
@@ -222,11 +222,13 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
             bucket::set_versioning(context, *bucket, *versioning)
         }
         Operation::SetCopies { bucket, copies } => bucket::set_copies(context, *bucket, *copies),
-        Operation::AdoptBucket { name, owner, origin, mode } => {
-            origin::adopt(context, (name, *owner), origin, *mode)
+        Operation::AdoptBucket { name, owner, source_bucket, mode } => {
+            source_bucket::adopt(context, (name, *owner), source_bucket, *mode)
         }
-        Operation::ForgetOrigin { bucket } => origin::forget(context, *bucket),
-        Operation::ChangeCustody { bucket, change } => custody::change(context, *bucket, change),
+        Operation::ForgetSource { bucket } => source_bucket::forget(context, *bucket),
+        Operation::ChangeMigration { bucket, change } => {
+            migration::change(context, *bucket, change)
+        }
         Operation::DeleteBucket { bucket } => bucket::delete(context, *bucket),
         Operation::RestoreBucket { bucket, name, owner } => {
             deleted_bucket::restore(context, *bucket, name, *owner)
@@ -236,8 +238,8 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
             bucket::settle(context, *bucket, *generation, *empty)
         }
         Operation::CreateUser { name } => user::create(context, name),
-        Operation::CreateAccessKey { user, access_key, sealed_secret } => {
-            access_key::create_plain(context, *user, access_key, sealed_secret)
+        Operation::CreateAccessKey { user, access_key, encrypted_secret } => {
+            access_key::create_plain(context, *user, access_key, encrypted_secret)
         }
         Operation::DeleteAccessKey { access_key } => access_key::delete(context, access_key),
         Operation::ChangeUserRules(change) => user_rules::change(context, change),
@@ -279,13 +281,15 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
         Operation::PutShare(new) => share::put(context, new),
         Operation::DeleteShare { user, id } => share::delete(context, *user, id),
         Operation::PutNamedKey(key) => named_key::put(context, key),
-        Operation::RewrapNamedKey { number, former, sealed_key } => {
-            named_key::rewrap(context, *number, former, sealed_key)
+        Operation::RewrapNamedKey { number, former, encrypted_key } => {
+            named_key::rewrap(context, *number, former, encrypted_key)
         }
         Operation::DeleteNamedKey { name } => named_key::delete(context, name),
-        Operation::AddRingKey { number, sealed_key } => key_ring::add(context, *number, sealed_key),
-        Operation::CompleteCall { call, sealed_response } => {
-            Ok(completed_call::store(context, *call, sealed_response))
+        Operation::AddRingKey { number, encrypted_key } => {
+            key_ring::add(context, *number, encrypted_key)
+        }
+        Operation::CompleteCall { call, encrypted_response } => {
+            Ok(completed_call::store(context, *call, encrypted_response))
         }
         Operation::NoteKeyExport { number } => Ok(key_ring::note_export(context, *number)),
         Operation::PutBackend { name, kind, state, node } => {
@@ -330,8 +334,8 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
         Operation::ConfirmTime { since, now } => {
             Ok(cluster_status::confirm_time(context, *since, *now))
         }
-        Operation::BeginGeneration { generation, survivor } => {
-            generation::begin(context, *generation, *survivor)
+        Operation::BeginGeneration { generation, recovered_node } => {
+            generation::begin(context, *generation, *recovered_node)
         }
         Operation::RegisterNode { node, incarnation, name, address, zone, region } => {
             let report = member::NodeReport { name, address, zone, region };
@@ -352,7 +356,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
         Operation::PutRemote(remote) => remote::put(context, remote),
         Operation::DeleteRemote { name } => remote::delete(context, name),
         Operation::PauseRemote { name, paused } => remote::pause(context, name, *paused),
-        Operation::NoteMarks(note) => remote::note_marks(context, note),
+        Operation::NoteRecoveryPoints(note) => remote::note_recovery_points(context, note),
         Operation::CreateLogBucket => Ok(bucket::create_for_log(context)),
         Operation::SetTiering(set) => tiering::set(context, set),
 
@@ -455,7 +459,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
         Operation::ChangeOriginal { bucket, owner, key, change } => {
             original::change(context, (*bucket, *owner), key, change)
         }
-        Operation::PurgeOrigin { bucket } => original::purge(context, *bucket),
+        Operation::PurgeSource { bucket } => original::purge(context, *bucket),
         Operation::ChangePermit { bucket, id, change } => {
             permit::change(context, *bucket, *id, change)
         }

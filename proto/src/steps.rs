@@ -57,9 +57,9 @@ pub enum CrashPoint {
     SnapshotReceived,
     /// The rows of a snapshot have replaced the former ones, and the log still ends before them.
     RowsInstalled,
-    /// A new journal segment has begun, and the one before it is not sealed.
+    /// A new journal segment has begun, and the one before it is not encrypted.
     SegmentBegun,
-    /// The segment before the new one is sealed.
+    /// The segment before the new one is encrypted.
     SegmentSealed,
     /// A journal segment that nothing needs was deleted.
     SegmentRemoved,

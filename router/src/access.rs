@@ -58,8 +58,8 @@ pub enum Existing<'a> {
     Unread,
     /// None: there is no such object.
     Version(Option<&'a Version>),
-    /// The tags of an object at the origin of an adopted bucket.
-    OriginTags(&'a [(String, String)]),
+    /// The tags of an object at the source bucket of an adopted bucket.
+    SourceTags(&'a [(String, String)]),
 }
 
 impl<'a> Wanted<'a> {

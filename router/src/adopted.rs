@@ -1,7 +1,7 @@
 //! Adopted buckets, whose objects stay at another store. The cluster's key there may reach more than any client
 //! should, so no request is passed on as it came: its permissions are checked here, and a new one is made of the parts
-//! that are known. The origin answers every request, even if the bytes are `cached`, so nothing can be stale. Only a
-//! bucket that is `owned` is served from rows.
+//! that are known. The source bucket answers every request, even if the bytes are `cached`, so nothing can be
+//! stale. Only a bucket that is `owned` is served from rows.
 
 pub mod table;
 pub mod clients;
@@ -32,11 +32,11 @@ use vaultaire_proto::ObjectKey;
 use vaultaire_proto::object::guards::Acl;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::state::deviation;
-use vaultaire_storage::origin::refusal::LOOP;
-use vaultaire_storage::origin::{self, OriginRequest, VIA};
+use vaultaire_proto::state::pending_write_back;
+use vaultaire_storage::source_bucket::refusal::LOOP;
+use vaultaire_storage::source_bucket::{self, SourceRequest, VIA};
 
-use self::clients::Origin;
+use self::clients::SourceConnection;
 use self::permit::Permit;
 use self::table::Way;
 use crate::accesses::AccessKind;
@@ -109,8 +109,8 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
 /// `row` is the object's row, if the cluster owns the bucket.
 async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<Reply, Error> {
     let bucket = permissions::to_read(ctx, call).await?;
-    let origin = ctx.origins.of(ctx, &bucket).await?;
-    let mut answer = match pinned::read(ctx, call, &bucket, &origin, row).await {
+    let source_bucket = ctx.source_buckets.of(ctx, &bucket).await?;
+    let mut answer = match pinned::read(ctx, call, &bucket, &source_bucket, row).await {
         Ok(answer) => answer,
         Err(error) => {
             return Err(Box::pin(access::hide_absence(
@@ -128,18 +128,18 @@ async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<R
     if call.operation == S3Operation::GetObject
         && let Some(read) = answer::access(&answer)
     {
-        ctx.log_access(&bucket.name, call.object_key()?, cached::at_origin(read, &answer));
+        ctx.log_access(&bucket.name, call.object_key()?, cached::at_source(read, &answer));
     }
 
     if call.operation == S3Operation::ListMultipartUploads {
-        answer = Box::pin(upload_listing::confirm(call, &origin, answer)).await?;
+        answer = Box::pin(upload_listing::confirm(call, &source_bucket, answer)).await?;
     }
 
-    let mut reply = answer::reply(call, &origin, answer);
+    let mut reply = answer::reply(call, &source_bucket, answer);
     if let Some(row) = row.filter(|row| row.id.is_imported()) {
         versions::describe(call, &bucket, row, reply.headers_mut());
     }
-    if call.identity.is_local && Box::pin(may_have_locks(call, &origin, &reply)).await {
+    if call.identity.is_local && Box::pin(may_have_locks(call, &source_bucket, &reply)).await {
         reply.extensions_mut().insert(object_lock::LocksUnconfirmed);
     }
     if object_lock::may_need_hiding(call, &bucket, &reply) {
@@ -149,17 +149,17 @@ async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<R
     Ok(reply)
 }
 
-/// Asks the origin only for the HEAD of a version, which is what precedes a rename.
-async fn may_have_locks(call: &Call, origin: &Origin, reply: &Reply) -> bool {
+/// Asks the source bucket only for the HEAD of a version, which is what precedes a rename.
+async fn may_have_locks(call: &Call, source_bucket: &SourceConnection, reply: &Reply) -> bool {
     if call.operation != S3Operation::HeadObject
         || !reply.headers().contains_key("x-amz-version-id")
     {
         return false;
     }
 
-    let request = OriginRequest { query: vec![("object-lock", "")], ..OriginRequest::default() };
+    let request = SourceRequest { query: vec![("object-lock", "")], ..SourceRequest::default() };
     let no_lock = [StatusCode::NOT_FOUND, StatusCode::NOT_IMPLEMENTED];
-    !origin.send(request).await.is_err_and(|error| no_lock.contains(&error.status()))
+    !source_bucket.send(request).await.is_err_and(|error| no_lock.contains(&error.status()))
 }
 
 async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
@@ -167,37 +167,41 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     if call.operation == S3Operation::PutObject {
         extraction::check(ctx, &call, &bucket).await?;
     }
-    let origin = ctx.origins.of(ctx, &bucket).await?;
+    let source_bucket = ctx.source_buckets.of(ctx, &bucket).await?;
 
     let mut permit = Permit::default();
-    if needs_permit_now(&origin, &call)? {
+    if needs_permit_now(&source_bucket, &call)? {
         let written = [call.object_key()?.clone()];
-        let mode = conditions::permit_mode(&origin, &call);
+        let mode = conditions::permit_mode(&source_bucket, &call);
         let Some(granted) = Permit::acquire(ctx, &call, &bucket, &written, mode).await? else {
             return after_cutover(ctx, call).await;
         };
         permit = granted;
     }
 
-    if let Err(error) = permit.protect(conditions::check_write(&origin, &call)).await {
+    if let Err(error) = permit.protect(conditions::check_write(&source_bucket, &call)).await {
         permit.release();
         let wanted = access::Wanted::of(&call);
         return Err(Box::pin(access::hide_absence(ctx, &bucket, wanted, error)).await);
     }
 
     let answer = match call.operation {
-        S3Operation::DeleteObjects => return deletions::handle(ctx, call, &bucket, &origin).await,
+        S3Operation::DeleteObjects => {
+            return deletions::handle(ctx, call, &bucket, &source_bucket).await;
+        }
         S3Operation::PutObject | S3Operation::UploadPart => {
-            upload::send(ctx, &mut call, &bucket, &origin, &mut permit).await
+            upload::send(ctx, &mut call, &bucket, &source_bucket, &mut permit).await
         }
         S3Operation::DeleteObject
         | S3Operation::DeleteObjectTagging
         | S3Operation::AbortMultipartUpload => {
-            permit.protect(origin.send(request::of(&call, Method::DELETE))).await
+            permit.protect(source_bucket.send(request::of(&call, Method::DELETE))).await
         }
-        S3Operation::CreateMultipartUpload => origin.send(request::of(&call, Method::POST)).await,
-        _ => match documents::request(ctx, &mut call, &origin).await {
-            Ok(request) => permit.protect(origin.send(request)).await,
+        S3Operation::CreateMultipartUpload => {
+            source_bucket.send(request::of(&call, Method::POST)).await
+        }
+        _ => match documents::request(ctx, &mut call, &source_bucket).await {
+            Ok(request) => permit.protect(source_bucket.send(request)).await,
             Err(error) => {
                 permit.release();
                 return Err(error);
@@ -214,14 +218,16 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     if call.operation == S3Operation::DeleteObject {
         ctx.log_access(&bucket.name, call.object_key()?, AccessKind::Delete);
     }
-    Ok(answer::reply(&call, &origin, answer))
+    Ok(answer::reply(&call, &source_bucket, answer))
 }
 
 /// Whether a write needs its permit before its body is read. `deletions` must read the keys first.
-fn needs_permit_now(origin: &Origin, call: &Call) -> Result<bool, Error> {
+fn needs_permit_now(source_bucket: &SourceConnection, call: &Call) -> Result<bool, Error> {
     Ok(match call.operation {
         // MinIO locks the key during a conditional PUT, which must then not wait for a permit.
-        S3Operation::PutObject => !upload::is_long(call)? || conditions::may_ignore(origin, call),
+        S3Operation::PutObject => {
+            !upload::is_long(call)? || conditions::may_ignore(source_bucket, call)
+        }
         S3Operation::DeleteObject
         | S3Operation::CreateMultipartUpload
         | S3Operation::CompleteMultipartUpload
@@ -248,7 +254,7 @@ pub async fn tags(
     let mut row = None;
     if !bucket.rules.is_forwarded() {
         row = versions::selected(ctx, bucket, key, version).await?.and_then(VersionEntry::object);
-        if row.as_ref().is_none_or(deviation::deviates) {
+        if row.as_ref().is_none_or(pending_write_back::needs_write_back) {
             return Ok(row.map(|row| row.attributes.tags).unwrap_or_default());
         }
     }
@@ -256,24 +262,24 @@ pub async fn tags(
 
     // An odd key may lead out of the bucket, and has not been checked yet.
     permissions::other_readings(key.as_str())?;
-    let origin = ctx.origins.of(ctx, bucket).await?;
-    Ok(origin_tags(&origin, key, version).await?.0)
+    let source_bucket = ctx.source_buckets.of(ctx, bucket).await?;
+    Ok(source_tags(&source_bucket, key, version).await?.0)
 }
 
-/// The tags at the origin, with the headers of its response.
-async fn origin_tags(
-    origin: &Origin,
+/// The tags at the source bucket, with the headers of its response.
+async fn source_tags(
+    source_bucket: &SourceConnection,
     key: &ObjectKey,
     version: Option<&str>,
 ) -> Result<(Vec<(String, String)>, HeaderMap), Error> {
     let version = version.map(|id| ("versionId", id));
     let query = [("tagging", "")].into_iter().chain(version).collect();
-    let request = OriginRequest { key: key.as_str(), query, ..OriginRequest::default() };
-    match origin.send(request).await {
+    let request = SourceRequest { key: key.as_str(), query, ..SourceRequest::default() };
+    match source_bucket.send(request).await {
         Ok(answer) => {
             let (head, body) = answer.into_parts();
-            let document = origin::whole(body).await.map_err(errors::error)?;
-            Ok((origin::documents::tags(&document).map_err(errors::error)?, head.headers))
+            let document = source_bucket::whole(body).await.map_err(errors::error)?;
+            Ok((source_bucket::documents::tags(&document).map_err(errors::error)?, head.headers))
         }
         Err(error)
             if error.status() == StatusCode::NOT_FOUND || error.is(Code::MethodNotAllowed) =>
@@ -284,7 +290,7 @@ async fn origin_tags(
     }
 }
 
-/// Refuses a request that this cluster has sent to an origin itself.
+/// Refuses a request that this cluster has sent to a source bucket itself.
 pub fn refuse_loop(ctx: &Context, headers: &HeaderMap) -> Result<(), Error> {
     let mut passed = headers.get_all(VIA).iter().filter_map(|value| value.to_str().ok());
     if !passed.any(|clusters| clusters.contains(&ctx.catalog.cluster().cluster.to_string())) {

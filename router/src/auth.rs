@@ -1,6 +1,6 @@
 //! Authentication: s3s verifies signatures and asks this module for the secret. The access key's
-//! row is read anew for every request, so a revoked key is refused at once. Only unsealed secrets
-//! are cached, under their sealed bytes.
+//! row is read anew for every request, so a revoked key is refused at once. Only decrypted secrets
+//! are cached, under their encrypted bytes.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -14,9 +14,9 @@ use subtle::ConstantTimeEq;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::identity::{KeyLimits, LAST_USE_RESOLUTION_MS};
 use vaultaire_proto::row::named_key::NamedKey;
-use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_proto::row::role::Session;
 use vaultaire_proto::row::share::Share;
+use vaultaire_proto::row::source_bucket::SourceBucket;
 use vaultaire_proto::row::{AccessKey, Bucket, RingKey};
 use vaultaire_proto::site::membership::{PROBE_PREFIX, REMOVED_MESSAGE, probe_refusal};
 use vaultaire_proto::{BucketName, Catalog, CatalogError, Consistency, TimeMs, UserId};
@@ -35,7 +35,7 @@ pub const TOKEN: &str = "x-amz-security-token";
 pub struct Secret(SecretKey);
 
 impl Secret {
-    /// Wraps an unsealed secret, which is wiped from memory when dropped.
+    /// Wraps an decrypted secret, which is wiped from memory when dropped.
     pub fn new(text: String) -> Self {
         Self(SecretKey::from(text))
     }
@@ -52,19 +52,19 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Seals and opens the secrets of access keys, and the keys of objects. The key for that belongs to the node.
+/// Encrypts and opens the secrets of access keys, and the keys of objects. The key for that belongs to the node.
 #[async_trait]
 pub trait Secrets: Send + Sync + fmt::Debug {
-    fn seal(&self, access_key: &str, secret: &Secret) -> Vec<u8>;
+    fn encrypt(&self, access_key: &str, secret: &Secret) -> Vec<u8>;
 
-    /// Returns `None` if the secret was sealed with another key or is damaged.
-    fn unseal(&self, row: &AccessKey) -> Option<Secret>;
+    /// Returns `None` if the secret was encrypted with another key or is damaged.
+    fn decrypt(&self, row: &AccessKey) -> Option<Secret>;
 
     /// The same for a key that objects are encrypted with.
-    fn unseal_ring_key(&self, row: &RingKey) -> Option<[u8; 32]>;
+    fn decrypt_ring_key(&self, row: &RingKey) -> Option<[u8; 32]>;
 
-    /// The secret of the cluster's key at an origin. None: it has no key of its own there.
-    fn unseal_origin(&self, row: &OriginBucket) -> Result<Option<Secret>, Error>;
+    /// The secret of the cluster's key at a source bucket. None: it has no key of its own there.
+    fn decrypt_source_secret_key(&self, row: &SourceBucket) -> Result<Option<Secret>, Error>;
 
     /// It may have to ask the key's manager.
     async fn open_named_key(&self, row: &NamedKey) -> Result<[u8; 32], Error>;
@@ -261,12 +261,12 @@ pub fn remember_region(bucket: Option<&Bucket>) {
 pub struct Auth {
     catalog: Arc<dyn Catalog>,
     secrets: Arc<dyn Secrets>,
-    unsealed: Mutex<HashMap<Vec<u8>, SecretKey>>,
+    decrypted: Mutex<HashMap<Vec<u8>, SecretKey>>,
 }
 
 impl Auth {
     pub fn new(catalog: Arc<dyn Catalog>, secrets: Arc<dyn Secrets>) -> Self {
-        Self { catalog, secrets, unsealed: Mutex::default() }
+        Self { catalog, secrets, decrypted: Mutex::default() }
     }
 
     async fn look_up(&self, access_key: &str) -> Result<(AccessKey, Option<Bucket>), Error> {
@@ -298,15 +298,15 @@ impl Auth {
     }
 
     fn secret(&self, row: &AccessKey) -> Option<SecretKey> {
-        if let Some(secret) = self.unsealed.lock().get(&row.sealed_secret) {
+        if let Some(secret) = self.decrypted.lock().get(&row.encrypted_secret) {
             return Some(secret.clone());
         }
-        let secret = self.secrets.unseal(row)?.0;
-        let mut unsealed = self.unsealed.lock();
-        if unsealed.len() >= limits::SECRETS_CACHED_MAX {
-            unsealed.clear();
+        let secret = self.secrets.decrypt(row)?.0;
+        let mut decrypted = self.decrypted.lock();
+        if decrypted.len() >= limits::SECRETS_CACHED_MAX {
+            decrypted.clear();
         }
-        unsealed.insert(row.sealed_secret.clone(), secret.clone());
+        decrypted.insert(row.encrypted_secret.clone(), secret.clone());
         Some(secret)
     }
 }

@@ -15,7 +15,7 @@ use vaultaire_storage::registry::Registry;
 use crate::access_cache::AccessCache;
 use crate::accesses::{Access, AccessKind};
 use crate::adopted::cached::known::KnownObjects;
-use crate::adopted::clients::Origins;
+use crate::adopted::clients::SourceConnections;
 use crate::auth::{Identity, Secrets};
 use crate::body::outgoing::read_shares::ReadShares;
 use crate::body::trailers::Trailers;
@@ -32,7 +32,7 @@ use crate::operation::S3Operation;
 use crate::promotion::ReadAccount;
 use crate::query::Query;
 use crate::quota::SharingTurn;
-use crate::regions::mending::LostCopies;
+use crate::regions::repairing::LostCopies;
 use crate::request_id::ScopedRequestId;
 
 /// The state that all requests share.
@@ -64,7 +64,7 @@ pub struct Context {
     /// Limits how many requests wait for archives.
     pub archive_readers: Semaphore,
     pub lost_copies: LostCopies,
-    pub origins: Arc<Origins>,
+    pub source_buckets: Arc<SourceConnections>,
     /// The objects of adopted buckets that the read cache may have.
     pub known_objects: Arc<KnownObjects>,
 }
@@ -104,7 +104,7 @@ impl Context {
             sharing: SharingTurn::default(),
             archive_readers: Semaphore::new(limits::ARCHIVE_READERS_MAX),
             lost_copies: LostCopies::default(),
-            origins: Arc::default(),
+            source_buckets: Arc::default(),
             known_objects,
         }
     }

@@ -113,7 +113,7 @@ pub async fn on_object_by(
     let mut bucket = command.bucket.clone();
     let mut changes = 0;
     while changes < limits::STALE_CONFIG_ATTEMPTS_MAX {
-        regions::check_not_handed_over(ctx, &bucket, command.wanted.call)?;
+        regions::check_no_switchover(ctx, &bucket, command.wanted.call)?;
         adopted::owned::check_writable(&bucket)?;
         let target = Target {
             bucket: bucket.id,
@@ -125,7 +125,7 @@ pub async fn on_object_by(
         let proposed =
             timeout_at(deadline, guarded).await.map_err(|_| Rejection::StaleConfig)??;
         let proposed = audit::of_object(ctx, &bucket, command.wanted, proposed).await?;
-        let proposed = reports::with_origin(ctx, &bucket, command.wanted, proposed);
+        let proposed = reports::with_initiator(ctx, &bucket, command.wanted, proposed);
         // Otherwise the planner would take the unchanged data for new data in the hot tier.
         let is_logged = !matches!(proposed.innermost(), Operation::ReplaceMetadata(_));
         match commit_by(ctx, deadline, shard, command.request, proposed).await? {

@@ -11,7 +11,7 @@ use vaultaire_proto::object::parts::PartSelection;
 use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::{BucketName, ObjectKey};
 use vaultaire_storage::backend::ByteStream;
-use vaultaire_storage::pipeline::seal::MasterKey;
+use vaultaire_storage::pipeline::encrypt::MasterKey;
 
 use crate::access::{self, Wanted, actions};
 use crate::accesses::AccessKind;

@@ -16,7 +16,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::row::{Bucket, Upload, named_key};
-use vaultaire_storage::pipeline::seal::MasterKey;
+use vaultaire_storage::pipeline::encrypt::MasterKey;
 
 use self::customer::{OF_OBJECT, OF_SOURCE};
 use crate::access::rules;

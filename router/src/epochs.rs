@@ -210,7 +210,7 @@ impl Epochs {
     }
 
     /// Notes the log index of a change that was acknowledged. The next keys tell it, so that a store shows
-    /// whether the rows were put back to an earlier moment.
+    /// whether the rows were rolled back to an earlier moment.
     pub fn acknowledge(&self, shard: GroupId, index: u64) {
         if let Some(open) = self.shards.lock().get(&shard).and_then(|epochs| epochs.open.as_ref()) {
             open.acknowledged.fetch_max(index, Ordering::Relaxed);

@@ -29,7 +29,7 @@ use vaultaire_proto::object::Version;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::function::{Function, FunctionInput, PLACEMENT};
 use vaultaire_proto::{BucketId, BucketName, Consistency, ObjectKey};
-use vaultaire_storage::pipeline::seal::MasterKey;
+use vaultaire_storage::pipeline::encrypt::MasterKey;
 
 use crate::access::object::AuthorizedVersion;
 use crate::access::{self, Wanted};

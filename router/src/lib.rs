@@ -2,8 +2,8 @@
 //! keeps no state of its own: the catalog holds the metadata, and backends hold the bytes.
 //!
 //! A request passes `server -> service -> gate -> s3s (signatures) -> s3 (dispatch) -> ops`. One for an
-//! adopted bucket goes to `adopted` instead of `ops`. `custody` carries the objects of one that the cluster
-//! owns from and to its origin. Most requests take `short_way` instead of s3s.
+//! adopted bucket goes to `adopted` instead of `ops`. `migration` carries the objects of one that the cluster
+//! owns from and to its source bucket. Most requests take `short_way` instead of s3s.
 
 // Other builds of the crate check the code outside of tests.
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test fails by panicking"))]
@@ -28,7 +28,7 @@ pub mod condition;
 pub mod config;
 pub mod copy;
 pub mod cors;
-pub mod custody;
+pub mod migration;
 pub mod damage;
 pub mod failed_uploads;
 pub mod early_answer;

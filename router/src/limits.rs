@@ -87,7 +87,7 @@ pub const ACCESS_GOOD_FOR: Duration = Duration::from_secs(1);
 pub const POLICIES_CACHED_MAX: usize = 1_000;
 
 /// How many adopted buckets keep their connections.
-pub const ORIGINS_CACHED_MAX: usize = 1_000;
+pub const SOURCES_CACHED_MAX: usize = 1_000;
 
 /// Rules of one lifecycle configuration, and the length of their names: S3's.
 pub const LIFECYCLE_RULES_MAX: usize = 1000;
@@ -145,7 +145,7 @@ pub const EPOCH_PUTS_MAX: u64 = 100_000;
 pub const EPOCH_HELD_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// Retired epochs kept per shard; more means that closing them keeps failing.
 pub const EPOCHS_RETIRED_MAX: usize = 1024;
-/// Secrets kept unsealed in memory.
+/// Secrets kept decrypted in memory.
 pub const SECRETS_CACHED_MAX: usize = 4096;
 /// Buckets whose ids are kept in memory.
 pub const BUCKETS_CACHED_MAX: usize = 4096;

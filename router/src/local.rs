@@ -174,8 +174,8 @@ impl LocalClient {
             let bucket = bucket.ok_or_else(|| Error::new(Code::NoSuchBucket))?;
 
             if bucket.rules.is_forwarded() {
-                let origin = ctx.origins.of(ctx, &bucket).await?;
-                return Ok(if conditions::honors_for_deletion(&origin) {
+                let source_bucket = ctx.source_buckets.of(ctx, &bucket).await?;
+                return Ok(if conditions::honors_for_deletion(&source_bucket) {
                     DeletionGuard::ETag
                 } else {
                     DeletionGuard::Unsupported

@@ -6,14 +6,14 @@
 
 use http::HeaderMap;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::level::SEALED_REPLICAS_LEVEL;
+use vaultaire_proto::level::ENCRYPTED_REPLICAS_LEVEL;
 use vaultaire_proto::object::guards::{Encryption, Guards};
 use vaultaire_proto::object::{Attributes, Blob};
 use vaultaire_proto::row::{Bucket, Upload};
 use vaultaire_proto::{Consistency, ETag, ObjectKey, TimeMs};
 use vaultaire_storage::backend::BlobAttributes;
 use vaultaire_storage::envelope::{Envelope, WriteKind};
-use vaultaire_storage::pipeline::seal::{self, MasterKey};
+use vaultaire_storage::pipeline::encrypt::{self, MasterKey};
 
 use crate::body::store::{self, BlobSource, UncommittedBlob};
 use crate::call::{Call, Context};
@@ -43,7 +43,7 @@ pub struct NewVersion<'a> {
     bucket: &'a Bucket,
     key: &'a ObjectKey,
     attributes: Attributes,
-    sealing_key: Option<MasterKey>,
+    encryption_key: Option<MasterKey>,
     /// Whether the ETag stays as it is under encryption: it comes from another cluster or store, or
     /// the client may compare it with the MD5.
     keeps_etag: bool,
@@ -65,12 +65,12 @@ impl<'a> NewVersion<'a> {
     ) -> Result<Self, Error> {
         attributes.storage_class = source.storage_class(&attributes)?;
 
-        let mut sealing_key = None;
-        if source.is_sealed(ctx, &attributes.guards) {
+        let mut encryption_key = None;
+        if source.is_encrypted(ctx, &attributes.guards) {
             Box::pin(encryption::check_customer_keys_allowed(ctx, bucket)).await?;
         } else {
             let encryption = source.encryption(ctx, bucket, &attributes.guards).await?;
-            (sealing_key, attributes.guards.encryption) =
+            (encryption_key, attributes.guards.encryption) =
                 encryption.map(|new| (new.key, new.kind)).unzip();
         }
 
@@ -81,7 +81,7 @@ impl<'a> NewVersion<'a> {
             bucket,
             key,
             attributes,
-            sealing_key,
+            encryption_key,
             keeps_etag,
             tier: None,
             earlier: None,
@@ -97,7 +97,7 @@ impl<'a> NewVersion<'a> {
         (bucket, key): (&'a Bucket, &'a ObjectKey),
         upload: &Upload,
     ) -> Result<Self, Error> {
-        let sealing_key = encryption::of_part(ctx, call, upload).await?;
+        let encryption_key = encryption::of_part(ctx, call, upload).await?;
         let attributes = upload.attributes.clone();
 
         // An upload does not record whether its client asked for SSE-KMS.
@@ -108,7 +108,7 @@ impl<'a> NewVersion<'a> {
             bucket,
             key,
             attributes,
-            sealing_key,
+            encryption_key,
             keeps_etag,
             tier: None,
             earlier: None,
@@ -129,7 +129,7 @@ impl<'a> NewVersion<'a> {
             bucket,
             key,
             attributes,
-            sealing_key: None,
+            encryption_key: None,
             keeps_etag: true,
             tier: None,
             earlier: None,
@@ -140,8 +140,8 @@ impl<'a> NewVersion<'a> {
             return Ok(keyless);
         }
 
-        let sealing_key = encryption::of_part(ctx, call, upload).await?;
-        Ok(Self { sealing_key, ..keyless })
+        let encryption_key = encryption::of_part(ctx, call, upload).await?;
+        Ok(Self { encryption_key, ..keyless })
     }
 
     /// Sends the bytes straight to a tier. `None`: where new objects go.
@@ -177,7 +177,7 @@ impl<'a> NewVersion<'a> {
 
     /// The number of the key that encrypts the bytes, if any does.
     pub fn key_number(&self) -> Option<u32> {
-        self.sealing_key.as_ref().map(|key| key.number)
+        self.encryption_key.as_ref().map(|key| key.number)
     }
 
     /// Whether it is an SSE-C object.
@@ -187,7 +187,7 @@ impl<'a> NewVersion<'a> {
 
     /// Records a copy that a backend made by itself, which stays encrypted even if nobody asked for it.
     pub fn note_copy(&mut self, ctx: &Context, copied: &mut UncommittedBlob) {
-        if copied.blob.sealing.is_some() {
+        if copied.blob.blob_encryption.is_some() {
             self.attributes.guards.encryption.get_or_insert(Encryption::Cluster);
         }
         self.conceal_md5(ctx, copied, "");
@@ -202,7 +202,7 @@ impl<'a> NewVersion<'a> {
             Some(Encryption::Customer(_) | Encryption::Named { .. }) => !self.keeps_etag,
             Some(Encryption::Cluster) | None => false,
         };
-        if let Some(key) = self.sealing_key.as_ref().filter(|_| has_opaque_etag) {
+        if let Some(key) = self.encryption_key.as_ref().filter(|_| has_opaque_etag) {
             encryption::etag::conceal(ctx, written, key, part_label);
         }
     }
@@ -224,7 +224,7 @@ impl<'a> NewVersion<'a> {
         bytes: BlobSource,
     ) -> Result<UncommittedBlob, Error> {
         let copy = self.describe(ctx, label, bytes.size_bytes);
-        let bytes = bytes.sealed_with(self.sealing_key.clone());
+        let bytes = bytes.encrypted_with(self.encryption_key.clone());
 
         let mut written =
             store::write_in(ctx, (self.bucket, self.key), self.tier, &copy, bytes).await?;
@@ -233,7 +233,7 @@ impl<'a> NewVersion<'a> {
     }
 
     /// Stores a blob of an SSE-C object unchanged, as another region has encrypted and described it.
-    pub async fn write_sealed(
+    pub async fn write_encrypted(
         &self,
         ctx: &Context,
         label: String,
@@ -242,7 +242,7 @@ impl<'a> NewVersion<'a> {
     ) -> Result<UncommittedBlob, Error> {
         let is_valid = described.has_customer_key()
             && described.compression.is_none()
-            && seal::plain_size(described.size_bytes) == Some(described.content_bytes());
+            && encrypt::plain_size(described.size_bytes) == Some(described.content_bytes());
         if !is_valid {
             let message = "The data of an SSE-C replica must be encrypted with the customer's key.";
             return Err(Error::with(Code::InvalidArgument, message));
@@ -251,11 +251,11 @@ impl<'a> NewVersion<'a> {
         let mut copy = self.describe(ctx, label, Some(described.content_bytes()));
         copy.envelope = copy.envelope.map(|envelope| Envelope { is_encrypted: true, ..envelope });
         // Only the customer's key could encrypt the object's name, so the blob gets none.
-        copy.sealed_name = Some(Vec::new());
+        copy.encrypted_name = Some(Vec::new());
 
         let mut written =
             store::write_in(ctx, (self.bucket, self.key), self.tier, &copy, bytes).await?;
-        written.blob.sealing.clone_from(&described.sealing);
+        written.blob.blob_encryption.clone_from(&described.blob_encryption);
         Ok(written)
     }
 
@@ -325,10 +325,10 @@ impl Source<'_> {
 
     /// Whether the bytes arrive encrypted with a customer's key, and stay so. A node of an older
     /// release could not take the parts of such a replica.
-    fn is_sealed(self, ctx: &Context, inherited: &Guards) -> bool {
+    fn is_encrypted(self, ctx: &Context, inherited: &Guards) -> bool {
         match (self, &inherited.encryption) {
             (Self::Replica { .. }, Some(Encryption::Customer(proof))) => {
-                !proof.digest.is_empty() && ctx.catalog.supports(SEALED_REPLICAS_LEVEL)
+                !proof.digest.is_empty() && ctx.catalog.supports(ENCRYPTED_REPLICAS_LEVEL)
             }
             (
                 Self::Request(_)

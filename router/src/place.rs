@@ -16,7 +16,7 @@ mod tests;
 use std::collections::BTreeSet;
 
 use vaultaire_proto::object::{Blob, Location};
-use vaultaire_proto::row::{BackendRow, CopyPolicy, Spread};
+use vaultaire_proto::row::{BackendRow, CopyPolicy, FailureDomain};
 use vaultaire_proto::{BackendId, NodeId};
 use vaultaire_storage::space::Space;
 
@@ -108,18 +108,23 @@ pub enum Domain {
 }
 
 impl NodeLocation {
-    pub fn domain(self, spread: Spread) -> Domain {
-        match spread {
-            Spread::Node => Domain::Node(self.node),
-            Spread::Zone => Domain::Zone(self.region, self.zone),
-            Spread::Region => Domain::Region(self.region),
+    pub fn domain(self, failure_domain: FailureDomain) -> Domain {
+        match failure_domain {
+            FailureDomain::Node => Domain::Node(self.node),
+            FailureDomain::Zone => Domain::Zone(self.region, self.zone),
+            FailureDomain::Region => Domain::Region(self.region),
         }
     }
 
     /// How many borders lie between the two: 0 on one node, 1 in one zone, 2 in one region, else 3.
     pub fn distance(self, other: Self) -> usize {
-        let differs = |spread: &Spread| self.domain(*spread) != other.domain(*spread);
-        [Spread::Node, Spread::Zone, Spread::Region].into_iter().filter(differs).count()
+        let differs = |failure_domain: &FailureDomain| {
+            self.domain(*failure_domain) != other.domain(*failure_domain)
+        };
+        [FailureDomain::Node, FailureDomain::Zone, FailureDomain::Region]
+            .into_iter()
+            .filter(differs)
+            .count()
     }
 }
 
@@ -227,7 +232,7 @@ pub fn choose(
                 candidates.iter().copied().filter(|candidate| candidate.pool == *pool).collect();
             let needed = needed(&members, copies, needs, &health);
             let usable = members.iter().copied().filter(|member| health(member.backend) <= worst);
-            let chosen = spread_out(&preferred(usable, seed), copies.spread, needed);
+            let chosen = spread_out(&preferred(usable, seed), copies.failure_domain, needed);
             if needed.copies > 0 && offered(&chosen, copies).covers(needed) {
                 return Ok(chosen.iter().map(|candidate| candidate.backend).collect());
             }
@@ -297,8 +302,10 @@ pub fn redundancy(
         |one: &&Candidate| held.contains(&one.backend) && health(one.backend).is_reachable();
     let reachable: Vec<Candidate> = candidates.iter().filter(is_reachable).copied().collect();
 
-    let safety =
-        offered(&reachable, CopyPolicy { count: CopyPolicy::COUNT_MAX, spread: Spread::Region });
+    let safety = offered(
+        &reachable,
+        CopyPolicy { count: CopyPolicy::COUNT_MAX, failure_domain: FailureDomain::Region },
+    );
     Redundancy {
         devices: safety.devices,
         nodes: safety.nodes,

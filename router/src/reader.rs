@@ -18,8 +18,8 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::headers;
 use crate::lookup::{self, Manifest};
-use crate::regions::mending;
 use crate::regions::owner_permissions::{self, RuleChange};
+use crate::regions::repairing;
 
 #[derive(Clone, Debug)]
 pub struct ObjectReader(Arc<Context>);
@@ -39,8 +39,8 @@ impl ObjectReader {
     }
 
     /// Whether bytes are lost here that other regions count on.
-    pub async fn is_mending(&self) -> Result<bool, CatalogError> {
-        mending::is_mending(&self.0).await
+    pub async fn is_repairing(&self) -> Result<bool, CatalogError> {
+        repairing::is_repairing(&self.0).await
     }
 
     /// Why a client's rule must not send a change.

@@ -2,7 +2,7 @@
 //! wait or are refused while clients move from one region to another. What other regions send is taken by
 //! `ops/replicate.rs`; the node sends to them.
 
-pub mod mending;
+pub mod repairing;
 pub mod owner_permissions;
 
 use std::fmt::Debug;
@@ -13,7 +13,7 @@ use http::header::{HeaderName, HeaderValue};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::replication_status::ReplicationStatus;
-use vaultaire_proto::row::replication::{self, Mark, ReplicationRule};
+use vaultaire_proto::row::replication::{self, RecoveryPoint, ReplicationRule};
 use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::{BucketId, Catalog, CatalogError, Consistency, LinkId, shard_commands};
 
@@ -23,7 +23,7 @@ use crate::http_date;
 use crate::operation::S3Operation;
 
 const STATUS: HeaderName = HeaderName::from_static("x-amz-replication-status");
-const MARK: HeaderName = HeaderName::from_static("x-vaultaire-replicated-until");
+const RECOVERY_POINT: HeaderName = HeaderName::from_static("x-vaultaire-replicated-until");
 
 /// The other regions, as requests need them.
 #[async_trait]
@@ -64,9 +64,9 @@ pub fn status_name(status: ReplicationStatus) -> Option<&'static str> {
     }
 }
 
-/// Tells until when a bucket has all that other regions have written for it. An older mark is true too, so
+/// Tells until when a bucket has all that other regions have written for it. An older recovery point is true too, so
 /// this node's rows will do.
-pub async fn describe_mark(
+pub async fn describe_recovery_point(
     ctx: &Context,
     bucket: &Bucket,
     headers: &mut HeaderMap,
@@ -75,19 +75,22 @@ pub async fn describe_mark(
     if bucket.versioning == Versioning::Off || !queries::knows_regions(catalog, stale).await? {
         return Ok(());
     }
-    let notes = queries::mark_notes(catalog, stale).await?;
-    let marks = replication::marks(&notes).into_iter().map(|(_, mark)| mark);
-    let joined = marks.filter(|mark| mark.bucket == bucket.id).reduce(Mark::and);
-    let Some(Mark { until: Some(until), except, .. }) = joined else { return Ok(()) };
+    let notes = queries::recovery_point_notes(catalog, stale).await?;
+    let recovery_points =
+        replication::recovery_points(&notes).into_iter().map(|(_, recovery_point)| recovery_point);
+    let joined = recovery_points
+        .filter(|recovery_point| recovery_point.bucket == bucket.id)
+        .reduce(RecoveryPoint::and);
+    let Some(RecoveryPoint { until: Some(until), except, .. }) = joined else { return Ok(()) };
     // The senders may not have heard of a loss yet.
-    if mending::is_mending(ctx).await? {
+    if repairing::is_repairing(ctx).await? {
         return Ok(());
     }
     let text = match except {
         0 => http_date::iso8601(until),
         _ => format!("{}; except={except}", http_date::iso8601(until)),
     };
-    headers.extend(HeaderValue::try_from(text).map(|value| (MARK, value)));
+    headers.extend(HeaderValue::try_from(text).map(|value| (RECOVERY_POINT, value)));
     Ok(())
 }
 
@@ -109,9 +112,9 @@ pub fn reads_objects(operation: S3Operation) -> bool {
     )
 }
 
-/// Refuses a client's write to a bucket that is handed over. The shard refuses one that has passed here
+/// Refuses a client's write to a bucket during its switchover. The shard refuses one that has passed here
 /// before, since the bucket has changed.
-pub fn check_not_handed_over(ctx: &Context, bucket: &Bucket, call: &Call) -> Result<(), Error> {
+pub fn check_no_switchover(ctx: &Context, bucket: &Bucket, call: &Call) -> Result<(), Error> {
     // ACLs and open uploads do not replicate, so no other region can revoke or abort them.
     let is_exempt = matches!(
         call.operation,

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use vaultaire_proto::Operation as Command;
 use vaultaire_proto::command::Reported;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::row::events::Origin;
+use vaultaire_proto::row::events::Initiator;
 
 use crate::access::{Wanted, facts};
 use crate::call::Context;
@@ -20,8 +20,8 @@ pub trait Webhooks: Send + Sync + Debug {
     async fn greet(&self, names: BTreeSet<&str>, bucket: &Bucket, request: &str);
 }
 
-/// The command as it has to be proposed: where changes of the bucket are reported, with its origin.
-pub fn with_origin(
+/// The command as it has to be proposed: where changes of the bucket are reported, with its initiator.
+pub fn with_initiator(
     ctx: &Context,
     bucket: &Bucket,
     wanted: Wanted<'_>,
@@ -48,11 +48,11 @@ pub fn with_origin(
         S3Operation::DeleteObjectTagging => "Delete",
         _ => "Put",
     };
-    let origin = Origin {
+    let initiator = Initiator {
         how: how.to_owned(),
         user: wanted.identity.user,
         address: facts::client_address(ctx, call),
         request: call.id.clone(),
     };
-    Command::Reported(Reported { origin, operation: Box::new(command) })
+    Command::Reported(Reported { initiator, operation: Box::new(command) })
 }

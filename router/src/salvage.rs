@@ -18,8 +18,8 @@ use vaultaire_storage::backend::{Backend, ByteStream};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pack::index::PackIndex;
 use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
+use vaultaire_storage::pipeline::encrypt;
 use vaultaire_storage::pipeline::expand::expanded;
-use vaultaire_storage::pipeline::seal;
 use vaultaire_storage::pipeline::verify::{ExpectedBlob, verified};
 
 use crate::body::store::{BlobSource, UncommittedBlob};
@@ -262,8 +262,9 @@ async fn decode(
     }
 
     if let Some((master, header)) = examined.key.as_ref().zip(examined.header.as_ref()) {
-        size_bytes = seal::plain_size(stored_bytes).ok_or_else(|| unusable("its blob is cut"))?;
-        bytes = seal::opened(bytes, master, header, size_bytes, key.to_string());
+        size_bytes =
+            encrypt::plain_size(stored_bytes).ok_or_else(|| unusable("its blob is cut"))?;
+        bytes = encrypt::opened(bytes, master, header, size_bytes, key.to_string());
     }
 
     // A client may store the compressed blob of another cluster, which then has the labelled size.

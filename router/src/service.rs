@@ -17,13 +17,12 @@ use vaultaire_proto::row::role::Session;
 use vaultaire_proto::{Catalog, Clock, UserId};
 use vaultaire_storage::registry::Registry;
 
-use crate::adopted::clients::Origins;
+use crate::adopted::clients::SourceConnections;
 use crate::auth::{AUTH_LOOKUP, Auth, AuthLookup, Identity, Secrets};
 use crate::body::incoming::{self, DrainOutcome};
 use crate::call::{Call, Context};
 use crate::config::Settings;
 use crate::cors::{self, ScriptRequest};
-use crate::custody::Custodian;
 use crate::early_answer::RequestLabels;
 use crate::epochs::Epochs;
 use crate::error::Error;
@@ -37,6 +36,7 @@ use crate::http_date;
 use crate::key_usage::KeyUsage;
 use crate::limits;
 use crate::metrics::Metrics;
+use crate::migration::Migrator;
 use crate::operation::S3Operation;
 use crate::ops::{get_object, post_object, sts};
 use crate::reader::ObjectReader;
@@ -168,8 +168,8 @@ impl S3Service {
     }
 
     /// The stores of adopted buckets that this node has asked.
-    pub fn origins(&self) -> Arc<Origins> {
-        Arc::clone(&self.0.ctx.origins)
+    pub fn source_buckets(&self) -> Arc<SourceConnections> {
+        Arc::clone(&self.0.ctx.source_buckets)
     }
 
     /// Reads objects for operators.
@@ -177,9 +177,9 @@ impl S3Service {
         ObjectReader::new(Arc::clone(&self.0.ctx))
     }
 
-    /// Carries objects from and to origins for workers.
-    pub fn custodian(&self) -> Custodian {
-        Custodian::new(Arc::clone(&self.0.ctx))
+    /// Carries objects from and to source buckets for workers.
+    pub fn migrator(&self) -> Migrator {
+        Migrator::new(Arc::clone(&self.0.ctx))
     }
 
     /// Makes objects of lost bytes for operators.

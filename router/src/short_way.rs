@@ -34,7 +34,7 @@ const HASH_OF_NOTHING: &[u8; 64] =
     b"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
 pub struct ShortWay {
-    /// By their credentials, with the sealed secrets that they came from.
+    /// By their credentials, with the encrypted secrets that they came from.
     signing_keys: Cache<String, Arc<(Vec<u8>, SigningKey)>>,
     /// The id and the generation that each bucket had last.
     buckets: Cache<BucketName, (BucketId, u64)>,
@@ -96,7 +96,7 @@ impl ShortWay {
             entry,
         )?;
         let Some(signer) = signer else { return Ok(None) };
-        let is_verified = known.is_some_and(|known| known.0 == signer.sealed_secret);
+        let is_verified = known.is_some_and(|known| known.0 == signer.encrypted_secret);
         if !is_verified && !self.verify_anew(ctx, &claim, &signer) {
             return Ok(None);
         }
@@ -120,10 +120,10 @@ impl ShortWay {
     }
 
     fn verify_anew(&self, ctx: &Context, claim: &Claim<'_>, signer: &AccessKey) -> bool {
-        let key = ctx.secrets.unseal(signer).map(|secret| claim.signing_key(secret.expose()));
+        let key = ctx.secrets.decrypt(signer).map(|secret| claim.signing_key(secret.expose()));
         let Some(key) = key.filter(|key| claim.is_signed_with(key)) else { return false };
         self.signing_keys
-            .insert(claim.credential.to_owned(), Arc::new((signer.sealed_secret.clone(), key)));
+            .insert(claim.credential.to_owned(), Arc::new((signer.encrypted_secret.clone(), key)));
         true
     }
 }
@@ -138,7 +138,7 @@ fn plain_size(operation: S3Operation, head: &Parts, body: &Body) -> Option<u64> 
     }
 }
 
-/// Reads of other buckets may first ask their origins, or wait for other regions.
+/// Reads of other buckets may first ask their source buckets, or wait for other regions.
 fn is_self_contained(bucket: &Bucket) -> bool {
     bucket.rules.is_ordinary() && !bucket.rules.has_replication
 }

@@ -20,13 +20,13 @@ use crate::error::code::Code;
 #[async_trait]
 pub trait Sites: Send + Sync + Debug {
     /// Answers a call that was signed with this key. It decides what the key may ask for.
-    async fn answer(&self, access_key: &str, sealed: &[u8]) -> Result<Vec<u8>, Error>;
+    async fn answer(&self, access_key: &str, encrypted: &[u8]) -> Result<Vec<u8>, Error>;
 }
 
-pub async fn answer(ctx: &Context, call: &Call, sealed: &[u8]) -> Result<RegionAnswer, Error> {
+pub async fn answer(ctx: &Context, call: &Call, encrypted: &[u8]) -> Result<RegionAnswer, Error> {
     let sites = ctx.settings.sites.as_ref().ok_or_else(|| Error::new(Code::NotImplemented))?;
-    let sealed = sites.answer(&call.identity.access_key, sealed).await?;
-    Ok(RegionAnswer::Site { sealed })
+    let encrypted = sites.answer(&call.identity.access_key, encrypted).await?;
+    Ok(RegionAnswer::Site { encrypted })
 }
 
 /// Whether the bucket replicates between sites now.

@@ -220,7 +220,7 @@ pub struct BlobAttributes {
     pub content_type: Option<String>,
     /// Bucket, key and version of an encrypted object, encrypted too. It is stored instead of them.
     /// `None`: they are not secret.
-    pub sealed_name: Option<Vec<u8>>,
+    pub encrypted_name: Option<Vec<u8>>,
     /// `None` for blobs that were written below command level 21.
     pub envelope: Option<Envelope>,
 }
@@ -233,13 +233,17 @@ impl BlobAttributes {
     /// Labels a copy as deleted data that backups retain. Packs and old blobs get an envelope for that.
     pub fn mark_retained(&mut self) {
         let minimal =
-            Envelope { is_encrypted: self.sealed_name.is_some(), ..Envelope::new(TimeMs(0)) };
+            Envelope { is_encrypted: self.encrypted_name.is_some(), ..Envelope::new(TimeMs(0)) };
         self.envelope.get_or_insert(minimal).write = WriteKind::Retained;
     }
 
     /// The attributes for a store with `store_names = false`.
     pub fn without_plain_names(&self) -> Self {
-        Self { envelope: self.envelope, sealed_name: self.sealed_name.clone(), ..Self::default() }
+        Self {
+            envelope: self.envelope,
+            encrypted_name: self.encrypted_name.clone(),
+            ..Self::default()
+        }
     }
 
     /// Completes the envelope with the checksum of the stored bytes, unless it has one.

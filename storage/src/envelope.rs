@@ -155,7 +155,7 @@ impl Envelope {
             is_upload_start: false,
             is_migrated: false,
             is_compressed: blob.compression.is_some(),
-            is_encrypted: blob.sealing.is_some(),
+            is_encrypted: blob.blob_encryption.is_some(),
             crc64nvme: Some(blob.crc64nvme),
             settings: Settings::default(),
             write: WriteKind::Unconditional,

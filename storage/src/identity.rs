@@ -5,7 +5,7 @@
 //! An identity also has the generation of its cluster. A node that goes on alone raises it. The nodes
 //! that it goes on without find a newer one if they come back, and may not delete anything there. Two
 //! nodes may go on alone after the same disaster and begin the same generation, each without knowing
-//! what the other stores. So the identity also names the survivor, and the first one has the place.
+//! what the other stores. So the identity also names the recovered node, and the first one has the place.
 
 use std::cmp::Ordering;
 
@@ -15,7 +15,7 @@ use vaultaire_proto::{BackendId, NodeId};
 use crate::backend::BackendKind;
 use crate::error::Error;
 
-/// The newest version of a backend's layout that this release reads. It names a survivor. Each
+/// The newest version of a backend's layout that this release reads. It names a recovered node. Each
 /// identity has the oldest version that can say what it says, so that an older release can be started
 /// again. One that knows no survivors refuses this version.
 const FORMAT_VERSION: u32 = 3;
@@ -51,16 +51,16 @@ pub struct Claim {
     /// The generation of the cluster.
     pub generation: u32,
     /// The node that began this generation alone, which all members of the cluster know from its row.
-    pub survivor: Option<NodeId>,
+    pub recovered_node: Option<NodeId>,
     /// Whether an empty place may become this backend.
     pub expect: ExpectedIdentity,
 }
 
 impl Claim {
     pub fn identity(&self) -> Identity {
-        let Self { id, cluster, generation, survivor, .. } = self;
-        let survivor = survivor.map(|node| node.0);
-        Identity { survivor, ..Identity::new(cluster, *id, *generation) }
+        let Self { id, cluster, generation, recovered_node, .. } = self;
+        let recovered_node = recovered_node.map(|node| node.0);
+        Identity { recovered_node, ..Identity::new(cluster, *id, *generation) }
     }
 }
 
@@ -79,8 +79,8 @@ pub struct Identity {
     backend_id: u32,
     #[serde(default = "first_generation")]
     generation: u32,
-    #[serde(default)]
-    survivor: Option<u64>,
+    #[serde(rename = "survivor", default)]
+    recovered_node: Option<u64>,
 }
 
 fn first_generation() -> u32 {
@@ -102,10 +102,10 @@ struct Version {
 }
 
 impl Identity {
-    /// The identity that a backend of a cluster must have, if no survivor is known.
+    /// The identity that a backend of a cluster must have, if no recovered node is known.
     pub fn new(cluster: &str, backend: BackendId, generation: u32) -> Self {
         let cluster_id = cluster.to_owned();
-        Self { cluster_id, backend_id: backend.0, generation, survivor: None }
+        Self { cluster_id, backend_id: backend.0, generation, recovered_node: None }
     }
 
     pub fn backend(&self) -> BackendId {
@@ -122,14 +122,14 @@ impl Identity {
     }
 
     pub fn to_text(&self) -> String {
-        let Self { cluster_id, backend_id, generation, survivor } = self;
-        let text = match (survivor, *generation) {
-            (Some(survivor), generation) => serde_json::json!({
+        let Self { cluster_id, backend_id, generation, recovered_node } = self;
+        let text = match (recovered_node, *generation) {
+            (Some(recovered_node), generation) => serde_json::json!({
                 "format_version": FORMAT_VERSION,
                 "cluster_id": cluster_id,
                 "backend_id": backend_id,
                 "generation": generation,
-                "survivor": survivor,
+                "survivor": recovered_node,
             }),
             (None, ..=FIRST_GENERATION) => serde_json::json!({
                 "format_version": FORMAT_VERSION_OF_FIRST,
@@ -152,7 +152,9 @@ impl Identity {
         if (&found.cluster_id, found.backend_id) == (&self.cluster_id, self.backend_id) {
             return match found.generation.cmp(&self.generation) {
                 _ if self.generation == ANY_GENERATION => Ok(Standing::Current),
-                Ordering::Equal if found.survivor == self.survivor => Ok(Standing::Current),
+                Ordering::Equal if found.recovered_node == self.recovered_node => {
+                    Ok(Standing::Current)
+                }
                 Ordering::Less => Ok(Standing::Outdated),
                 Ordering::Equal | Ordering::Greater => Err(Error::Superseded {
                     place: place.name.clone(),
@@ -244,8 +246,8 @@ mod tests {
         assert!(missing.contains(&ours.to_text()), "{missing}");
     }
 
-    fn survived(generation: u32, survivor: Option<u64>) -> Identity {
-        Identity { survivor, ..Identity::new("c1", BackendId(7), generation) }
+    fn survived(generation: u32, recovered_node: Option<u64>) -> Identity {
+        Identity { recovered_node, ..Identity::new("c1", BackendId(7), generation) }
     }
 
     #[test]

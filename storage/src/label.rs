@@ -4,14 +4,14 @@ use crc_fast::crc32_iscsi as crc32c;
 
 use crate::backend::BlobAttributes;
 use crate::envelope::Envelope;
-use crate::pipeline::seal::{self, MasterKey};
+use crate::pipeline::encrypt::{self, MasterKey};
 
 /// The first byte tells the format. A plain label goes on with bucket, version, size and key, with a zero
 /// between them. Only the key may contain one.
 const PLAIN: u8 = 1;
-const SEALED: u8 = 2;
+const ENCRYPTED: u8 = 2;
 
-/// Followed by the envelope, a plain or sealed label, and the CRC-32C of all bytes before it.
+/// Followed by the envelope, a plain or encrypted label, and the CRC-32C of all bytes before it.
 const ENVELOPED: u8 = 3;
 
 /// Empty: there is nothing to say.
@@ -25,9 +25,9 @@ pub fn encode(attributes: &BlobAttributes) -> Vec<u8> {
 }
 
 fn encode_names(attributes: &BlobAttributes) -> Vec<u8> {
-    match &attributes.sealed_name {
-        Some(sealed) if sealed.is_empty() => Vec::new(),
-        Some(sealed) => [&[SEALED], sealed.as_slice()].concat(),
+    match &attributes.encrypted_name {
+        Some(encrypted) if encrypted.is_empty() => Vec::new(),
+        Some(encrypted) => [&[ENCRYPTED], encrypted.as_slice()].concat(),
         None => plain(attributes),
     }
 }
@@ -60,9 +60,10 @@ pub fn decode(label: &[u8]) -> Option<BlobAttributes> {
 fn decode_names(label: &[u8]) -> Option<BlobAttributes> {
     let (format, rest) = label.split_first()?;
     match *format {
-        SEALED => {
-            Some(BlobAttributes { sealed_name: Some(rest.to_vec()), ..BlobAttributes::default() })
-        }
+        ENCRYPTED => Some(BlobAttributes {
+            encrypted_name: Some(rest.to_vec()),
+            ..BlobAttributes::default()
+        }),
         PLAIN => {
             let text = std::str::from_utf8(rest).ok()?;
             let mut fields = text.splitn(4, '\0').map(str::to_owned);
@@ -80,21 +81,21 @@ fn decode_names(label: &[u8]) -> Option<BlobAttributes> {
 }
 
 /// The attributes of an encrypted blob, whose names are encrypted with its master key. Without an
-/// envelope, the names of a blob may be sealed only once.
-pub fn seal(attributes: &BlobAttributes, master: &MasterKey, salt: &[u8; 32]) -> BlobAttributes {
+/// envelope, the names of a blob may be encrypted only once.
+pub fn encrypt(attributes: &BlobAttributes, master: &MasterKey, salt: &[u8; 32]) -> BlobAttributes {
     let names = plain(attributes);
-    let sealed = if attributes.envelope.is_some() {
-        seal::seal_name(master, salt, &names)
+    let encrypted = if attributes.envelope.is_some() {
+        encrypt::encrypt_name(master, salt, &names)
     } else {
-        seal::seal_text(master, salt, &names)
+        encrypt::encrypt_text(master, salt, &names)
     };
-    BlobAttributes { sealed_name: Some(sealed), ..attributes.clone() }
+    BlobAttributes { encrypted_name: Some(encrypted), ..attributes.clone() }
 }
 
 /// The names of an encrypted blob. `None`: it has none, or this is not its key.
-pub fn open(sealed_name: &[u8], master: &MasterKey, salt: &[u8; 32]) -> Option<BlobAttributes> {
-    let names = seal::open_name(master, salt, sealed_name)
-        .or_else(|_| seal::open_text(master, salt, sealed_name));
+pub fn open(encrypted_name: &[u8], master: &MasterKey, salt: &[u8; 32]) -> Option<BlobAttributes> {
+    let names = encrypt::open_name(master, salt, encrypted_name)
+        .or_else(|_| encrypt::open_text(master, salt, encrypted_name));
     decode_names(&names.ok()?)
 }
 
@@ -133,10 +134,10 @@ mod tests {
         assert_eq!((decode(&[]), decode(&[PLAIN, b'b']), decode(&[9, 9])), (None, None, None));
 
         let (master, salt) = (MasterKey::new(1, [7; 32]), [3; 32]);
-        let label = encode(&seal(&attributes, &master, &salt));
+        let label = encode(&encrypt(&attributes, &master, &salt));
         assert!(!label.windows(6).any(|part| part == b"upload"), "no plain name lies there");
-        let sealed = decode(&label).unwrap().sealed_name.unwrap();
-        assert_eq!(open(&sealed, &master, &salt), Some(attributes));
-        assert_eq!(open(&sealed, &MasterKey::new(1, [8; 32]), &salt), None);
+        let encrypted = decode(&label).unwrap().encrypted_name.unwrap();
+        assert_eq!(open(&encrypted, &master, &salt), Some(attributes));
+        assert_eq!(open(&encrypted, &MasterKey::new(1, [8; 32]), &salt), None);
     }
 }

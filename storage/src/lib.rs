@@ -14,7 +14,7 @@ pub mod extraction;
 pub mod label;
 pub mod layer;
 pub mod metering;
-pub mod origin;
+pub mod source_bucket;
 pub mod outbound;
 pub mod pack;
 pub mod pipeline;

@@ -1,4 +1,4 @@
-//! What happens to bytes on their way. Going in, they are hashed, compressed and sealed; `decode` takes
+//! What happens to bytes on their way. Going in, they are hashed, compressed and encrypted; `decode` takes
 //! them the same way back. Whoever only copies them uses `verify`.
 
 pub mod blocks;
@@ -8,5 +8,5 @@ pub mod decode;
 pub mod expand;
 pub mod frames;
 pub mod hash;
-pub mod seal;
+pub mod encrypt;
 pub mod verify;

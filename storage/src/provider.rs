@@ -48,7 +48,7 @@ pub enum Provider {
     Unknown,
 }
 
-/// The form in which a store returns its lifecycle rules. `origin::lifecycle` reads both forms.
+/// The form in which a store returns its lifecycle rules. `source_bucket::lifecycle` reads both forms.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LifecycleDialect {
     S3,

@@ -75,11 +75,11 @@ impl Registry {
     }
 }
 
-/// What opening a backend needs beyond its configuration, in a cluster without a survivor.
+/// What opening a backend needs beyond its configuration, in a cluster without a recovered node.
 pub type OpenOptions = Opening;
 
 /// Opens a backend. A cluster that one node has carried on alone must name that node, with
-/// [`Opening::of_survivor`], or the place could be another survivor's.
+/// [`Opening::of_recovered_node`], or the place could be another recovered node's.
 pub async fn open(
     config: &BackendConfig,
     claim: impl Into<Claim>,

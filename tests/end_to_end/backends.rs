@@ -77,7 +77,7 @@ impl Store<'_> {
     }
 
     /// Unfinished uploads of a killed process are aborted, across pages, and only with the prefix.
-    async fn gives_up_unfinished_uploads(&self) {
+    async fn abandons_unfinished_uploads(&self) {
         const UPLOADS: usize = 5;
         let client = connect(&self.endpoint);
         let begin = async |key: String| {
@@ -123,7 +123,7 @@ async fn another_node_is_a_backend() {
     let (endpoint, folder) = (server.endpoint(), server.data_dir());
     let store = Store { endpoint, bucket: server.bucket(), folder };
     store.conforms().await;
-    store.gives_up_unfinished_uploads().await;
+    store.abandons_unfinished_uploads().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -134,7 +134,7 @@ async fn an_independent_server_is_a_backend() {
     let made = connect(&store.endpoint).create_bucket().bucket(store.bucket).send().await;
     made.expect("CreateBucket");
     store.conforms().await;
-    store.gives_up_unfinished_uploads().await;
+    store.abandons_unfinished_uploads().await;
 }
 
 /// In a bucket that keeps versions, as all do at Backblaze B2, a plain deletion frees nothing.

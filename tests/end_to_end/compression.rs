@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use aws_sdk_s3::types::{MetadataDirective, ServerSideEncryption};
+use vaultaire_storage::pipeline::encrypt::Header;
 use vaultaire_storage::pipeline::frames::MARKER;
-use vaultaire_storage::pipeline::seal::Header;
 use vaultaire_tests::cluster::{BUCKET, Cluster};
 
 use crate::console::refused;
@@ -124,13 +124,13 @@ async fn bills_count_what_is_stored_and_minimum_sizes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn blobs_that_outlive_their_rows_are_expanded() {
     let mut cluster = cluster();
-    let sealed = passphrase(&cluster, "correct horse battery staple");
+    let encrypted = passphrase(&cluster, "correct horse battery staple");
     let [backup, keys, blob, opened] =
-        ["backup", "keys", "blob", "opened"].map(|name| sealed.with_file_name(name));
+        ["backup", "keys", "blob", "opened"].map(|name| encrypted.with_file_name(name));
     switch(&cluster, "--on");
     let parts = vec![lines(5 * MIB), lines(MIB)];
     put_parts(&cluster.client(1), "moved", parts.clone()).await;
-    cluster.run_cli(1, &["backup", "create", text(&backup), "--passphrase-file", text(&sealed)]);
+    cluster.run_cli(1, &["backup", "create", text(&backup), "--passphrase-file", text(&encrypted)]);
     move_all(&cluster);
     let large = |cluster: &Cluster| {
         blobs_below(&hot_disk(cluster)).into_iter().find(|blob| blob.bytes.len() > 2000)
@@ -157,7 +157,7 @@ async fn blobs_that_outlive_their_rows_are_expanded() {
     );
     assert!(std::fs::read(opened).expect("a file") == lines(2 * MIB));
 
-    restore(&mut cluster, &backup, &sealed);
+    restore(&mut cluster, &backup, &encrypted);
     let found = cluster.run_cli(1, &["catalog", "reconcile"]);
     assert_eq!(found["found_again"], 2, "{found}");
     assert!(get(&cluster, 1, "moved").await == parts.concat());

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use aws_sdk_s3::error::ProvideErrorMetadata;
 use aws_sdk_s3::types::ServerSideEncryption;
 use serde_json::Value;
-use vaultaire_storage::pipeline::seal::Header;
+use vaultaire_storage::pipeline::encrypt::Header;
 use vaultaire_tests::cluster::{BUCKET, Cluster, Role};
 
 use crate::disk::{StoredBlob, blobs_below};

@@ -129,7 +129,7 @@ async fn another_copy_is_read_when_a_disk_hangs_fails_or_lies() {
     assert!(changed.len() >= OBJECTS / 30, "{changed:?}");
     changed.iter().for_each(change);
     assert_readable(&[1, 2, 3]).await;
-    // What was mended meanwhile lies elsewhere.
+    // What was repaired meanwhile lies elsewhere.
     changed.iter().filter(|path| path.exists()).for_each(change);
     // One fails: there are folders where its blobs were.
     let failing = blobs_of(2);

@@ -349,7 +349,7 @@ async fn a_held_marker_hides_nothing_that_had_not_arrived_yet() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_would_do_harm_there_is_parked_with_the_reason() {
+async fn what_would_do_harm_there_is_suspended_with_the_reason() {
     let (sites, _store) = Sites::with_node_as_store().await;
     let Sites { here, there, .. } = &sites;
     write(here, BUCKET, "theirs", "written here").await;

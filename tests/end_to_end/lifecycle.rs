@@ -31,7 +31,7 @@ fn wait_for_objects(cluster: &Cluster, node: usize, count: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_rules_let_go_goes_and_much_at_once_needs_a_confirmation() {
+async fn what_rules_discard_goes_and_much_at_once_needs_a_confirmation() {
     let mut cluster = Cluster::start(3);
     for number in 0..6 {
         put(&cluster, 1, &format!("keep/{number}"), "x").await;

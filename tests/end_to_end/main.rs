@@ -5,7 +5,7 @@ mod access;
 mod access_log;
 mod archives;
 mod backends;
-mod brake;
+mod deletion_guard;
 mod clusters;
 mod commands;
 mod compression;

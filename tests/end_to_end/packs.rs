@@ -1,4 +1,4 @@
-//! Small objects share files on disks, and are mended, taken out and erased one by one.
+//! Small objects share files on disks, and are repaired, taken out and erased one by one.
 
 use vaultaire_tests::cluster::{BUCKET, Cluster};
 

@@ -143,7 +143,7 @@ async fn a_disk_is_emptied_taken_away_and_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lost_disk_is_given_up_and_its_node_goes_on_with_a_new_one() {
+async fn a_lost_disk_is_abandoned_and_its_node_goes_on_with_a_new_one() {
     let mut cluster = Cluster::start(3);
     fill_disk_3(&cluster, &[1, 2, 3]).await;
     cluster.stop(3);
@@ -196,7 +196,7 @@ fn a_name_means_one_disk_on_every_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_only_copies_are_given_up_only_by_who_says_how_many() {
+async fn the_only_copies_are_abandoned_only_by_who_says_how_many() {
     let mut cluster = Cluster::start(3);
     cluster.run_cli(1, &["bucket", "copies", BUCKET, "1"]);
     fill_disk_3(&cluster, &[1, 2, 3]).await;

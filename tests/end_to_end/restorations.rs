@@ -47,21 +47,21 @@ fn wait_for_changes(cluster: &Cluster) {
 }
 
 /// Loses the data directory and restores it from a file.
-pub fn restore(cluster: &mut Cluster, backup: &Path, sealed: &Path) -> serde_json::Value {
+pub fn restore(cluster: &mut Cluster, backup: &Path, encrypted: &Path) -> serde_json::Value {
     cluster.stop(1);
     std::fs::remove_dir_all(&cluster.node(1).data_dir).expect("a folder can be removed");
     let config = cluster.node(1).config.clone();
     let restore = ["cluster", "restore", text(backup), "--config", text(&config)];
     let restored =
-        cluster.run_cli(1, &[&restore[..], &["--passphrase-file", text(sealed)]].concat());
+        cluster.run_cli(1, &[&restore[..], &["--passphrase-file", text(encrypted)]].concat());
     cluster.start_node(1);
     restored
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_moved_after_a_backup_is_put_back_and_what_came_later_on_request() {
+async fn what_moved_after_a_backup_is_rollback_and_what_came_later_on_request() {
     let mut cluster = Cluster::start(1);
-    let sealed = passphrase(&cluster, "correct horse battery staple");
+    let encrypted = passphrase(&cluster, "correct horse battery staple");
     let disk = "[backends.cold]\nkind = \"disk\"\npath = \"cold-1\"\n";
     cluster.reconfigure(1, |text| format!("write_to = [\"hot\"]\n{text}{disk}"));
     let client = cluster.client(1);
@@ -73,8 +73,8 @@ async fn what_moved_after_a_backup_is_put_back_and_what_came_later_on_request() 
     put(&cluster, 1, "moved/other", &[9; 9000]).await;
     let parts = vec![vec![1; 5 << 20], vec![2; 5 << 20], vec![3; 100]];
     put_parts(&client, "moved/parts", parts.clone()).await;
-    let backup = sealed.with_file_name("backup");
-    cluster.run_cli(1, &["backup", "create", text(&backup), "--passphrase-file", text(&sealed)]);
+    let backup = encrypted.with_file_name("backup");
+    cluster.run_cli(1, &["backup", "create", text(&backup), "--passphrase-file", text(&encrypted)]);
 
     let all = format!("s3://{BUCKET}/moved/");
     cluster.run_cli(1, &["transition", &all, "--prefix", "--to", "cold", "--wait"]);
@@ -85,7 +85,7 @@ async fn what_moved_after_a_backup_is_put_back_and_what_came_later_on_request() 
         left.iter().all(|blob| blob.bytes.len() < 9000 && blob.bytes != parts[2])
     });
 
-    restore(&mut cluster, &backup, &sealed);
+    restore(&mut cluster, &backup, &encrypted);
     cluster.expect_failure(1, r#""path":"/data/moved/plain""#);
     let lost = cluster.client(1).get_object().bucket(BUCKET).key("moved/plain").send().await;
     assert!(lost.is_err(), "its bytes are elsewhere");
@@ -112,7 +112,7 @@ async fn what_moved_after_a_backup_is_put_back_and_what_came_later_on_request() 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_applies_what_the_cluster_has_stored_since_the_backup() {
     let mut cluster = Cluster::start(1);
-    let sealed = passphrase(&cluster, "correct horse battery staple");
+    let encrypted = passphrase(&cluster, "correct horse battery staple");
     put(&cluster, 1, "deleted", b"since").await;
     cluster.reconfigure(1, |text| {
         format!(
@@ -137,7 +137,7 @@ async fn a_restore_applies_what_the_cluster_has_stored_since_the_backup() {
     let listed = cluster.run_cli(1, &["backup", "list"]);
     let key = listed["backups"][0]["key"].as_str().and_then(|key| key.rsplit_once('/'));
     let (folder, name) = key.expect("a key");
-    let backup: PathBuf = sealed.with_file_name(format!("disk-1/blobs/{folder}/@{name}"));
+    let backup: PathBuf = encrypted.with_file_name(format!("disk-1/blobs/{folder}/@{name}"));
     assert!(File::open(&backup).is_ok(), "{listed}");
 
     // The damage can cause a new full backup, which then has the earlier changes already.
@@ -147,7 +147,7 @@ async fn a_restore_applies_what_the_cluster_has_stored_since_the_backup() {
     }
     wait_for_changes(&cluster);
 
-    let restored = restore(&mut cluster, &backup, &sealed);
+    let restored = restore(&mut cluster, &backup, &encrypted);
     assert!(restored["replayed_entries"].as_u64() >= Some(2), "{restored}");
     for key in later {
         assert_eq!(get(&cluster, 1, key).await, b"since");

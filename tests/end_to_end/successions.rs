@@ -159,7 +159,7 @@ async fn one_survivor_goes_on_and_those_that_come_back_serve_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_recovery_is_not_begun_while_the_nodes_that_were_given_up_serve_again() {
+async fn a_recovery_is_not_begun_while_the_nodes_that_were_abandoned_serve_again() {
     let mut cluster = cluster_with_objects().await;
     let config = cluster.node(1).config.clone();
     let recover = ["cluster", "recover", "--config", text(&config)];
@@ -219,7 +219,7 @@ async fn a_shared_store_ends_former_nodes_that_do_not_reach_the_survivor() {
 
 const VERSIONED: &str = "versioned";
 
-/// A bucket with former versions and a delete marker, on every disk.
+/// A bucket with noncurrent versions and a delete marker, on every disk.
 async fn make_versions(cluster: &Cluster) {
     let client = cluster.client(2);
     client.create_bucket().bucket(VERSIONED).send().await.expect("CREATE");
@@ -272,20 +272,20 @@ pub fn passphrase(cluster: &Cluster, text: &str) -> PathBuf {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_brings_the_cluster_back_when_every_data_directory_is_lost() {
     let mut cluster = cluster_with_objects().await;
-    let sealed = passphrase(&cluster, "correct horse battery staple");
-    let (config, backup) = (cluster.node(1).config.clone(), sealed.with_file_name("backup"));
+    let encrypted = passphrase(&cluster, "correct horse battery staple");
+    let (config, backup) = (cluster.node(1).config.clone(), encrypted.with_file_name("backup"));
     make_versions(&cluster).await;
     let before = state(&cluster).await;
     // Without `[backup] keep`, the bytes of what is deleted after the backup would go.
     cluster.run_cli(1, &["gc", "pause"]);
     let load = AbortOnDropHandle::new(tokio::spawn(write_and_delete(cluster.client(3))));
-    let create = ["backup", "create", text(&backup), "--passphrase-file", text(&sealed)];
+    let create = ["backup", "create", text(&backup), "--passphrase-file", text(&encrypted)];
     cluster.run_cli(2, &create);
     drop(load);
     put(&cluster, 1, "later", b"than the backup").await;
     cluster.client(1).delete_object().bucket(BUCKET).key("object-19").send().await.expect("DELETE");
     let restore = ["cluster", "restore", text(&backup), "--config", text(&config)];
-    let restore = [&restore[..], &["--passphrase-file", text(&sealed)]].concat();
+    let restore = [&restore[..], &["--passphrase-file", text(&encrypted)]].concat();
     cluster.kill(1);
     std::fs::remove_dir_all(&cluster.node(1).data_dir).expect("a folder can be removed");
     let running = refusal(&cluster.try_run_cli(1, &restore));
@@ -327,24 +327,26 @@ async fn a_backup_brings_the_cluster_back_when_every_data_directory_is_lost() {
 #[test]
 fn a_backup_right_after_a_restart_has_the_configured_retention() {
     let mut cluster = Cluster::start(3);
-    let sealed = passphrase(&cluster, "correct horse battery staple");
+    let encrypted = passphrase(&cluster, "correct horse battery staple");
     for number in 1..=3 {
         cluster.stop(number);
         cluster.edit(number, |text| {
-            format!("{text}[backup]\nto = [\"hot\"]\npassphrase_file = {sealed:?}\nkeep = \"2d\"\n")
+            format!(
+                "{text}[backup]\nto = [\"hot\"]\npassphrase_file = {encrypted:?}\nkeep = \"2d\"\n"
+            )
         });
     }
     cluster.start_nodes(|_| true);
 
-    let file = sealed.with_file_name("early.backup");
-    let create = ["backup", "create", text(&file), "--passphrase-file", text(&sealed)];
+    let file = encrypted.with_file_name("early.backup");
+    let create = ["backup", "create", text(&file), "--passphrase-file", text(&encrypted)];
     assert_eq!(cluster.run_cli(2, &create)["kept_ms"], 172_800_000);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_cluster_stores_backups_by_itself_and_keeps_what_they_refer_to() {
     let mut cluster = Cluster::start(1);
-    let sealed = passphrase(&cluster, "correct horse battery staple");
+    let encrypted = passphrase(&cluster, "correct horse battery staple");
     put(&cluster, 1, "kept", b"for the backup").await;
     cluster.reconfigure(1, |text| {
         format!("{text}[backup]\nto = [\"hot\"]\npassphrase_file = \"passphrase\"\nkeep = \"2d\"\n")
@@ -366,17 +368,17 @@ async fn the_cluster_stores_backups_by_itself_and_keeps_what_they_refer_to() {
     // On a disk, a backup is a file whose name begins with `@`.
     let key = listed["backups"][0]["key"].as_str().and_then(|key| key.rsplit_once('/'));
     let (folder, name) = key.expect("a key");
-    let stored = sealed.with_file_name(format!("disk-1/blobs/{folder}/@{name}"));
+    let stored = encrypted.with_file_name(format!("disk-1/blobs/{folder}/@{name}"));
     cluster.stop(1);
     std::fs::remove_dir_all(&cluster.node(1).data_dir).expect("a folder can be removed");
     let mut restore = vaultaire(&["cluster", "restore", "-", "--no-incrementals", "--config"]);
-    restore.arg(&cluster.node(1).config).arg("--passphrase-file").arg(&sealed);
+    restore.arg(&cluster.node(1).config).arg("--passphrase-file").arg(&encrypted);
     let restored = restore.stdin(File::open(&stored).expect("a backup")).output().expect("a child");
     assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
     cluster.start_node(1);
     assert_eq!(get(&cluster, 1, "kept").await, b"for the backup");
 
-    let spare = sealed.with_file_name("spare");
+    let spare = encrypted.with_file_name("spare");
     cluster.reconfigure(1, |text| {
         let disk = format!("[backends.spare]\nkind = \"disk\"\npath = {spare:?}\n");
         format!("write_to = [\"spare\", \"hot\"]\n{text}{disk}")

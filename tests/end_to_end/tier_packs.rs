@@ -186,10 +186,10 @@ async fn a_pack_that_is_cut_is_mended_and_deleted_bytes_leave() {
 async fn a_backup_that_knows_no_pack_finds_its_members() {
     let mut cluster = Cluster::start(1);
     add_backend(&mut cluster, &[1], |_| COLD.to_owned());
-    let sealed = passphrase(&cluster, "correct horse battery staple");
-    let (backup, known) = (sealed.with_file_name("backup"), OBJECTS - 6);
+    let encrypted = passphrase(&cluster, "correct horse battery staple");
+    let (backup, known) = (encrypted.with_file_name("backup"), OBJECTS - 6);
     fill(&cluster, 0..known).await;
-    cluster.run_cli(1, &["backup", "create", text(&backup), "--passphrase-file", text(&sealed)]);
+    cluster.run_cli(1, &["backup", "create", text(&backup), "--passphrase-file", text(&encrypted)]);
     fill(&cluster, known..OBJECTS).await;
     let former = blobs_below(&folder(&cluster, "disk-1"));
     move_all(&cluster, "cold");
@@ -198,7 +198,7 @@ async fn a_backup_that_knows_no_pack_finds_its_members() {
         former.iter().filter(|blob| !left.contains(blob)).count() >= OBJECTS
     });
 
-    restore(&mut cluster, &backup, &sealed);
+    restore(&mut cluster, &backup, &encrypted);
     let found = cluster.run_cli(1, &["catalog", "reconcile"]);
     assert_eq!(found["found_again"], known, "{found}");
     cluster.run_cli(1, &["catalog", "take-back", &format!("s3://{BUCKET}/")]);

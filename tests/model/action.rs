@@ -20,13 +20,13 @@ pub enum Action {
     /// A worker reads a copy and begins to write another one. It may act on this much later.
     Copy { gateway: usize, beside: Location, to: BackendId, replaces: bool },
     /// A worker reads that there are several copies, and decides to drop one.
-    LetGo { copy: Location },
+    Discard { copy: Location },
     /// An upload arrives completely at the backend. The waiting gateway then proposes.
     Arrive { attempt: usize },
     /// All uploads of an attempt that have not arrived are lost.
     Vanish { attempt: usize },
     /// The gateway stops waiting for an upload, because its client has gone or the time is up.
-    GiveUp { attempt: usize },
+    Abandon { attempt: usize },
     /// A fault: a gateway proposes before its bytes have arrived.
     ProposeEarly { attempt: usize },
     /// A copy of a command is committed and applied.
@@ -143,7 +143,7 @@ fn movers(protocol: &Protocol, world: &World, actions: &mut Vec<Action>) {
     }
     let dropped = begun(world, |purpose| matches!(purpose, Purpose::Drop { .. }));
     if dropped < usize::from(bounds.drops) && copies.len() > 1 {
-        actions.extend(copies.iter().map(|copy| Action::LetGo { copy: *copy }));
+        actions.extend(copies.iter().map(|copy| Action::Discard { copy: *copy }));
     }
 }
 
@@ -170,7 +170,7 @@ fn attempts(protocol: &Protocol, world: &World, attempt: usize, actions: &mut Ve
         if protocol.fault == Some(Fault::MetadataBeforeBytes) {
             actions.push(Action::ProposeEarly { attempt });
         }
-        actions.push(Action::GiveUp { attempt });
+        actions.push(Action::Abandon { attempt });
     }
     if state.commands > 0 {
         if state.stage == Stage::Proposed {

@@ -56,10 +56,10 @@ impl Protocol {
             Action::Copy { gateway, beside, to, replaces } => {
                 mover::copy(self, world, gateway, mover::CopyPlan { beside, to, replaces });
             }
-            Action::LetGo { copy } => mover::let_go(self, world, copy),
+            Action::Discard { copy } => mover::discard(self, world, copy),
             Action::Arrive { attempt } => gateway::arrive(self, world, attempt),
             Action::Vanish { attempt } => world.attempts[attempt].uploads = 0,
-            Action::GiveUp { attempt } => world.attempts[attempt].stage = Stage::Over,
+            Action::Abandon { attempt } => world.attempts[attempt].stage = Stage::Over,
             Action::ProposeEarly { attempt } => gateway::propose(self, world, attempt),
             Action::Apply { attempt, heard } => commit::apply(self, world, attempt, heard),
             Action::Close { node, epoch } => worker::close(self, world, node, epoch),

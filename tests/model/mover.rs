@@ -36,7 +36,7 @@ pub fn copy(protocol: &Protocol, world: &mut World, gateway: usize, copy: CopyPl
 }
 
 /// Drops a copy that is surplus according to the current rows.
-pub fn let_go(protocol: &Protocol, world: &mut World, copy: Location) {
+pub fn discard(protocol: &Protocol, world: &mut World, copy: Location) {
     let purpose = Purpose::Drop { copy };
     world.attempts.push(Attempt::proposed(&protocol.bounds, purpose, 0, u8::MAX));
 }

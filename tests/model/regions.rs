@@ -24,7 +24,7 @@ const KEPT: &str = "only its own region removes a version, and only an undelete 
 const CAUSE: &str = "a write is above all that its region has seen";
 const EXPIRY: &str = "the marker of a rule hides no newer write";
 const AGREED: &str = "when nothing waits, all regions have the same versions in the same order";
-const MARK: &str = "all that was written until the mark has arrived";
+const RECOVERY_POINT: &str = "all that was written until the mark has arrived";
 
 /// The planted faults that the first size finds, and by which property.
 pub const MUTANTS: [(PlantedFault, &str); 2] =
@@ -214,7 +214,7 @@ impl Model for Regions {
             Property::always(CAUSE, |_, world: &World| !world.has_written_below),
             Property::always(EXPIRY, |_, world: &World| !world.hides_newer()),
             Property::always(AGREED, |_, world: &World| !world.is_quiet() || world.agrees()),
-            Property::always(MARK, |_, world: &World| world.marks_are_true()),
+            Property::always(RECOVERY_POINT, |_, world: &World| world.recovery_points_are_true()),
             Property::sometimes("a replica is sorted in below a write", |_, world: &World| {
                 !world.each(|one| one.site.crossed == 0)
             }),
@@ -284,7 +284,7 @@ impl World {
             .any(|(hidden, marker)| self.written().any(|id| hidden < id && id <= marker))
     }
 
-    fn marks_are_true(&self) -> bool {
+    fn recovery_points_are_true(&self) -> bool {
         self.each(|one| one.marked().all(|(to, id)| self.regions[to].seen.contains(&id)))
     }
 }
@@ -301,12 +301,15 @@ impl Region {
         kept.all(|id| self.site.ids().any(|own| own == *id))
     }
 
-    /// Its own versions that a mark has passed, each with the region that the mark is about.
+    /// Its own versions that a recovery point has passed, each with the region that the recovery point is about.
     fn marked(&self) -> impl Iterator<Item = (usize, VersionId)> {
         let own = self.site.versions.iter().filter(|entry| self.wrote.contains(&entry.id()));
         own.flat_map(|entry| {
-            let passed =
-                self.site.marks.iter().filter(move |(_, until)| entry.modified() <= *until);
+            let passed = self
+                .site
+                .recovery_points
+                .iter()
+                .filter(move |(_, until)| entry.modified() <= *until);
             passed.map(move |(to, _)| (*to, entry.id()))
         })
     }

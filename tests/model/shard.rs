@@ -277,7 +277,7 @@ fn blob_at(bytes: usize, place: Location) -> Blob {
         size_bytes: 1,
         crc64nvme,
         copies: vec![place],
-        sealing: None,
+        blob_encryption: None,
         compression: None,
         block_checksums: Vec::new(),
     }

@@ -400,7 +400,7 @@ impl Clients {
     }
 
     /// Stops all clients. Requests in progress are abandoned, and their outcome is unknown.
-    pub async fn give_up(&self, working: &mut JoinSet<()>) {
+    pub async fn abandon(&self, working: &mut JoinSet<()>) {
         self.stop.cancel();
         while let Some(ended) = working.join_next().await {
             if let Err(error) = ended {

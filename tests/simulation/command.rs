@@ -31,7 +31,7 @@ struct Arguments {
     clients: u64,
     /// How many processes fork workers that reuse invocation IDs.
     #[arg(long, default_value_t = Plan::default().forking_parents)]
-    #[arg(conflicts_with_all = ["disaster", "regions", "sites", "custody"])]
+    #[arg(conflicts_with_all = ["disaster", "regions", "sites", "migration"])]
     forking_parents: u64,
     /// How many of 1,000 values are written as multipart uploads.
     #[arg(long, default_value_t = Plan::default().in_parts_permille)]
@@ -50,16 +50,16 @@ struct Arguments {
     #[arg(long, group = "replication", conflicts_with_all = ["disaster", "clients", "in_parts", "operators"])]
     regions: bool,
     /// Three joined sites, with partitions, lifecycle rules, quotas, restores and replaced sites.
-    #[arg(long, group = "replication", conflicts_with_all = ["custody", "unattended", "disaster", "clients", "in_parts", "operators"])]
+    #[arg(long, group = "replication", conflicts_with_all = ["migration", "unattended", "disaster", "clients", "in_parts", "operators"])]
     sites: bool,
     /// With --regions: undeletes, locks, lifecycle rules, edited rules and lost regions.
     #[arg(long, requires = "regions")]
     changes: bool,
     /// A cluster that owns the bucket of a store, at which others write too.
     #[arg(long, conflicts_with_all = ["regions", "disaster", "clients", "in_parts", "operators"])]
-    custody: bool,
+    migration: bool,
     /// Five nodes with disk lists, whose disks and nodes fail without an operator.
-    #[arg(long, conflicts_with_all = ["regions", "custody", "disaster", "clients", "in_parts", "operators", "seconds"])]
+    #[arg(long, conflicts_with_all = ["regions", "migration", "disaster", "clients", "in_parts", "operators", "seconds"])]
     unattended: bool,
     /// Write the trace of the first seed to this file.
     #[arg(long)]
@@ -156,7 +156,7 @@ fn main() -> ExitCode {
         regions: arguments.regions,
         changes: arguments.changes,
         sites: arguments.sites,
-        custody: arguments.custody,
+        migration: arguments.migration,
         unattended: arguments.unattended,
         keep,
     };

@@ -32,7 +32,7 @@ use super::run::{Outcome, Plan, count_steps, judge};
 use super::world::{Backends, World};
 
 /// Long enough to put data back. No message is in flight afterwards.
-const PUT_BACK_IN: Duration = Duration::from_secs(10);
+const ROLLBACK_IN: Duration = Duration::from_secs(10);
 
 /// How far apart the machines start.
 const STARTS_MS_MAX: u64 = 4000;
@@ -47,9 +47,9 @@ const LASTS_MAX: Duration = Duration::from_secs(1800);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Disaster {
-    /// All nodes are put back from copies of their data, each of another moment.
+    /// All nodes are rolled back from copies of their data, each of another moment.
     Snapshots,
-    /// All nodes are put back to one moment, and the objects are not.
+    /// All nodes are rolled back to one moment, and the objects are not.
     Rewind,
     /// Disks damage or lose copies until one of each blob is good, and then one disk dies.
     Damage,
@@ -78,9 +78,9 @@ impl Site {
     }
 
     /// Ends all nodes, and starts them from former copies of their data. Returns what the backends have.
-    async fn put_back(&self, copies: BTreeMap<NodeId, NodeData>, dice: &Dice) -> BTreeSet<Place> {
+    async fn rollback(&self, copies: BTreeMap<NodeId, NodeData>, dice: &Dice) -> BTreeSet<Place> {
         self.nodes.values().for_each(|node| node.end(ProcessEnd::PowerFailure));
-        sleep(PUT_BACK_IN).await;
+        sleep(ROLLBACK_IN).await;
         self.world.go_back();
         let there = audit::listed(&self.world).await;
         for (id, copy) in copies {

@@ -103,7 +103,7 @@ impl Chaos {
         let what = match self.dice.below(100) {
             0..10 => self.isolate(),
             10..18 => self.cut_one_way(),
-            18..38 => self.mend(),
+            18..38 => self.repair(),
             38..44 => self.slow(),
             44..50 => self.lossy(),
             50..60 => self.end(ProcessEnd::Kill),
@@ -112,7 +112,7 @@ impl Chaos {
             72..80 => self.break_disk(),
             80..85 => self.set_clock(),
             85..91 => self.shorten(),
-            91..94 => self.hand_over(),
+            91..94 => self.transfer_leadership(),
             94..96 => self.drain(),
             96..98 => self.change_votes(),
             _ => self.darken_voters(),
@@ -138,7 +138,7 @@ impl Chaos {
         "a way is cut in one direction"
     }
 
-    fn mend(&self) -> &'static str {
+    fn repair(&self) -> &'static str {
         self.world.network.change(|conditions| *conditions = LinkConditions::normal());
         "the network is mended"
     }
@@ -196,7 +196,7 @@ impl Chaos {
 
     fn set_clock(&self) -> &'static str {
         if self.world.fault_profile == FaultProfile::LateWrites {
-            return self.mend();
+            return self.repair();
         }
         // Large jumps are rare, since they delay collection until the clocks have caught up.
         let most = if self.dice.permille(100) { 100_000 } else { 10_000 };
@@ -272,13 +272,15 @@ impl Chaos {
     }
 
     fn change_votes(&self) -> &'static str {
-        votes::change(&self.world, &self.nodes, &self.dice).unwrap_or_else(|| self.mend())
+        votes::change(&self.world, &self.nodes, &self.dice).unwrap_or_else(|| self.repair())
     }
 
-    fn hand_over(&self) -> &'static str {
+    fn transfer_leadership(&self) -> &'static str {
         if let Some(ready) = self.node().ready() {
             let replica = Arc::clone(self.dice.pick(ready.groups.replicas()));
-            tokio::spawn(async move { replica.hand_over_to_any(Duration::from_secs(2)).await });
+            tokio::spawn(async move {
+                replica.transfer_leadership_to_any(Duration::from_secs(2)).await
+            });
         }
         "a lead is handed over"
     }

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use hyper::Response as Answered;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_data::data::DataContext;
-use vaultaire_data::data::brake::Brake;
+use vaultaire_data::data::deletion_guard::DeletionGuard;
 use vaultaire_proto::level::COMMAND_LEVEL;
 use vaultaire_proto::row::named_key::NamedKey;
-use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_proto::row::source_bucket::SourceBucket;
 use vaultaire_proto::row::{AccessKey, BackendState, RingKey};
 use vaultaire_proto::settle::{settle_backend, settle_bucket};
 use vaultaire_proto::{
@@ -71,7 +71,7 @@ pub fn context(
         proposer: Proposer::new(rows, clock),
         registry,
         leads: Arc::new(|_| true),
-        brake: Arc::new(Brake::new(&garbage, shards)),
+        deletion_guard: Arc::new(DeletionGuard::new(&garbage, shards)),
         garbage,
         targets,
         epochs,
@@ -187,8 +187,8 @@ pub async fn settled(proposer: &Proposer, operation: Operation) -> BucketId {
 pub async fn user(proposer: &Proposer, name: String, access_key: &str) -> UserId {
     let created = control(proposer, Operation::CreateUser { name }).await;
     let Response::User(user) = created else { panic!("{created:?}") };
-    let (access_key, sealed_secret) = (access_key.to_owned(), SECRET.into());
-    control(proposer, Operation::CreateAccessKey { user: user.id, access_key, sealed_secret })
+    let (access_key, encrypted_secret) = (access_key.to_owned(), SECRET.into());
+    control(proposer, Operation::CreateAccessKey { user: user.id, access_key, encrypted_secret })
         .await;
     user.id
 }
@@ -198,13 +198,13 @@ pub async fn control(proposer: &Proposer, operation: Operation) -> Response {
     committed.expect("a new cluster takes its founding")
 }
 
-/// Always ready, and without sealed secrets.
+/// Always ready, and without encrypted secrets.
 #[derive(Debug)]
 pub struct Open;
 
 #[async_trait::async_trait]
 impl Secrets for Open {
-    fn seal(&self, _: &str, _: &Secret) -> Vec<u8> {
+    fn encrypt(&self, _: &str, _: &Secret) -> Vec<u8> {
         Vec::new()
     }
 
@@ -212,15 +212,15 @@ impl Secrets for Open {
         Err(Error::new(Code::ServiceUnavailable))
     }
 
-    fn unseal(&self, _: &AccessKey) -> Option<Secret> {
+    fn decrypt(&self, _: &AccessKey) -> Option<Secret> {
         Some(Secret::new(SECRET.to_owned()))
     }
 
-    fn unseal_origin(&self, _: &OriginBucket) -> Result<Option<Secret>, Error> {
+    fn decrypt_source_secret_key(&self, _: &SourceBucket) -> Result<Option<Secret>, Error> {
         Ok(Some(Secret::new(SECRET.to_owned())))
     }
 
-    fn unseal_ring_key(&self, _: &RingKey) -> Option<[u8; 32]> {
+    fn decrypt_ring_key(&self, _: &RingKey) -> Option<[u8; 32]> {
         None
     }
 }

@@ -90,7 +90,7 @@ impl Gateway {
                 size_bytes,
                 crc64nvme,
                 copies,
-                sealing: None,
+                blob_encryption: None,
                 compression: None,
                 block_checksums: Vec::new(),
             },

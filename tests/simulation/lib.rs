@@ -26,7 +26,7 @@
 //! `node` (a process and its end), `gateway` and `workers` (its work besides consensus),
 //! `backup` (what outlives all nodes), `unattended` and `hardware` (disks and nodes fail without an operator),
 //! `disaster` (what happens to whole machines and to stored data), `regions` (two clusters that
-//! replicate), `sites` (three joined sites), `custody` (a cluster that owns the bucket of another), and
+//! replicate), `sites` (three joined sites), `migration` (a cluster that owns the bucket of another), and
 //! `front`, `line` and `s3` (the parts that these share).
 //! The command `vaultaire-simulate` runs many seeds, a planted mistake, or one seed again with its trace.
 
@@ -54,7 +54,7 @@ pub mod node;
 pub mod operator;
 pub mod reads;
 pub mod regions;
-mod custody;
+mod migration;
 mod front;
 pub mod request_ids;
 mod s3;

@@ -187,10 +187,10 @@ impl Network {
         if !self.lives(from) {
             return Err(ConnectionBroken);
         }
-        let given_up = Instant::now() + KEEP_ALIVE;
+        let abandoned = Instant::now() + KEEP_ALIVE;
         sleep(self.takes()).await;
         while self.is_cut(from.0, to.0) {
-            if Instant::now() >= given_up || !self.lives(from) {
+            if Instant::now() >= abandoned || !self.lives(from) {
                 return Err(ConnectionBroken);
             }
             sleep(SENT_AGAIN).await;

@@ -25,7 +25,7 @@ use vaultaire_cluster::raft::group::{Groups, StartedGroups};
 use vaultaire_cluster::raft::snapshot_inbox::SnapshotInbox;
 use vaultaire_cluster::raft::startup::{GroupsConfig, Origin};
 use vaultaire_cluster::runtime::clock::NodeClock;
-use vaultaire_data::recovery::put_back::{self, LogEnds};
+use vaultaire_data::recovery::rollback::{self, LogEnds};
 use vaultaire_proto::NodeId;
 use vaultaire_router::config::Settings;
 use vaultaire_router::service::S3Service;
@@ -227,7 +227,7 @@ impl Node {
                 let who = (self.id, life);
                 let rot = Arc::clone(&self.world.rot);
                 let gateway = Gateway::new(who, &catalog, Arc::clone(&clock) as _, registry, rot);
-                gateway.epochs.stay_within(put_back::AppliedEntries::of(&groups));
+                gateway.epochs.stay_within(rollback::AppliedEntries::of(&groups));
                 let workers = NodeWorkers::new(self.id, proposer);
                 let s3 = self.s3_service(&catalog, &workers, &gateway);
                 let ready = Arc::new(RunningNode {
@@ -281,9 +281,9 @@ impl Node {
         let pool = Arc::new(PeerPool::new(CLUSTER, self.id, None));
         let support = CommandLevelCheck::new(proposer, &pool, &Arc::new(about), groups.kinds());
         let registry = self.registry();
-        let start = put_back::Start { node: self.id, groups, log_ends: &log_ends };
+        let start = rollback::Start { node: self.id, groups, log_ends: &log_ends };
         // A start that fails here is repeated.
-        while put_back::check(proposer, &support, &registry, start).await.is_err() {
+        while rollback::check(proposer, &support, &registry, start).await.is_err() {
             sleep(CHECKED_AGAIN).await;
         }
     }

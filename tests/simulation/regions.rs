@@ -26,9 +26,9 @@ use super::trace::Trace;
 
 const NAMES: [&str; 2] = ["eu", "us"];
 const CLIENTS: usize = 2;
-/// Longer than a note is tried. A region that is put back between a transfer and the note after it, and
+/// Longer than a note is tried. A region that is rolled back between a transfer and the note after it, and
 /// so fast that no note fails, is not noticed.
-const PUT_BACK_TAKES: Duration = Duration::from_secs(3);
+const ROLLBACK_TAKES: Duration = Duration::from_secs(3);
 
 /// What all parts of a run share.
 #[derive(Debug)]
@@ -114,8 +114,8 @@ impl World {
             }
             _ => {
                 site.life().end();
-                sleep(PUT_BACK_TAKES).await;
-                site.put_back();
+                sleep(ROLLBACK_TAKES).await;
+                site.rollback();
                 self.start(at);
                 "region put back"
             }
@@ -128,7 +128,7 @@ pub(super) async fn simulate(seed: u64, plan: Plan) -> Outcome {
     let world = World::founded(seed, plan).await;
     (0..NAMES.len()).for_each(|at| world.start(at));
     let mut watcher = JoinSet::new();
-    watcher.spawn(audit::watch_marks(Arc::clone(&world)));
+    watcher.spawn(audit::watch_recovery_points(Arc::clone(&world)));
 
     let (dice, mut faults) = (world.dice.fork("chaos"), Counts::new());
     while began.elapsed() < plan.chaos && !world.has_failed() {

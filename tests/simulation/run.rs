@@ -23,7 +23,7 @@ use super::operator;
 use super::trace::TraceMode;
 use super::votes;
 use super::world::{Backends, World};
-use super::{custody, regions, sites, unattended};
+use super::{migration, regions, sites, unattended};
 
 /// A client number above those of all other clients.
 const FIRST_FORKING_PARENT: u64 = 1000;
@@ -50,7 +50,7 @@ pub struct Plan {
     /// Three joined sites, instead.
     pub sites: bool,
     /// A cluster that owns the bucket of a store, instead.
-    pub custody: bool,
+    pub migration: bool,
     /// A cluster whose disks and nodes fail without an operator, instead.
     pub unattended: bool,
     pub keep: TraceMode,
@@ -78,7 +78,7 @@ impl Default for Plan {
             regions: false,
             changes: false,
             sites: false,
-            custody: false,
+            migration: false,
             unattended: false,
             keep: TraceMode::Sum,
         }
@@ -133,8 +133,8 @@ pub fn run(seed: u64, plan: Plan) -> Outcome {
     if plan.unattended {
         return run_planted(plan, unattended::simulate(seed, plan));
     }
-    if plan.custody {
-        return run_planted(plan, custody::simulate(seed, plan));
+    if plan.migration {
+        return run_planted(plan, migration::simulate(seed, plan));
     }
     if plan.sites {
         return run_planted(plan, sites::simulate(seed, plan));
@@ -213,7 +213,7 @@ async fn simulate(seed: u64, plan: Plan, initial_cluster: &InitialCluster) -> Ou
     let converged = match is_over {
         true => {
             // Operations in progress belong to the histories too.
-            clients.give_up(&mut working).await;
+            clients.abandon(&mut working).await;
             None
         }
         false => heal(&world, &nodes, &clients, working).await,
@@ -280,7 +280,7 @@ async fn heal(
     mut working: JoinSet<()>,
 ) -> Option<Duration> {
     tokio::time::sleep(Duration::from_secs(1)).await;
-    clients.give_up(&mut working).await;
+    clients.abandon(&mut working).await;
     votes::restore(world, nodes).await;
     audit::check_all(world, nodes, clients).await
 }

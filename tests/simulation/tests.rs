@@ -103,7 +103,7 @@ fn clusters_survive_chaos() {
 
 /// A follower writes blobs after commits that its log lacks, and then loses its power.
 #[test]
-fn a_node_that_lagged_is_not_taken_for_one_that_was_put_back() {
+fn a_node_that_lagged_is_not_taken_for_one_that_was_rollback() {
     let failures = run(413, Plan { forking_parents: 0, ..Plan::default() }).failures;
     assert!(failures.is_empty(), "{failures:?}");
 }
@@ -256,7 +256,7 @@ fn a_leader_whose_clock_is_far_ahead_stamps_what_the_others_clocks_say() {
             if let Some(leader) = nodes.values().find(|node| leads(node, shard)) {
                 let ready = leader.ready().unwrap();
                 let replica = &ready.groups.replicas()[usize::from(shard.0)];
-                replica.hand_over(&[wrong.id.0].into()).await.unwrap();
+                replica.transfer_leadership(&[wrong.id.0].into()).await.unwrap();
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
@@ -406,30 +406,31 @@ fn a_run_of_sites_repeats_bit_by_bit() {
     assert_eq!(run(1, plan).sum, run(1, plan).sum, "a second run took another course");
 }
 
-const CUSTODY_SEEDS: u64 = 8;
+const MIGRATION_SEEDS: u64 = 8;
 
-fn custody_plan() -> Plan {
-    Plan { custody: true, chaos: Duration::from_secs(10), ..Plan::default() }
+fn migration_plan() -> Plan {
+    Plan { migration: true, chaos: Duration::from_secs(10), ..Plan::default() }
 }
 
 #[test]
 fn an_owned_bucket_loses_no_write_of_either_side() {
-    let plan = custody_plan();
-    let again = "tests/run --exec vaultaire-simulate --custody --seconds 10 --seed";
-    if let Some(Outcome { seed, failures, .. }) = first_failure(1..1 + count(CUSTODY_SEEDS), plan) {
+    let plan = migration_plan();
+    let again = "tests/run --exec vaultaire-simulate --migration --seconds 10 --seed";
+    if let Some(Outcome { seed, failures, .. }) = first_failure(1..1 + count(MIGRATION_SEEDS), plan)
+    {
         panic!("{}\nagain with: {again} {seed} --trace FILE", failures.join("\n"));
     }
     assert_eq!(run(1, plan).sum, run(1, plan).sum, "a second run took another course");
 }
 
 #[test]
-fn what_is_planted_in_the_custody_of_a_bucket_is_found() {
+fn what_is_planted_in_the_migration_of_a_bucket_is_found() {
     for planted in [
-        PlantedFault::OriginDeletedBlindly,
+        PlantedFault::SourceDeletedBlindly,
         PlantedFault::ClaimIgnored,
         PlantedFault::ForwardedUnnoted,
     ] {
-        let plan = Plan { planted: Some(planted), ..custody_plan() };
+        let plan = Plan { planted: Some(planted), ..migration_plan() };
         assert!(first_failure(1..100, plan).is_some(), "no seed finds {planted}");
     }
 }

@@ -54,7 +54,7 @@ struct Upload<'a> {
 impl Upload<'_> {
     async fn run(&self) {
         if !self.send_parts().await {
-            return self.give_up().await;
+            return self.abandon().await;
         }
         if self.dice.permille(LEFT_PERMILLE) {
             return;
@@ -69,7 +69,7 @@ impl Upload<'_> {
             Outcome::Refused if self.dice.permille(500) => {
                 self.complete(Action::Put(self.value)).await;
             }
-            Outcome::Refused => self.give_up().await,
+            Outcome::Refused => self.abandon().await,
             Outcome::Unknown | Outcome::Found(_) => {}
         }
     }
@@ -105,7 +105,7 @@ impl Upload<'_> {
         true
     }
 
-    async fn give_up(&self) {
+    async fn abandon(&self) {
         if self.dice.permille(TIDY_PERMILLE) {
             self.attempt(ClientTask::Abort(self.id)).await;
         }

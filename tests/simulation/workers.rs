@@ -7,7 +7,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::time::sleep;
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
+use vaultaire_cluster::data_dir::secrets::{Secret, SecretCipher};
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::raft::replica::Role;
 use vaultaire_cluster::runtime::throttle::Throttle;
@@ -19,7 +19,7 @@ use vaultaire_data::backends::sync::BackendSync;
 use vaultaire_data::backends::trials::Trials;
 use vaultaire_data::backends::write_to::WriteTo;
 use vaultaire_data::data::DataContext;
-use vaultaire_data::data::brake::Brake;
+use vaultaire_data::data::deletion_guard::DeletionGuard;
 use vaultaire_data::data::limits::MoveLimits;
 use vaultaire_data::packs::compaction::Compactor;
 use vaultaire_data::repair::{self, Repairer};
@@ -59,7 +59,7 @@ pub fn settings() -> GcSettings {
         drain_ms: super::bootstrap::DRAIN_MS,
         resweep_ms: vec![4000],
         // Any share of a backend's bytes may go, since a run deletes most of what it writes.
-        brake_percent: 100,
+        guard_percent: 100,
         deletes_per_second: RATE,
         ..GcSettings::default()
     }
@@ -117,7 +117,7 @@ impl NodeWorkers {
         };
         let digests = Digests {
             folder: self.folder.path().to_owned(),
-            sealer: Arc::new(Sealer::between_sites(&Secret::new("simulated"))),
+            cipher: Arc::new(SecretCipher::between_sites(&Secret::new("simulated"))),
         };
 
         ReadHistory { objects, digests, clock: LogClock::TRUE, lock: Arc::default() }
@@ -143,7 +143,7 @@ pub async fn run(
         groups: Arc::clone(&ready.groups),
         backends: has_disk_lists.then(|| workers.backend_sync(&context, &pool)),
         pool,
-        custodian: None,
+        migrator: None,
         regions: None,
         read_accounts: Arc::clone(&workers.read_accounts),
         repair_limit: Arc::clone(&repair_limit),
@@ -182,13 +182,13 @@ fn context(ready: &Arc<RunningNode>, registry: Arc<Registry>) -> DataContext {
         metrics.iter().any(|metrics| metrics.group == group && metrics.role == Role::Leader)
     });
     let garbage = settings();
-    let brake = Arc::new(Brake::new(&garbage, SHARDS));
+    let deletion_guard = Arc::new(DeletionGuard::new(&garbage, SHARDS));
     DataContext {
         proposer: ready.workers.proposer.clone(),
         registry,
         leads,
         garbage,
-        brake,
+        deletion_guard,
         targets: Arc::clone(&ready.gateway.targets),
         epochs: Arc::clone(&ready.gateway.epochs),
         metrics: Arc::clone(&ready.workers.metrics),

@@ -49,7 +49,7 @@ pub struct World {
     states: Mutex<BTreeMap<(GroupId, Applied), (u128, NodeId)>>,
     /// How often an object was sent to another tier.
     transitions: AtomicU64,
-    /// Copies that no row knows since nodes were put back. Only an operator may let them go.
+    /// Copies that no row knows since nodes were rolled back. Only an operator may let them go.
     forgotten: Mutex<BTreeSet<Place>>,
 }
 
@@ -97,10 +97,10 @@ fn stores(dice: &Dice, weather: Backends, fault_profile: FaultProfile) -> Vec<Me
 }
 
 /// The backends as a generation of the cluster uses them, which a survivor may have begun.
-fn registry(stores: &[Memory], generation: u32, survivor: Option<NodeId>) -> Arc<Registry> {
+fn registry(stores: &[Memory], generation: u32, recovered_node: Option<NodeId>) -> Arc<Registry> {
     let registry = Registry::default();
     for store in stores {
-        let backend = Arc::new(store.for_survivor(generation, survivor));
+        let backend = Arc::new(store.for_recovered_node(generation, recovered_node));
         registry.insert(backend).expect("each has its own id and name");
     }
     Arc::new(registry)
@@ -139,8 +139,8 @@ impl World {
 
     /// Opens the backends for a generation that this node begins alone. All others notice that before
     /// they delete.
-    pub fn succeed(&self, generation: u32, survivor: NodeId) -> Arc<Registry> {
-        registry(&self.stores, generation, Some(survivor))
+    pub fn succeed(&self, generation: u32, recovered_node: NodeId) -> Arc<Registry> {
+        registry(&self.stores, generation, Some(recovered_node))
     }
 
     pub fn drained(&self) -> Option<BackendId> {
@@ -174,7 +174,7 @@ impl World {
         })
     }
 
-    /// All nodes are put back to former states, so the same terms and indexes come again with other
+    /// All nodes are rolled back to former states, so the same terms and indexes come again with other
     /// entries.
     pub fn go_back(&self) {
         self.states.lock().clear();

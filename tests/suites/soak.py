@@ -35,7 +35,7 @@ SIMULATIONS = {
     "regions": "--regions --seeds 24",
     "region-changes": "--regions --changes --seeds 200",
     "unattended": "--unattended --seeds 100",
-    "custody": "--custody --seeds 32 --seconds 10",
+    "migration": "--migration --seeds 32 --seconds 10",
     **{name: f"--disaster {name} --seeds 50 --seconds 10" for name in DISASTERS},
 }
 

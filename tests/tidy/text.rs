@@ -142,9 +142,9 @@ pub fn machine_paths(source: &Source) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (index, line) in source.text.lines().enumerate() {
         for root in &roots {
-            let goes_on = |before: u8| is_word(before) || b".}/*-".contains(&before);
+            let continues = |before: u8| is_word(before) || b".}/*-".contains(&before);
             let mut found = line.match_indices(root);
-            if found.any(|(at, _)| at == 0 || !goes_on(line.as_bytes()[at - 1])) {
+            if found.any(|(at, _)| at == 0 || !continues(line.as_bytes()[at - 1])) {
                 let advice = "derive it or take it as an argument";
                 let message = format!("`{root}` is a path of one machine: {advice}");
                 findings.push(Finding::new(&source.path, index + 1, message));

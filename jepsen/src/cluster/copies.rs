@@ -101,7 +101,7 @@ impl Site {
     }
 
     /// Declares the listed disk in this directory lost, and waits until repair has replaced its copies.
-    pub async fn give_up_disk(&self, directory: &Path) -> Result<(), Error> {
+    pub async fn abandon_disk(&self, directory: &Path) -> Result<(), Error> {
         // The node's directory and the disk's.
         let depth = directory.components().count().saturating_sub(2);
         let ending: PathBuf = directory.components().skip(depth).collect();

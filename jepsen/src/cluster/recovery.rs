@@ -14,17 +14,21 @@ const PASSPHRASE: &str = "a passphrase of the fault harness";
 impl Site {
     /// Writes a backup into a file of this name, and returns its path.
     pub async fn back_up(&self, name: &str) -> Result<PathBuf, Error> {
-        let (backup, sealed) = (self.scratch_file(&format!("{name}.backup")), self.passphrase()?);
+        let (backup, encrypted) =
+            (self.scratch_file(&format!("{name}.backup")), self.passphrase()?);
         let file = backup.to_string_lossy();
-        self.run_cli_on_any(&["backup", "create", &file, "--passphrase-file", &sealed]).await?;
+        self.run_cli_on_any(&["backup", "create", &file, "--passphrase-file", &encrypted]).await?;
         Ok(backup)
     }
 
     /// Lets a slot without a data directory go on from a backup at its next start.
     pub async fn restore(&self, number: u32, backup: &Path) -> Result<(), Error> {
-        let (file, sealed) = (backup.to_string_lossy(), self.passphrase()?);
-        self.run_with_config(number, &["cluster", "restore", &file, "--passphrase-file", &sealed])
-            .await
+        let (file, encrypted) = (backup.to_string_lossy(), self.passphrase()?);
+        self.run_with_config(
+            number,
+            &["cluster", "restore", &file, "--passphrase-file", &encrypted],
+        )
+        .await
     }
 
     /// Lets a stopped node go on without the other members at its next start.
@@ -59,7 +63,7 @@ impl Site {
     }
 
     /// Makes objects of the unknown bytes that were written under this prefix.
-    pub async fn take_back(&self, url: &str) -> Result<(), Error> {
+    pub async fn salvage(&self, url: &str) -> Result<(), Error> {
         self.reconcile().await?;
 
         // Uploads that failed leave blobs too. The verdict comes from reading the objects.

@@ -14,7 +14,7 @@ use crate::cluster::copies::{ARCHIVE, COLD, POOL};
 use crate::error::Error;
 use crate::files;
 use crate::network::Network;
-use crate::network::addresses::{self, HARNESS, ORIGIN_PORT, PEER_PORT};
+use crate::network::addresses::{self, HARNESS, PEER_PORT, SOURCE_PORT};
 use crate::process::{self, Program, Ready, Starting};
 use crate::sandbox;
 use crate::workload::script::PLAIN_BUCKET;
@@ -84,7 +84,7 @@ pub struct Layout {
     /// Between any two nodes, all the time. Zero: they are near.
     pub round_trip: Duration,
     /// Whether it is the store of a bucket that another cluster adopts, and runs beside the clients.
-    pub is_origin: bool,
+    pub is_source: bool,
 }
 
 /// Slots are numbered from 0: first the storage nodes, then the guest, which joins and leaves and
@@ -120,7 +120,7 @@ impl Site {
         let Layout { storage_nodes, gateways, has_small_disk, has_tiers, round_trip, .. } = layout;
         let secret = dir.join("secret");
         std::fs::write(&secret, SECRET_KEY).map_err(Error::file("write", &secret))?;
-        let network = match sandbox::is_inside() && !layout.is_origin {
+        let network = match sandbox::is_inside() && !layout.is_source {
             true => Some(Network::create(storage_nodes + 1 + gateways, round_trip).await?),
             false if !round_trip.is_zero() => {
                 return Err(Error::command("delaying links", "`--round-trip` needs namespaces"));
@@ -383,7 +383,7 @@ impl Site {
                 let address = addresses::address(number);
                 (format!("{address}:9000"), format!("{address}:{PEER_PORT}"))
             }
-            None if layout.is_origin => (format!("{HARNESS}:{ORIGIN_PORT}"), free_address()?),
+            None if layout.is_source => (format!("{HARNESS}:{SOURCE_PORT}"), free_address()?),
             None => (free_address()?, free_address()?),
         };
         // Replicas go to pools of the same name, so the guest's pool has another name to receive

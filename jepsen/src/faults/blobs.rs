@@ -65,7 +65,7 @@ impl DamagedBlobs {
 }
 
 /// Whether the single files belong to uploads that were never committed, and wait for a sweep: every blob of
-/// the server has two good copies. It is asked only once, since it mends what it finds then.
+/// the server has two good copies. It is asked only once, since it repairs what it finds then.
 async fn are_leftovers(site: &Site) -> Result<bool, Error> {
     let verified = site.run_cli_on_any(&["verify"]).await?;
     Ok(verified["findings"].as_array().is_some_and(Vec::is_empty) && site.sole_copies().await? == 0)

@@ -79,7 +79,7 @@ async fn strike(
     match nemesis {
         Nemesis::YearsAhead => clocks::boot_years_ahead(scene).await,
         Nemesis::ClockJump => clocks::jump(scene).await,
-        Nemesis::PutBack => snapshots::put_back(scene).await,
+        Nemesis::Rollback => snapshots::rollback(scene).await,
         Nemesis::Rewind => snapshots::rewind(scene).await,
         Nemesis::Recover => successions::recover(scene).await,
         Nemesis::Restore => successions::restore(scene).await,

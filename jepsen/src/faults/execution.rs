@@ -4,10 +4,10 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::blobs::DamagedBlobs;
-use super::custody::Origin;
 use super::injector::{FaultInjector, RunContext};
 use super::links::LinkFaults;
 use super::members::MembershipFaults;
+use super::migration::SourceBucket;
 use super::objects::ObjectFaults;
 use super::processes::ProcessFaults;
 use super::{FaultGroup, Nemesis, Plan};
@@ -38,7 +38,7 @@ pub struct Aftermath {
 /// violation says why not.
 pub async fn run(
     cluster: &mut Cluster,
-    origin: Option<&Origin>,
+    source_bucket: Option<&SourceBucket>,
     seed: u64,
     nemeses: &[Nemesis],
     ctx: RunContext<'_>,
@@ -48,7 +48,7 @@ pub async fn run(
     let mut processes = ProcessFaults::new(cluster, ctx.recorder);
     let mut links = LinkFaults::new(site.clone());
     let mut members = MembershipFaults::new(site.clone());
-    let mut objects = ObjectFaults::new(site.clone(), origin);
+    let mut objects = ObjectFaults::new(site.clone(), source_bucket);
     let done = tokio::join!(
         carry_out(&mut processes, plan(FaultGroup::Process), ctx),
         carry_out(&mut links, plan(FaultGroup::Link), ctx),

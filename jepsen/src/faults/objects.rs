@@ -10,8 +10,8 @@ use rand::rngs::StdRng;
 use tokio::sync::OwnedMutexGuard;
 
 use super::blobs::{DamagedBlobs, StoredBlobs};
-use super::custody::Origin;
 use super::injector::{FaultInjector, RunContext};
+use super::migration::SourceBucket;
 use super::side_bucket::SideBucket;
 use super::{DOOMED_NODE, Fault, Nemesis, lifecycle};
 use crate::checker::Violation;
@@ -30,7 +30,7 @@ const POLL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct ObjectFaults<'a> {
     site: Arc<Site>,
-    origin: Option<&'a Origin>,
+    source_bucket: Option<&'a SourceBucket>,
     /// Held while there are single copies, so that no other fault takes a disk.
     change: Option<OwnedMutexGuard<()>>,
     pub damaged: DamagedBlobs,
@@ -41,10 +41,10 @@ pub struct ObjectFaults<'a> {
 }
 
 impl<'a> ObjectFaults<'a> {
-    pub fn new(site: Arc<Site>, origin: Option<&'a Origin>) -> Self {
+    pub fn new(site: Arc<Site>, source_bucket: Option<&'a SourceBucket>) -> Self {
         Self {
             site,
-            origin,
+            source_bucket,
             change: None,
             damaged: DamagedBlobs::default(),
             tagged: None,
@@ -116,10 +116,10 @@ impl FaultInjector for ObjectFaults<'_> {
                 }
                 ctx.begin(fault)?;
             }
-            Nemesis::Custody => {
-                let Some(origin) = self.origin else { return Ok(false) };
+            Nemesis::Migration => {
+                let Some(source_bucket) = self.source_bucket else { return Ok(false) };
                 ctx.begin(fault)?;
-                origin.take_over().await?;
+                source_bucket.take_over().await?;
             }
             _ => {
                 if !self.damage(fault.seed).await? {
@@ -149,9 +149,9 @@ impl FaultInjector for ObjectFaults<'_> {
                 eprintln!("Retag: {kept} objects were tagged anew, and {} are gone", gone.len());
                 self.violations.extend(gone);
             }
-            Nemesis::Custody => {
-                let Some(origin) = self.origin else { return Ok(()) };
-                self.violations.extend(origin.give_back().await?);
+            Nemesis::Migration => {
+                let Some(source_bucket) = self.source_bucket else { return Ok(()) };
+                self.violations.extend(source_bucket.give_back().await?);
             }
             _ => {}
         }

@@ -7,7 +7,7 @@ pub const HARNESS: &str = "10.77.0.1";
 pub const PEER_PORT: u16 = 9003;
 
 /// The port of an adopted bucket's store, at the address of the clients.
-pub const ORIGIN_PORT: u16 = 9100;
+pub const SOURCE_PORT: u16 = 9100;
 
 pub fn address(node: u32) -> String {
     format!("10.77.0.{}", node + 10)

@@ -10,7 +10,8 @@ use futures::{StreamExt, stream};
 use super::World;
 use super::calls::{self, Store};
 use super::history::{
-    Change, Ending, Event, Kept, Listed, Look, Mark, Outcome, PutBack, Stack, Teller, folder,
+    Change, Ending, Event, Kept, Listed, Look, Outcome, RecoveryPoint, Rollback, Stack, Teller,
+    folder,
 };
 use super::region::{Region, Status, name};
 use crate::error::Error;
@@ -18,7 +19,7 @@ use crate::operation::Bytes;
 
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// Who is asked for marks, in turn. The header costs least, since it takes no process.
+/// Who is asked for recovery points, in turn. The header costs least, since it takes no process.
 const TELLERS: [Teller; 4] = [Teller::Header, Teller::Receiver, Teller::Header, Teller::Sender];
 
 /// How many keys of a region are read at once in the end, and how often a read is tried.
@@ -51,63 +52,72 @@ impl Auditor {
         for teller in TELLERS.into_iter().cycle().take_while(|_| !world.is_stopped()) {
             tokio::time::sleep(PAUSE).await;
             let began_ns = world.history.now_ns();
-            let marks = self.marks(teller).await;
+            let recovery_points = self.recovery_points(teller).await;
             self.follow_history();
             // The region may be down. What was listed until then is recorded all the same.
-            let _ = self.look(began_ns, marks, self.awaited.keys().cloned().collect()).await;
+            let _ =
+                self.look(began_ns, recovery_points, self.awaited.keys().cloned().collect()).await;
         }
         self
     }
 
-    /// Reads all marks, and lists all folders, after all regions have said that nothing waits.
+    /// Reads all recovery points, and lists all folders, after all regions have said that nothing waits.
     pub async fn look_at_all(&mut self) -> Result<(), Error> {
         let began_ns = self.world.history.now_ns();
-        let mut marks = Vec::new();
+        let mut recovery_points = Vec::new();
         for teller in [Teller::Header, Teller::Receiver, Teller::Sender, Teller::Wait] {
-            marks.extend(self.marks(teller).await);
+            recovery_points.extend(self.recovery_points(teller).await);
         }
         self.follow_history();
         let folders = self.seen.keys().chain(self.awaited.keys()).cloned().collect();
-        self.look(began_ns, marks, folders).await.map_err(unlisted(self.region))
+        self.look(began_ns, recovery_points, folders).await.map_err(unlisted(self.region))
     }
 
-    async fn marks(&self, teller: Teller) -> Vec<Mark> {
+    async fn recovery_points(&self, teller: Teller) -> Vec<RecoveryPoint> {
         let World { regions, history, .. } = &*self.world;
-        let mark = |from, until_ms: Option<i64>, except| {
-            Some(Mark { teller, from, until_ms: until_ms?, except, read_ns: history.now_ns() })
+        let recovery_point = |from, until_ms: Option<i64>, except| {
+            Some(RecoveryPoint {
+                teller,
+                from,
+                until_ms: until_ms?,
+                except,
+                read_ns: history.now_ns(),
+            })
         };
-        let mut marks = Vec::new();
+        let mut recovery_points = Vec::new();
         match teller {
             Teller::Header => {
-                let Some(header) = regions[self.region].store.mark().await else { return marks };
-                match calls::parse_mark(&header) {
-                    Some((until_ms, except)) => marks.extend(mark(None, Some(until_ms), except)),
+                let Some(header) = regions[self.region].store.recovery_point().await else {
+                    return recovery_points;
+                };
+                match calls::parse_recovery_point(&header) {
+                    Some((until_ms, except)) => {
+                        recovery_points.extend(recovery_point(None, Some(until_ms), except))
+                    }
                     None => history.record(Event::Trouble(format!("`{header}` is no mark"))),
                 }
             }
             Teller::Receiver => {
-                let Some(status) = self.status(self.region).await else { return marks };
+                let Some(status) = self.status(self.region).await else { return recovery_points };
                 for from in self.world.others(self.region) {
                     let told = status.received.iter().filter(|told| told.from == name(from));
-                    marks.extend(
-                        told.filter_map(|told| {
-                            mark(Some(from), told.complete_until_ms, told.except)
-                        }),
-                    );
+                    recovery_points.extend(told.filter_map(|told| {
+                        recovery_point(Some(from), told.complete_until_ms, told.except)
+                    }));
                 }
             }
             Teller::Sender => {
                 for from in self.world.others(self.region) {
                     let Some(status) = self.status(from).await else { continue };
                     let told = status.links.iter().filter(|told| told.remote == name(self.region));
-                    marks.extend(told.filter_map(|told| {
-                        mark(Some(from), told.complete_until_ms, told.parked + told.held)
+                    recovery_points.extend(told.filter_map(|told| {
+                        recovery_point(Some(from), told.complete_until_ms, told.failed + told.held)
                     }));
                 }
             }
-            Teller::Wait => marks.extend(mark(None, Some(i64::MAX), 0)),
+            Teller::Wait => recovery_points.extend(recovery_point(None, Some(i64::MAX), 0)),
         }
-        marks
+        recovery_points
     }
 
     /// `None` while the region is down.
@@ -124,8 +134,8 @@ impl Auditor {
                 let awaited = self.awaited.entry(folder(&operation.key).to_owned()).or_default();
                 awaited.insert(version.to_owned());
             }
-            if let Event::PutBack(put_back) = event {
-                if put_back.region == self.region {
+            if let Event::Rollback(rollback) = event {
+                if rollback.region == self.region {
                     for (folder, seen) in &self.seen {
                         self.awaited
                             .entry(folder.clone())
@@ -133,7 +143,7 @@ impl Auditor {
                             .extend(seen.iter().cloned());
                     }
                 }
-                give_up(&mut self.awaited, put_back, &events[..at]);
+                abandon(&mut self.awaited, rollback, &events[..at]);
             }
         }
         self.events_read = events.len();
@@ -143,7 +153,7 @@ impl Auditor {
     async fn look(
         &mut self,
         began_ns: u64,
-        marks: Vec<Mark>,
+        recovery_points: Vec<RecoveryPoint>,
         wanted: BTreeSet<String>,
     ) -> Result<(), Outcome> {
         let (world, mut folders, mut done) = (Arc::clone(&self.world), BTreeMap::new(), Ok(()));
@@ -157,7 +167,12 @@ impl Auditor {
             }
         }
         let span = world.history.since(began_ns);
-        world.history.record(Event::Look(Look { region: self.region, span, marks, folders }));
+        world.history.record(Event::Look(Look {
+            region: self.region,
+            span,
+            recovery_points,
+            folders,
+        }));
         done
     }
 
@@ -175,8 +190,8 @@ impl Auditor {
 }
 
 /// Stops waiting for the writes that may be lost for good.
-fn give_up(awaited: &mut Folders, put_back: &PutBack, events: &[Event]) {
-    for write in put_back.at_stake(events) {
+fn abandon(awaited: &mut Folders, rollback: &Rollback, events: &[Event]) {
+    for write in rollback.at_stake(events) {
         if let Some(version) = write.written()
             && let Some(awaited) = awaited.get_mut(folder(&write.key))
         {

@@ -32,7 +32,7 @@ use crate::workload::payload;
 
 pub const BUCKET: &str = "replicated";
 
-/// The header with the mark.
+/// The header with the recovery point.
 const REPLICATED_UNTIL: &str = "x-vaultaire-replicated-until";
 
 /// The key of the only tag that versions get.
@@ -177,16 +177,16 @@ impl Store {
         Err(Outcome::Failed(format!("the listing had more than {PAGES_MAX} pages")))
     }
 
-    /// The mark as clients get it, if there is one.
-    pub async fn mark(&self) -> Option<String> {
+    /// The recovery point as clients get it, if there is one.
+    pub async fn recovery_point(&self) -> Option<String> {
         let (request, raw) = (self.client.head_bucket().bucket(self.bucket), Raw::default());
         request.customize().interceptor(raw.clone()).send().await.ok()?;
-        raw.0.get()?.mark.clone()
+        raw.0.get()?.recovery_point.clone()
     }
 }
 
-/// The time in a mark's header, and how many versions it passes over.
-pub fn parse_mark(header: &str) -> Option<(i64, usize)> {
+/// The time in a recovery point's header, and how many versions it passes over.
+pub fn parse_recovery_point(header: &str) -> Option<(i64, usize)> {
     let (time, except) = header.split_once("; except=").unwrap_or((header, "0"));
     Some((DateTime::from_str(time, Format::DateTime).ok()?.to_millis().ok()?, except.parse().ok()?))
 }
@@ -222,7 +222,7 @@ struct Raw(Arc<OnceLock<RawAnswer>>);
 
 #[derive(Debug)]
 struct RawAnswer {
-    mark: Option<String>,
+    recovery_point: Option<String>,
     body: String,
 }
 
@@ -239,7 +239,7 @@ impl Intercept for Raw {
     ) -> Result<(), BoxError> {
         let answer = context.response();
         self.0.get_or_init(|| RawAnswer {
-            mark: answer.headers().get(REPLICATED_UNTIL).map(str::to_owned),
+            recovery_point: answer.headers().get(REPLICATED_UNTIL).map(str::to_owned),
             body: String::from_utf8_lossy(answer.body().bytes().unwrap_or_default()).into_owned(),
         });
         Ok(())
@@ -290,9 +290,9 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_is_read_to_the_millisecond() {
-        assert_eq!(parse_mark("1970-01-01T00:00:07.123Z"), Some((7_123, 0)));
-        assert_eq!(parse_mark("1970-01-01T00:00:07.123Z; except=3"), Some((7_123, 3)));
-        assert_eq!(parse_mark("1970-01-01T00:00:07.123Z; but=3"), None);
+    fn a_recovery_point_is_read_to_the_millisecond() {
+        assert_eq!(parse_recovery_point("1970-01-01T00:00:07.123Z"), Some((7_123, 0)));
+        assert_eq!(parse_recovery_point("1970-01-01T00:00:07.123Z; except=3"), Some((7_123, 3)));
+        assert_eq!(parse_recovery_point("1970-01-01T00:00:07.123Z; but=3"), None);
     }
 }

@@ -9,7 +9,7 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
 
-use super::history::{Event, PutBack};
+use super::history::{Event, Rollback};
 use super::links::{Links, Way};
 use super::region::{Node, name};
 use super::{POLL, World};
@@ -30,7 +30,7 @@ const CALM_S: Range<u64> = 18..30;
 const FORGOTTEN_MS: Range<u64> = 1_500..4_000;
 
 /// How long it is down before that, so that auditors read the last marks that it has given.
-const LAST_MARKS: Duration = Duration::from_secs(1);
+const LAST_RECOVERY_POINTS: Duration = Duration::from_secs(1);
 
 /// Two clocks differ by twice as much at most, and signatures allow 15 minutes.
 const CLOCK_OFF_S_MAX: i32 = 7 * 60;
@@ -57,7 +57,7 @@ pub enum LinkFault {
 pub enum NodeFault {
     Kill,
     ClockSkew,
-    PutBack,
+    Rollback,
 }
 
 /// What `--nemesis` means between regions.
@@ -69,7 +69,7 @@ const FAULTS: [(Nemesis, Fault); 8] = [
     (Nemesis::Reset, Fault::Link(LinkFault::Reset)),
     (Nemesis::Kill, Fault::Node(NodeFault::Kill)),
     (Nemesis::ClockSkew, Fault::Node(NodeFault::ClockSkew)),
-    (Nemesis::PutBack, Fault::Node(NodeFault::PutBack)),
+    (Nemesis::Rollback, Fault::Node(NodeFault::Rollback)),
 ];
 
 impl Fault {
@@ -127,9 +127,9 @@ pub(super) async fn inject(
     let hurt_nodes = async {
         let mut turns = Turns::new(seed ^ 2, of_nodes);
         while let Some(fault) = turns.next(is_enough).await {
-            // Everything is offered again afterwards, which takes ever longer, and no mark is given
+            // Everything is offered again afterwards, which takes ever longer, and no recovery point is given
             // meanwhile. So it comes ever more rarely.
-            if fault == NodeFault::PutBack && !turns.round.is_power_of_two() {
+            if fault == NodeFault::Rollback && !turns.round.is_power_of_two() {
                 continue;
             }
             let began_ns = world.history.now_ns();
@@ -221,13 +221,17 @@ async fn hurt_node(
             let off_s_max = if rng.random_ratio(1, 3) { CLOCK_NEAR_S_MAX } else { CLOCK_OFF_S_MAX };
             node.clock_s = rng.random_range(1..=off_s_max) * if rng.random() { 1 } else { -1 };
         }
-        NodeFault::PutBack => {
+        NodeFault::Rollback => {
             let copied_ns = history.now_ns();
             node.copy().await?;
             sleep(draw(rng, FORGOTTEN_MS)).await;
             history.record_trouble(node.kill().await);
-            tokio::join!(node.put_back(), sleep(LAST_MARKS)).0?;
-            history.record(Event::PutBack(PutBack { region, copied_ns, at_ns: history.now_ns() }));
+            tokio::join!(node.rollback(), sleep(LAST_RECOVERY_POINTS)).0?;
+            history.record(Event::Rollback(Rollback {
+                region,
+                copied_ns,
+                at_ns: history.now_ns(),
+            }));
         }
     }
     node.start().await?;

@@ -28,7 +28,7 @@ pub enum Event {
         detail: String,
         span: Span,
     },
-    PutBack(PutBack),
+    Rollback(Rollback),
     /// An operator let all regions offer their existing objects again.
     OfferedAgain,
     /// A node ended by itself, or did not do what it was told.
@@ -110,7 +110,7 @@ pub enum Current {
 pub struct Look {
     pub region: usize,
     pub span: Span,
-    pub marks: Vec<Mark>,
+    pub recovery_points: Vec<RecoveryPoint>,
     /// How each differs from the last look at it in this region.
     pub folders: BTreeMap<String, Change>,
 }
@@ -124,7 +124,7 @@ pub struct Change {
 
 /// A promise that all has arrived that was written until some time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mark {
+pub struct RecoveryPoint {
     pub teller: Teller,
     /// The region that wrote. `None`: all others.
     pub from: Option<usize>,
@@ -160,7 +160,7 @@ pub struct Listed {
 
 /// A region's files were replaced by a copy of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PutBack {
+pub struct Rollback {
     pub region: usize,
     /// A moment before the copy was made.
     pub copied_ns: u64,
@@ -238,7 +238,7 @@ impl Current {
     }
 }
 
-impl PutBack {
+impl Rollback {
     /// The changes that it may have undone.
     pub fn at_stake<'a>(&self, events: &'a [Event]) -> impl Iterator<Item = &'a Operation> {
         events.iter().filter_map(|event| match event {
@@ -292,12 +292,12 @@ impl History {
         }
     }
 
-    /// The keys whose changes a region may have forgotten when it was put back.
+    /// The keys whose changes a region may have forgotten when it was rolled back.
     pub fn keys_at_stake(&self) -> BTreeSet<String> {
         let (events, mut keys) = (self.events(), BTreeSet::new());
         for event in events.iter() {
-            if let Event::PutBack(put_back) = event {
-                keys.extend(put_back.at_stake(&events).map(|change| change.key.clone()));
+            if let Event::Rollback(rollback) = event {
+                keys.extend(rollback.at_stake(&events).map(|change| change.key.clone()));
             }
         }
         keys

@@ -2,7 +2,7 @@
 //! final lists say which version is newer.
 
 mod contents;
-mod marks;
+mod recovery_points;
 mod order;
 #[cfg(test)]
 mod tests;
@@ -13,7 +13,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::history::{
-    Ending, Event, Goal, Look, Operation, Outcome, PutBack, Request, Span, Teller,
+    Ending, Event, Goal, Look, Operation, Outcome, Request, Rollback, Span, Teller,
 };
 use super::region::name;
 use crate::checker::judge::Verdict;
@@ -35,9 +35,9 @@ pub struct Report {
     /// In the first region, in the end.
     pub versions: usize,
     /// How many marks were held against some write.
-    pub marks: BTreeMap<Teller, u64>,
+    pub recovery_points: BTreeMap<Teller, u64>,
     pub faults: BTreeMap<String, u64>,
-    /// Acknowledged writes that no region has, since theirs was put back before it had sent them.
+    /// Acknowledged writes that no region has, since theirs was rolled back before it had sent them.
     pub forgotten: usize,
     pub was_offered_again: bool,
     pub violations: Vec<Violation>,
@@ -48,7 +48,7 @@ pub struct Report {
 struct Facts<'a> {
     operations: Vec<&'a Operation>,
     looks: Vec<&'a Look>,
-    put_backs: Vec<PutBack>,
+    rollbacks: Vec<Rollback>,
     endings: Vec<&'a Ending>,
 }
 
@@ -70,7 +70,7 @@ pub fn judge(events: &[Event]) -> Report {
             Event::Operation(operation) => facts.operations.push(operation),
             Event::Look(look) => facts.looks.push(look),
             Event::Fault { kind, .. } => *faults.entry(kind.clone()).or_default() += 1,
-            Event::PutBack(put_back) => facts.put_backs.push(*put_back),
+            Event::Rollback(rollback) => facts.rollbacks.push(*rollback),
             Event::OfferedAgain => {}
             Event::Trouble(what) => {
                 violations.push(Violation::new(ViolationKind::Server, "", what))
@@ -78,7 +78,7 @@ pub fn judge(events: &[Event]) -> Report {
             Event::Ending(ending) => facts.endings.push(ending),
         }
     }
-    let marks = marks::check(&facts, &mut violations);
+    let recovery_points = recovery_points::check(&facts, &mut violations);
     violations.extend(facts.operations.iter().filter_map(|operation| refused(&facts, operation)));
     violations.extend(contents::check(&facts));
     violations.extend(order::check(&facts));
@@ -94,7 +94,7 @@ pub fn judge(events: &[Event]) -> Report {
         operations: facts.operations.len(),
         acknowledged,
         versions: stacks.map(|stack| stack.versions.len()).sum(),
-        marks,
+        recovery_points,
         faults,
         forgotten: contents::forgotten(&facts),
         was_offered_again: events.contains(&Event::OfferedAgain),
@@ -132,22 +132,22 @@ impl<'a> Facts<'a> {
 
     /// Whether what a region did in this span may have been undone by that time.
     fn may_be_undone(&self, region: usize, span: Span, by_ns: u64) -> bool {
-        self.put_backs.iter().any(|back| back.at_ns <= by_ns && back.may_undo(region, span))
+        self.rollbacks.iter().any(|back| back.at_ns <= by_ns && back.may_undo(region, span))
     }
 
     /// When a region was last put back, until that time.
-    fn last_put_back_ns(&self, region: usize, by_ns: u64) -> Option<u64> {
-        let own = self.put_backs.iter().filter(|back| back.region == region);
+    fn last_rollback_ns(&self, region: usize, by_ns: u64) -> Option<u64> {
+        let own = self.rollbacks.iter().filter(|back| back.region == region);
         own.map(|back| back.at_ns).filter(|at_ns| *at_ns <= by_ns).max()
     }
 }
 
-/// A violation if a valid request got a client error. A region that was put back may have forgotten the
+/// A violation if a valid request got a client error. A region that was rolled back may have forgotten the
 /// upload, the part or the version that it names.
 fn refused(facts: &Facts<'_>, operation: &Operation) -> Option<Violation> {
     let Operation { region, span, key, request, outcome } = operation;
     let Outcome::Refused { status, code } = outcome else { return None };
-    let is_lawful = match (request, facts.last_put_back_ns(*region, span.ended_ns)) {
+    let is_lawful = match (request, facts.last_rollback_ns(*region, span.ended_ns)) {
         (Request::Upload(_), Some(at_ns)) => {
             at_ns >= span.began_ns && (*status == 404 || code == "InvalidPart")
         }
@@ -188,7 +188,7 @@ impl Report {
         let absent = goal.faults.iter().filter(|fault| !self.faults.contains_key(*fault));
         lacking.extend(absent.map(|fault| format!("the fault {fault} never came")));
         for teller in [Teller::Header, Teller::Receiver, Teller::Sender, Teller::Wait] {
-            if !self.marks.contains_key(&teller) {
+            if !self.recovery_points.contains_key(&teller) {
                 lacking.push(format!("no mark of the kind {teller:?} covered any write"));
             }
         }
@@ -202,7 +202,9 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { seed, regions, operations, acknowledged, versions, marks, faults, .. } = self;
+        let Self {
+            seed, regions, operations, acknowledged, versions, recovery_points, faults, ..
+        } = self;
         let word = match &self.verdict {
             Verdict::Pass => "pass",
             Verdict::Fail => "FAIL",
@@ -211,7 +213,7 @@ impl fmt::Display for Report {
         write!(
             out,
             "{word}: {operations} operations in {regions} regions, {} acknowledged: {acknowledged:?}; {} violations; \
-             {versions} versions in the end, {} forgotten by regions that were put back; marks checked: {marks:?}; \
+             {versions} versions in the end, {} forgotten by regions that were put back; marks checked: {recovery_points:?}; \
              faults: {faults:?}; seed {seed}",
             acknowledged.values().sum::<u64>(),
             self.violations.len(),

@@ -56,7 +56,8 @@ pub struct Status {
 pub struct Sent {
     pub remote: String,
     pub complete_until_ms: Option<i64>,
-    pub parked: usize,
+    #[serde(rename = "parked")]
+    pub failed: usize,
     pub held: usize,
 }
 
@@ -106,7 +107,7 @@ impl Node {
     }
 
     /// Replaces the files of the killed node by their copy.
-    pub async fn put_back(&mut self) -> Result<(), Error> {
+    pub async fn rollback(&mut self) -> Result<(), Error> {
         // The copy has forgotten what the clock said. With one that is set back too, it would date new
         // versions before marks that others have already, which nothing can prevent.
         self.clock_s = self.clock_s_max;

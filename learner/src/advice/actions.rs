@@ -13,7 +13,7 @@ use crate::options::{Invocation, Options};
 use crate::provider::Provider;
 use crate::text::money;
 
-/// The days after which former versions are proposed to be deleted.
+/// The days after which noncurrent versions are proposed to be deleted.
 const VERSION_DAYS: u32 = 30;
 
 /// Commands are spelt out for this many buckets.
@@ -36,7 +36,8 @@ const FREE_EGRESS_BOOK: &str = "cloudflare-r2";
 #[serde(rename_all = "snake_case")]
 pub enum ActionKind {
     Rules,
-    FormerVersions,
+    #[serde(rename = "former_versions")]
+    NoncurrentVersions,
     UnfinishedUploads,
     Lists,
     Egress,
@@ -155,7 +156,7 @@ impl Writer<'_> {
         };
         let (what, verb, details, commands) = match beside.what {
             BesideKind::OtherRequests => return None,
-            BesideKind::FormerVersions
+            BesideKind::NoncurrentVersions
                 if has_all(&|bucket| change.present.versions_days(bucket)) =>
             {
                 return None;
@@ -165,7 +166,7 @@ impl Writer<'_> {
             {
                 return None;
             }
-            BesideKind::FormerVersions => {
+            BesideKind::NoncurrentVersions => {
                 let days = change.versions_days.unwrap_or(VERSION_DAYS);
                 let details = format!(
                     "Overwritten and deleted objects can be recovered from these versions. The \
@@ -173,7 +174,7 @@ impl Writer<'_> {
                      days."
                 );
                 (
-                    ActionKind::FormerVersions,
+                    ActionKind::NoncurrentVersions,
                     "Delete",
                     details,
                     self.set_rules(change.versions_days.is_none().then_some(days)),

@@ -210,7 +210,7 @@ impl Subject<'_> {
     fn is_outlived(&self, transition: Transition) -> bool {
         let tier = &self.evidence.book.tiers[transition.tier];
         let idle_days = tier.native.as_ref().and_then(|native| native.steps.first());
-        let days = idle_days.map_or(tier.stay_days_min, |step| step.idle_days);
+        let days = idle_days.map_or(tier.min_duration_days, |step| step.idle_days);
         self.oldest_days >= u64::from(transition.days + days)
     }
 

@@ -1,5 +1,5 @@
 //! What is on a bill whatever tier the objects are in: lists and other requests, sending to the
-//! internet, former versions and the parts of unfinished uploads.
+//! internet, noncurrent versions and the parts of unfinished uploads.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -29,7 +29,8 @@ pub enum BesideKind {
     Lists,
     OtherRequests,
     Egress,
-    FormerVersions,
+    #[serde(rename = "former_versions")]
+    NoncurrentVersions,
     UnfinishedUploads,
 }
 
@@ -45,9 +46,9 @@ pub struct Beside {
     pub month_nanousd: i128,
 }
 
-/// Former versions that an inventory lists. They are paid for, and no policy moves them.
+/// Noncurrent versions that an inventory lists. They are paid for, and no policy moves them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct FormerVersions {
+pub struct NoncurrentVersions {
     pub versions: u64,
     pub bytes: u64,
     pub month_nanousd: i128,
@@ -69,26 +70,30 @@ impl Beside {
             BesideKind::Egress => {
                 format!("sending {bytes} to the internet, if that is where it went")
             }
-            BesideKind::FormerVersions => format!("{count} noncurrent versions ({bytes})"),
+            BesideKind::NoncurrentVersions => format!("{count} noncurrent versions ({bytes})"),
             BesideKind::UnfinishedUploads => format!("{count} unfinished uploads ({bytes})"),
         }
     }
 }
 
-impl FormerVersions {
+impl NoncurrentVersions {
     /// What they cost in a month, each where it is.
     pub fn of(book: &Book, stats: &InventoryStats) -> Result<Self, Error> {
         let month = |(class, bytes): (&String, &u64)| {
             book.for_bytes(book.tiers[tier_of(book, class)].storage, *bytes)
         };
-        let month: ExactAmount = stats.former_classes.iter().map(month).sum();
+        let month: ExactAmount = stats.noncurrent_classes.iter().map(month).sum();
         let month_nanousd = book.rounded(month).ok_or(Error::TooLarge)?.0;
-        Ok(Self { versions: stats.former_versions, bytes: stats.former_bytes, month_nanousd })
+        Ok(Self {
+            versions: stats.noncurrent_versions,
+            bytes: stats.noncurrent_bytes,
+            month_nanousd,
+        })
     }
 
     pub fn beside(self) -> Option<Beside> {
         let Self { versions: count, bytes, month_nanousd } = self;
-        let what = BesideKind::FormerVersions;
+        let what = BesideKind::NoncurrentVersions;
         (count > 0).then_some(Beside { what, count, bytes, total_nanousd: 0, month_nanousd })
     }
 }
@@ -99,7 +104,7 @@ impl<'a> Besides<'a> {
         let mut besides = Self { survey, kinds: BTreeMap::new() };
         besides.add_requests();
         besides.add_egress(sent_bytes);
-        besides.add_former_versions();
+        besides.add_noncurrent_versions();
         besides.add_uploads();
         besides
     }
@@ -115,8 +120,8 @@ impl<'a> Besides<'a> {
             let mut total_nanousd = 0;
             ledger.lines(|line| total_nanousd += line.amount.0)?;
             let month_nanousd = match beside.what {
-                BesideKind::FormerVersions => {
-                    FormerVersions::of(book, &self.survey.log.stats.inventory)?.month_nanousd
+                BesideKind::NoncurrentVersions => {
+                    NoncurrentVersions::of(book, &self.survey.log.stats.inventory)?.month_nanousd
                 }
                 BesideKind::UnfinishedUploads => {
                     let month = book.for_bytes(book.hot_tier().storage, beside.bytes);
@@ -192,13 +197,13 @@ impl<'a> Besides<'a> {
     }
 
     /// Nothing tells since when they are former ones, so they count for all of the time.
-    fn add_former_versions(&mut self) {
+    fn add_noncurrent_versions(&mut self) {
         let Survey { log, book, window, .. } = *self.survey;
-        let mut versions = log.stats.inventory.former_versions;
-        for (class, bytes) in &log.stats.inventory.former_classes {
+        let mut versions = log.stats.inventory.noncurrent_versions;
+        for (class, bytes) in &log.stats.inventory.noncurrent_classes {
             let (tier, time) = (tier_of(book, class), window.from_s..window.until_s);
             let ledger =
-                self.count(BesideKind::FormerVersions, std::mem::take(&mut versions), *bytes);
+                self.count(BesideKind::NoncurrentVersions, std::mem::take(&mut versions), *bytes);
             ledger.charge_rent(
                 ChargeKind::Storage,
                 tier,
@@ -211,12 +216,12 @@ impl<'a> Besides<'a> {
     /// Only those are counted that are left at the end and are too old to be still under way.
     fn add_uploads(&mut self) {
         let Survey { log, book, window, options, .. } = *self.survey;
-        let given_up_s = |(bucket, begun_s): (u32, u64)| {
+        let abandoned_s = |(bucket, begun_s): (u32, u64)| {
             let days = options.present_rules.uploads_days(&log.names.buckets[bucket as usize])?;
             Some(begun_s + u64::from(days) * DAY_S)
         };
         let is_left = |upload: (u32, u64)| {
-            given_up_s(upload).is_none_or(|at_s| at_s > window.until_s)
+            abandoned_s(upload).is_none_or(|at_s| at_s > window.until_s)
                 && upload.1 + u64::from(UPLOAD_DAYS) * DAY_S <= window.until_s
         };
         for (parts, bytes) in &log.requests.loose_bytes {
@@ -224,7 +229,7 @@ impl<'a> Besides<'a> {
             let ends_s = parts
                 .aborted_s
                 .into_iter()
-                .chain(given_up_s(upload))
+                .chain(abandoned_s(upload))
                 .fold(window.until_s, u64::min);
             let left_bytes = if parts.aborted_s.is_none() && is_left(upload) { *bytes } else { 0 };
             let (time, rent) = (

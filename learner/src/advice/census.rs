@@ -171,7 +171,7 @@ impl Listings for Census<'_> {
         usage.add_stock(tier, (key, size_bytes), (created_s, self.listed_s));
     }
 
-    fn add_former(&mut self, listing: Listing<'_>) {
+    fn add_noncurrent(&mut self, listing: Listing<'_>) {
         if self.place(listing.bucket, "").is_some() {
             self.unkept = self.former.push(listing, self.stats.tables).err();
         }

@@ -26,7 +26,7 @@ pub struct Fate {
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Costs {
     pub paid: f64,
-    /// The rest of the minimum stays at that time.
+    /// The rest of the minimum storage duration at that time.
     pub owed: f64,
     /// The part of `paid` that is for moves.
     pub fees: f64,
@@ -136,7 +136,7 @@ impl Cohort {
     }
 
     fn owed(&self) -> f64 {
-        let left_days = self.entered_days + self.tariff.stay_days - self.age_days;
+        let left_days = self.entered_days + self.tariff.duration_days - self.age_days;
         self.alive * self.tariff.storage * left_days.max(0.0)
     }
 
@@ -149,7 +149,7 @@ impl Cohort {
     /// Goes on until an age, or until a habit or a price changes before it.
     fn grow_older(&mut self, habits: &Habits, until_days: f64) {
         let (tariff, ages) = (self.tariff, ages_of(self.age_days as u64));
-        let after = [tariff.stay_days, tariff.idle_steps[0].0, tariff.idle_steps[1].0];
+        let after = [tariff.duration_days, tariff.idle_steps[0].0, tariff.idle_steps[1].0];
         let changes = after
             .map(|days| self.entered_days + days)
             .into_iter()
@@ -164,7 +164,7 @@ impl Cohort {
         let reads = rates.requests * self.size_bytes * tariff.get
             + rates.sent * tariff.retrieval
             + rates.fetched * tariff.restore;
-        let left_days = self.entered_days + tariff.stay_days - (self.age_days + days / 2.0);
+        let left_days = self.entered_days + tariff.duration_days - (self.age_days + days / 2.0);
         let early = deleted_share * tariff.storage * left_days.max(0.0);
         let (paid, read_daily) =
             ((storage + reads) * lived_days + early, tariff.read() * lived_days);

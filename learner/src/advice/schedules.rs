@@ -15,7 +15,7 @@ const AGES_DAYS: [u32; 7] = [0, 14, 30, 60, 90, 180, 365];
 /// An object stays at least this long in the first tier that it moves to.
 const BETWEEN_DAYS: u32 = 30;
 
-/// One move at some age, or two, with the first tier's minimum stay between them. The simplest come
+/// One move at some age, or two, with the first tier's minimum storage duration between them. The simplest come
 /// first. Tiers that charge for reads take objects from `paid_reads_days_min` on.
 pub fn all(
     provider: Provider,
@@ -43,7 +43,7 @@ pub fn all(
         let (from, to) = (&book.tiers[first.tier], &book.tiers[second.tier]);
         let is_plain = from.native.is_none() && to.native.is_none() && from.restore.is_none();
         let is_usual = Some(first.tier) == warm || to.restore.is_some();
-        let stays = second.days >= first.days + from.stay_days_min.max(BETWEEN_DAYS);
+        let stays = second.days >= first.days + from.min_duration_days.max(BETWEEN_DAYS);
         is_plain && is_usual && stays && to.storage < from.storage
     };
     let twice = once.iter().flat_map(|first| {

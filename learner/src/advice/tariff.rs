@@ -23,7 +23,7 @@ pub struct Tariff {
     /// Sending all of it, and restoring it first.
     pub retrieval: f64,
     pub restore: f64,
-    pub stay_days: f64,
+    pub duration_days: f64,
 }
 
 impl Tariff {
@@ -54,7 +54,7 @@ impl Tariff {
             restore: tier.restore.map_or(0.0, |restore| {
                 once(restore.request) + for_bytes(restore.retrieval, size_bytes) + copy
             }),
-            stay_days: f64::from(tier.stay_days_min),
+            duration_days: f64::from(tier.min_duration_days),
         }
     }
 

@@ -259,7 +259,7 @@ fn an_inventory_alone_tells_what_nobody_reading_would_save() {
     };
     census.begin_table(None);
     [film, film].into_iter().for_each(|listing| census.add_current(listing));
-    census.add_former(Listing { size_bytes: 2_000 << 30, ..film });
+    census.add_noncurrent(Listing { size_bytes: 2_000 << 30, ..film });
     let advice = Advice::of_inventory(census, &book, &options).unwrap();
     let cents = |nanos: i128| (nanos + 5_000_000) / 10_000_000;
     assert_eq!((advice.objects, cents(advice.paid.month_nanousd)), (1, 2_300));
@@ -268,7 +268,7 @@ fn an_inventory_alone_tells_what_nobody_reading_would_save() {
     assert_eq!(coldest.limit_in_words(), "0.63 reads of each object a month");
     assert_eq!(told(&advice), ["films/: INTELLIGENT_TIERING at once"]);
     let kinds: Vec<ActionKind> = advice.actions.iter().map(|action| action.what).collect();
-    assert_eq!(kinds, [ActionKind::FormerVersions, ActionKind::Rules]);
+    assert_eq!(kinds, [ActionKind::NoncurrentVersions, ActionKind::Rules]);
     assert!(advice.actions[0].commands[1].contains("--keep-versions 30"));
     assert!(!advice.rules_json().unwrap().contains("Noncurrent"), "nothing is deleted unasked");
 }
@@ -286,7 +286,7 @@ fn an_inventory_alone_is_refused_at_the_first_bucket_too_many() {
 }
 
 #[test]
-fn former_versions_that_two_tables_list_count_once() {
+fn noncurrent_versions_that_two_tables_list_count_once() {
     let (book, options, folder) = (books::builtin(), instant(), tempfile::tempdir().unwrap());
     let file = |name: &str, text: String| {
         let path = folder.path().join(name);
@@ -307,7 +307,7 @@ fn former_versions_that_two_tables_list_count_once() {
         [Advice::of_log(&log, &book, &options), Advice::of_inventory(census, &book, &options)]
     {
         let stats = advice.unwrap().log.inventory;
-        assert_eq!((stats.former_versions, stats.former_bytes), (3, 80));
+        assert_eq!((stats.noncurrent_versions, stats.noncurrent_bytes), (3, 80));
     }
 }
 

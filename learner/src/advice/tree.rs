@@ -111,10 +111,10 @@ impl Folder {
         };
         let (numbered, named) = (begun(&is_numbered), begun(&is_passing));
         let (first, last) = (*named.first()?, *named.last()?);
-        let goes_on = (now_s / DAY_S).saturating_sub(last)
+        let continues = (now_s / DAY_S).saturating_sub(last)
             <= OVERDUE * (last - first).div_ceil(named.len() as u64);
         let is_member: &dyn Fn(&Self) -> bool = match numbered.len() {
-            count if named.len() >= count + NAMED_MIN && goes_on => &is_passing,
+            count if named.len() >= count + NAMED_MIN && continues => &is_passing,
             NUMBERED_MIN.. => &is_numbered,
             _ => return None,
         };

@@ -41,7 +41,7 @@ pub struct Ledger<'a> {
     pub transitions: u64,
     /// How many restores there were in each tier.
     pub restores: BTreeMap<usize, u64>,
-    /// The rest of the minimum stays at the end, which is in no line.
+    /// The rest of the minimum storage duration at the end, which is in no line.
     pub owed: ExactAmount,
     /// By bucket and tier.
     pub other_copies: BTreeMap<(u32, usize), Vec<OtherCopies>>,

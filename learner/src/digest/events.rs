@@ -136,7 +136,7 @@ impl Event {
 /// Where more than `kept_max` reads follow each other within a period, joins all but the last. They cost the same
 /// then, and the first and the last time of a day are all that forecasts look at.
 pub fn folded(events: &[Event], period_s: u64, kept_max: usize) -> Vec<Event> {
-    let goes_on = |one: &Event, next: &Event| {
+    let continues = |one: &Event, next: &Event| {
         let is_alike = one
             .read()
             .zip(next.read())
@@ -144,7 +144,7 @@ pub fn folded(events: &[Event], period_s: u64, kept_max: usize) -> Vec<Event> {
         is_alike && (one.source, one.at_s / period_s) == (next.source, next.at_s / period_s)
     };
     let mut kept = Vec::new();
-    for run in events.chunk_by(goes_on) {
+    for run in events.chunk_by(continues) {
         let [first, .., last] = run else {
             kept.extend_from_slice(run);
             continue;

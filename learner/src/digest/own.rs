@@ -8,7 +8,7 @@ use vaultaire_proto::prices::Book;
 
 use crate::digest::events::Note;
 use crate::digest::joined::{Interpretation, Interpreter, JoinedObject};
-use crate::live::promotion::HOT_STAY_S;
+use crate::live::promotion::HOT_DURATION_S;
 use crate::logs::read_options::LogDialect;
 use crate::logs::read_stats::ReadStats;
 use crate::logs::{ObjectName, Renewal, sizes, stored};
@@ -123,7 +123,9 @@ impl OwnObjects<'_> {
         let Some((since_s, sent)) = &object.sent else { return Standing::Free };
         match self.book.tier(sent) {
             // The reads that caused a promotion may not be in the log yet.
-            Some(tier) if tier == self.book.hot && now_s < since_s + HOT_STAY_S => Standing::Fixed,
+            Some(tier) if tier == self.book.hot && now_s < since_s + HOT_DURATION_S => {
+                Standing::Fixed
+            }
             Some(tier) if object.tier != *sent => Standing::Underway(tier),
             None if self.tiers.contains(sent) => Standing::Unpriced,
             Some(_) | None => Standing::Free,
@@ -229,8 +231,8 @@ mod tests {
         };
 
         assert_eq!(standing("GLACIER_IR", "STANDARD", 1), Standing::Fixed);
-        assert_eq!(standing("STANDARD", "STANDARD", HOT_STAY_S - 1), Standing::Fixed);
-        assert_eq!(standing("STANDARD", "STANDARD", HOT_STAY_S), Standing::Free);
+        assert_eq!(standing("STANDARD", "STANDARD", HOT_DURATION_S - 1), Standing::Fixed);
+        assert_eq!(standing("STANDARD", "STANDARD", HOT_DURATION_S), Standing::Free);
         assert_eq!(standing("GLACIER_IR", "GLACIER_IR", 1), Standing::Free);
     }
 }

@@ -94,7 +94,11 @@ impl<'a> Estimator<'a> {
     pub fn settled_month(&self) -> Option<i128> {
         let Inputs { book, advice, .. } = self.inputs;
         let others = amount(self.other_requests(book) + self.current_egress());
-        Some(self.workload.settled_month_nanousd? + advice.former_versions.month_nanousd + others)
+        Some(
+            self.workload.settled_month_nanousd?
+                + advice.noncurrent_versions.month_nanousd
+                + others,
+        )
     }
 
     /// None: the policy of a cluster was not simulated, or the provider has no storage classes for it.
@@ -306,7 +310,7 @@ impl<'a> Estimator<'a> {
         let requests = self.monthly((bill.requests + bill.retrieval + bill.transitions) as f64);
 
         Costs {
-            storage_nanousd: amount(storage) + advice.former_versions.month_nanousd,
+            storage_nanousd: amount(storage) + advice.noncurrent_versions.month_nanousd,
             requests_nanousd: amount(requests + self.other_requests(book)),
             egress_nanousd: amount(self.current_egress()),
             ..Costs::default()
@@ -318,7 +322,7 @@ impl<'a> Estimator<'a> {
         let book = destination.book;
         let class = destination.class();
 
-        let stored_bytes = cloud.stored_bytes(self.workload.spans) + self.former_bytes();
+        let stored_bytes = cloud.stored_bytes(self.workload.spans) + self.noncurrent_bytes();
         let billed_bytes = stored_bytes.max(providers::account_bytes_min(book) as f64);
         let requests = cloud.puts as f64 * class.requests.put.0 as f64
             + cloud.gets as f64 * class.requests.get.0 as f64
@@ -414,7 +418,7 @@ impl<'a> Estimator<'a> {
 
     /// The average over the period.
     fn stored_bytes(&self) -> f64 {
-        self.workload.all.stored_bytes(self.workload.spans) + self.former_bytes()
+        self.workload.all.stored_bytes(self.workload.spans) + self.noncurrent_bytes()
     }
 
     /// The average of the deleted data that a cluster keeps for its backups.
@@ -428,15 +432,16 @@ impl<'a> Estimator<'a> {
     }
 
     fn moved_bytes(&self) -> f64 {
-        self.workload.remaining.bytes as f64 + self.former_bytes()
+        self.workload.remaining.bytes as f64 + self.noncurrent_bytes()
     }
 
     fn moved_objects(&self) -> f64 {
-        self.workload.remaining.objects as f64 + self.inputs.advice.former_versions.versions as f64
+        self.workload.remaining.objects as f64
+            + self.inputs.advice.noncurrent_versions.versions as f64
     }
 
-    fn former_bytes(&self) -> f64 {
-        self.inputs.advice.former_versions.bytes as f64
+    fn noncurrent_bytes(&self) -> f64 {
+        self.inputs.advice.noncurrent_versions.bytes as f64
     }
 }
 

@@ -352,8 +352,9 @@ impl Split {
         let class = destination.class();
         let billed_bytes =
             life.size_bytes.max(class.billed_bytes_min).saturating_add(class.overhead_bytes);
-        let stay_min_s = if life.has_ended { u64::from(class.stay_days_min) * DAY_S } else { 0 };
-        let billed_until_s = life.until_s.max(arrival_s + stay_min_s);
+        let min_duration_s =
+            if life.has_ended { u64::from(class.min_duration_days) * DAY_S } else { 0 };
+        let billed_until_s = life.until_s.max(arrival_s + min_duration_s);
 
         self.cloud.byte_seconds += byte_seconds(billed_bytes, arrival_s, billed_until_s);
         self.cloud.add_requests(life, arrival_s, window);

@@ -12,7 +12,7 @@ use crate::text::size;
 /// shows them.
 pub const UPLOAD_DAYS: u32 = 7;
 
-/// The names of the rules that give up uploads and delete former versions.
+/// The names of the rules that give up uploads and delete noncurrent versions.
 pub const UPLOADS: &str = "unfinished uploads";
 pub const VERSIONS: &str = "former versions";
 
@@ -26,7 +26,7 @@ pub struct Change {
     pub present: LifecycleFile,
     /// The places of the present rules that move objects no longer.
     pub dropped: BTreeSet<usize>,
-    /// Former versions are deleted after this many days. None: that stays as it is.
+    /// Noncurrent versions are deleted after this many days. None: that stays as it is.
     pub versions_days: Option<u32>,
 }
 
@@ -84,7 +84,7 @@ impl Change {
         self.dropped.iter().map(|place| self.present.rules[*place].name.as_str())
     }
 
-    /// After how many days a new rule deletes a bucket's former versions. None: none is needed.
+    /// After how many days a new rule deletes a bucket's noncurrent versions. None: none is needed.
     pub fn new_versions_days(&self, bucket: &str) -> Option<u32> {
         let present = self.present.versions_days(bucket);
         self.versions_days.filter(|days| present.is_none_or(|present| present > *days))

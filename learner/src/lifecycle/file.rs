@@ -46,7 +46,7 @@ pub struct FileRule {
     pub parts: Vec<(Option<String>, Rule)>,
     /// What it does that is in no figure.
     pub unpriced: Vec<String>,
-    /// After how many days it deletes all former versions, and gives up all uploads.
+    /// After how many days it deletes all noncurrent versions, and gives up all uploads.
     pub versions_days: Option<u32>,
     pub uploads_days: Option<u32>,
 }
@@ -110,7 +110,7 @@ impl LifecycleFile {
         Lifecycle { rules: rules.collect(), archives_small }
     }
 
-    /// After how many days a bucket's former versions are deleted.
+    /// After how many days a bucket's noncurrent versions are deleted.
     pub fn versions_days(&self, bucket: &str) -> Option<u32> {
         self.configuration(bucket).filter_map(|(_, rule)| rule.versions_days).min()
     }

@@ -117,7 +117,7 @@ pub fn azure_rules(rules: &[NewRule]) -> Vec<(&[NamedTransition], Vec<String>)> 
     shared.collect()
 }
 
-/// The days and paths of the rules for former versions. Other containers of the account keep theirs.
+/// The days and paths of the rules for noncurrent versions. Other containers of the account keep theirs.
 pub fn azure_versions(change: &Change) -> Vec<(u32, Vec<String>)> {
     let buckets = change.buckets.iter().filter(|bucket| change.new_versions_days(bucket).is_some());
     let paths: Vec<String> = buckets.map(|bucket| format!("{bucket}/")).collect();
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn present_rules_stay_and_former_versions_go_only_on_request() {
+    fn present_rules_stay_and_noncurrent_versions_go_only_on_request() {
         let text = r#"{ "Rules": [{ "ID": "colder: everything", "Status": "Enabled", "Prefix": "",
             "Transitions": [{ "Days": 9, "StorageClass": "GLACIER" }], "Expiration": { "Days": 400 } }] }"#;
         let present = LifecycleFile::parse(text, &books::builtin()).unwrap();

@@ -60,7 +60,7 @@ impl StoreRules {
     }
 
     /// Whether the bucket's own rules will move an object, or will delete it within a year. Then a move of the
-    /// cluster might pay a minimum stay for nothing, and nobody could tell what it has saved.
+    /// cluster might pay a minimum storage duration for nothing, and nobody could tell what it has saved.
     pub fn will_act(&self, book: &Book, object: &StockedObject, now_s: u64) -> bool {
         let tier = |class: &str| book.tier(class).map(|tier| &book.tiers[tier]);
         let is_ahead = |class: &String| {

@@ -15,7 +15,7 @@ use crate::pricing::{self, ChargeKind, Itinerary, Meter, Mover, Prices};
 pub struct Place {
     pub tier: usize,
     pub entered_s: u64,
-    /// The end of the minimum stay in this tier.
+    /// The end of the minimum storage duration in this tier.
     pub bound_until_s: u64,
     /// When the copy expires that was restored for a read.
     pub readable_until_s: u64,
@@ -47,9 +47,9 @@ pub fn now(
     let put = put(prices, life);
     let last = since(placed, lives, version).last().copied();
     let TierStep { at_s, tier } = last.unwrap_or(put);
-    // The minimum stay of an older version is unknown until it moves.
+    // The minimum storage duration of an older version is unknown until it moves.
     let is_bound = last.is_some() || life.is_new;
-    let stay_min_s = if is_bound { prices.cards[tier].stay_min_s } else { 0 };
+    let min_duration_s = if is_bound { prices.cards[tier].min_duration_s } else { 0 };
     let since = life.reads.partition_point(|read| read.at_s < at_s);
     let mut requests = Vec::new();
     if prices.cards[tier].restore.is_some() {
@@ -61,12 +61,12 @@ pub fn now(
     let readable_until_s = requests.iter().fold(0, |until_s, request| {
         pricing::readable_after(until_s, request.at_s).max(request.until_s)
     });
-    Place { tier, entered_s: at_s, bound_until_s: at_s + stay_min_s, readable_until_s }
+    Place { tier, entered_s: at_s, bound_until_s: at_s + min_duration_s, readable_until_s }
 }
 
 /// Charges a version with its moves within a window. This starts at the beginning of the version,
-/// as its tier, minimum stay and idle time depend on what happened before the window. Returns the
-/// fee for deleting the version now: the rest of its minimum stay.
+/// as its tier, minimum storage duration and idle time depend on what happened before the window. Returns the
+/// fee for deleting the version now: the rest of its minimum storage duration.
 pub fn charge(
     (mover, prices): (Mover, Prices<'_>),
     life: &Life,

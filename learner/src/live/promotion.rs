@@ -8,7 +8,7 @@ use vaultaire_proto::prices::exact::ExactAmount;
 use crate::objects::history::TierStep;
 
 /// No plan moves an object out of the hot tier for this long after it was sent there.
-pub const HOT_STAY_S: u64 = 7 * DAY_S;
+pub const HOT_DURATION_S: u64 = 7 * DAY_S;
 
 /// The return of a tiny object can cost a dozen reads. It is promoted by the read after this many whole
 /// ones in any case, so that no object pays for more than five.
@@ -20,7 +20,7 @@ pub struct Threshold {
     /// How much more a request and a byte cost than in the hot tier.
     request: ExactAmount,
     byte: ExactAmount,
-    /// The rest of the minimum storage duration, the move, and the extra storage for [`HOT_STAY_S`],
+    /// The rest of the minimum storage duration, the move, and the extra storage for [`HOT_DURATION_S`],
     /// or the extra fees of [`READS_BEFORE_PROMOTION_MAX`] reads if those are less.
     limit: ExactAmount,
 }
@@ -33,12 +33,12 @@ impl Threshold {
         let hot = &cards[book.hot];
 
         let early_deletion =
-            cold.storage().times(book.ticks(now_s, entered.at_s + cold.stay_min_s));
+            cold.storage().times(book.ticks(now_s, entered.at_s + cold.min_duration_s));
         let transfer = cold.get + cold.retrieval(size_bytes) + hot.transition;
         let extra_storage = (hot.storage() - cold.storage()).max(ExactAmount::ZERO);
-        let hot_stay = extra_storage.times(book.ticks(now_s, now_s + HOT_STAY_S));
+        let hot_duration = extra_storage.times(book.ticks(now_s, now_s + HOT_DURATION_S));
 
-        let promotion = early_deletion + transfer + hot_stay;
+        let promotion = early_deletion + transfer + hot_duration;
 
         let request = cold.get - hot.get;
         let byte = cold.read_byte - hot.read_byte;

@@ -12,7 +12,7 @@ use crate::risk::retrieved;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quote {
     pub month: i64,
-    /// Moving it there now, with the rest of its minimum stay where it is.
+    /// Moving it there now, with the rest of its minimum storage duration where it is.
     pub moving: i64,
     /// Reading all of it once, with the restore that an archive needs.
     pub read: i64,
@@ -23,7 +23,7 @@ pub struct Quote {
 pub fn quotes(book: &Book, size_bytes: u64, entered: Option<TierStep>, now_s: u64) -> Vec<Quote> {
     let cards = book.cards(size_bytes);
     let leaving = entered.map_or(ExactAmount::ZERO, |TierStep { at_s, tier }| {
-        let bound_until_s = at_s + u64::from(book.tiers[tier].stay_days_min) * DAY_S;
+        let bound_until_s = at_s + u64::from(book.tiers[tier].min_duration_days) * DAY_S;
         let rest = book.ticks(now_s.min(bound_until_s), bound_until_s);
         cards[tier].storage().times(rest) + retrieved(&cards[tier], size_bytes)
     });

@@ -34,7 +34,7 @@ pub struct Savings {
     pub days: Vec<Day>,
     /// The same by bucket.
     pub buckets: BTreeMap<String, OfBucket>,
-    /// The fees for deleting everything now, not paid yet: the rest of all minimum stays.
+    /// The fees for deleting everything now, not paid yet: the rest of all minimum storage duration.
     pub owed: i64,
     /// What each simple policy and the optimum would have cost until the midnight `compared`, without
     /// such fees. Empty: no comparison was asked for yet.

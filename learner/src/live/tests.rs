@@ -275,7 +275,7 @@ fn recorded_moves_priced_again_are_the_ledger() {
         assert_eq!(i128::from(of_day.all_hot), of(&report.all_hot.by_day), "{}", of_day.day);
     }
     assert_eq!(savings.days.len(), DAYS as usize);
-    // What is not deleted owes the rest of its minimum stay, and nobody has charged it.
+    // What is not deleted owes the rest of its minimum storage duration, and nobody has charged it.
     let sum: i64 = savings.buckets.values().map(|bucket| bucket.paid).sum();
     assert!(savings.owed > 0);
     assert_eq!(i128::from(sum), paid.total_nanousd);

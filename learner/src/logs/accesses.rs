@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::error::Error;
 use crate::logs::access::{Access, ByteCount, LoggedOperation};
-use crate::spill::file::{Reader, SealedFile, Writer};
+use crate::spill::file::{EncryptedFile, Reader, Writer};
 use crate::spill::{Record, read_array};
 
 /// More accesses than this (128 MiB) are written to a file.
@@ -23,7 +23,7 @@ const ACCESS_BYTES: u64 = 32;
 pub struct Accesses {
     memory: Vec<Access>,
     /// None: all accesses are in memory.
-    file: Option<Arc<SealedFile>>,
+    file: Option<Arc<EncryptedFile>>,
     len: u64,
     marks: ObjectMarks,
 }

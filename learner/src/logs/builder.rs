@@ -356,7 +356,7 @@ impl Listings for LogBuilder {
         self.listed.push(stored::ListedObject { object, size_bytes, written_s, class: number });
     }
 
-    fn add_former(&mut self, listing: Listing<'_>) {
+    fn add_noncurrent(&mut self, listing: Listing<'_>) {
         if self.unkept.is_none() {
             let number = listing.class.and_then(|name| self.classes.number(name));
             let listing = Listing { class: self.classes.name(number), ..listing };

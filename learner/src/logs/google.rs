@@ -138,7 +138,7 @@ fn effect(method: &str, uri: &str) -> RequestEffect {
         {
             RequestEffect::Assemble
         }
-        // With a generation, a former version is deleted.
+        // With a generation, a noncurrent version is deleted.
         "DELETE" if !has("generation") && !has("uploadId") => RequestEffect::Delete,
         _ => RequestEffect::Nothing,
     }

@@ -28,12 +28,15 @@ pub struct InventoryStats {
     /// Azure's append and page blobs, which no rule moves.
     pub untiered: u64,
     pub untiered_bytes: u64,
-    /// Former versions, which are paid for but not simulated.
-    pub former_versions: u64,
-    pub former_bytes: u64,
+    /// Noncurrent versions, which are paid for but not simulated.
+    #[serde(rename = "former_versions")]
+    pub noncurrent_versions: u64,
+    #[serde(rename = "former_bytes")]
+    pub noncurrent_bytes: u64,
     /// The same bytes by storage class, with the name that its provider gives it. The name is empty
     /// if the inventory does not tell it.
-    pub former_classes: BTreeMap<String, u64>,
+    #[serde(rename = "former_classes")]
+    pub noncurrent_classes: BTreeMap<String, u64>,
     /// Objects written after the end of the log.
     pub later: u64,
     pub later_bytes: u64,
@@ -68,12 +71,12 @@ impl InventoryStats {
         self.first_garbage.get_or_insert_with(|| text.to_owned());
     }
 
-    pub fn count_former(&mut self, size_bytes: u64, class: &str) {
-        self.former_versions += 1;
-        self.former_bytes = self.former_bytes.saturating_add(size_bytes);
-        match self.former_classes.get_mut(class) {
+    pub fn count_noncurrent(&mut self, size_bytes: u64, class: &str) {
+        self.noncurrent_versions += 1;
+        self.noncurrent_bytes = self.noncurrent_bytes.saturating_add(size_bytes);
+        match self.noncurrent_classes.get_mut(class) {
             Some(bytes) => *bytes = bytes.saturating_add(size_bytes),
-            None => _ = self.former_classes.insert(class.to_owned(), size_bytes),
+            None => _ = self.noncurrent_classes.insert(class.to_owned(), size_bytes),
         }
     }
 

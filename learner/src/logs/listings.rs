@@ -28,7 +28,7 @@ pub trait Listings {
     /// Comes before the rows of each file. `listed_s` is when they were listed, if that is told.
     fn begin_table(&mut self, listed_s: Option<u64>);
     fn add_current(&mut self, listing: Listing<'_>);
-    fn add_former(&mut self, listing: Listing<'_>);
+    fn add_noncurrent(&mut self, listing: Listing<'_>);
     /// Fails if there was no room for a row. Readers ask after each, as the rest would be read in vain.
     fn check_room(&mut self) -> Result<(), Error>;
 }

@@ -14,10 +14,10 @@ pub fn fill_in(
     stats: &mut ReadStats,
 ) {
     // A version ends with a DELETE or before the next version.
-    let goes_on = |one: &Access, next: &Access| {
+    let continues = |one: &Access, next: &Access| {
         one.operation != LoggedOperation::Delete && !next.operation.begins()
     };
-    let mut versions = accesses.chunk_by_mut(goes_on).peekable();
+    let mut versions = accesses.chunk_by_mut(continues).peekable();
     let mut is_first = true;
     while let Some(version) = versions.next() {
         // An inventory knows only the last version.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::error::Error;
 use crate::logs::classes::ClassNumber;
 use crate::logs::inventory_stats::InventoryStats;
-use crate::spill::file::{Reader, SealedFile, Writer};
+use crate::spill::file::{EncryptedFile, Reader, Writer};
 use crate::spill::sorter::Sorter;
 use crate::spill::{Record, read_array};
 
@@ -35,7 +35,7 @@ pub struct UnloggedObject {
 #[derive(Debug, Default)]
 pub struct Unlogged {
     /// None: there are none.
-    file: Option<Arc<SealedFile>>,
+    file: Option<Arc<EncryptedFile>>,
     /// Positions at which an object begins, and at last the end of the file.
     marks: Vec<u64>,
     pub objects: u64,
@@ -45,7 +45,7 @@ pub struct Unlogged {
 
 #[derive(Clone, Debug)]
 pub struct UnloggedShare<'a> {
-    file: Option<&'a Arc<SealedFile>>,
+    file: Option<&'a Arc<EncryptedFile>>,
     bytes: Range<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Counts the former versions of inventories. One that several tables list counts once, however many
+//! Counts the noncurrent versions of inventories. One that several tables list counts once, however many
 //! there are: they are sorted, in a temporary file if need be.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -15,14 +15,14 @@ const IN_MEMORY_MAX: usize = 1 << 20;
 
 #[derive(Debug)]
 pub struct VersionSorter {
-    versions: Sorter<FormerVersion>,
+    versions: Sorter<NoncurrentVersion>,
     /// The first name is empty. It stands for no class, and for all that have no number of one byte:
     /// a column with so many names is not one of storage classes.
     classes: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct FormerVersion {
+struct NoncurrentVersion {
     /// The hash of its bucket, its key and the time at which it was written.
     name: u64,
     size_bytes: u64,
@@ -44,19 +44,22 @@ impl VersionSorter {
         (listing.bucket, listing.key, listing.written_s).hash(&mut hasher);
         let (name, size_bytes) = (hasher.finish(), listing.size_bytes);
         let class = self.class_number(listing.class.unwrap_or_default());
-        self.versions.push(FormerVersion { name, size_bytes, table, class })
+        self.versions.push(NoncurrentVersion { name, size_bytes, table, class })
     }
 
     /// Counts each version as often as the first table with it lists it. Within one table, two versions
     /// may well have the same size and second.
     pub fn sum_up(self, stats: &mut InventoryStats) -> Result<(), Error> {
-        let mut counted = None::<FormerVersion>;
+        let mut counted = None::<NoncurrentVersion>;
         // The sort is stable, so the first table comes first.
         for version in self.versions.finish()? {
             let version = version?;
             if counted.is_none_or(|last| last.key() != version.key() || last.table == version.table)
             {
-                stats.count_former(version.size_bytes, &self.classes[usize::from(version.class)]);
+                stats.count_noncurrent(
+                    version.size_bytes,
+                    &self.classes[usize::from(version.class)],
+                );
                 counted = Some(version);
             }
         }
@@ -79,7 +82,7 @@ impl Default for VersionSorter {
     }
 }
 
-impl Record for FormerVersion {
+impl Record for NoncurrentVersion {
     type Key = (u64, u64);
 
     fn key(&self) -> Self::Key {
@@ -138,9 +141,9 @@ mod tests {
         let listed = [&listed[..], &others.map(|other| (other, 3))].concat();
         for in_memory_max in [1, 3, 100] {
             let stats = counted(VersionSorter::new(in_memory_max), listed.clone());
-            assert_eq!((stats.former_versions, stats.former_bytes), (6, 15));
+            assert_eq!((stats.noncurrent_versions, stats.noncurrent_bytes), (6, 15));
             assert_eq!(
-                stats.former_classes,
+                stats.noncurrent_classes,
                 [(String::new(), 13), ("GLACIER".to_owned(), 2)].into()
             );
         }
@@ -153,14 +156,14 @@ mod tests {
             (0..count).map(move |at_s| (Listing { written_s: Some(at_s), ..VERSION }, table))
         };
         let stats = counted(VersionSorter::default(), table(1).chain(table(2)));
-        assert_eq!(stats.former_versions, count);
+        assert_eq!(stats.noncurrent_versions, count);
     }
 
     #[test]
     fn a_column_of_too_many_names_tells_no_class() {
         let names: Vec<String> = (0..300).map(|number| number.to_string()).collect();
         let listed = names.iter().map(|name| (Listing { class: Some(name), ..VERSION }, 1));
-        let classes = counted(VersionSorter::default(), listed).former_classes;
+        let classes = counted(VersionSorter::default(), listed).noncurrent_classes;
         assert_eq!((classes.len(), classes["254"], classes[""]), (256, 1, 45));
     }
 }

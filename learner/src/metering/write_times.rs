@@ -45,7 +45,7 @@ impl WriteTimes {
     /// What remains of a blob's minimum storage duration. None: the blob is older than the table,
     /// which is too short to rule out a fee.
     pub fn remaining_s(&self, class: &Tier, blob: BlobKey, now_s: u64) -> Option<u64> {
-        let minimum_s = u64::from(class.stay_days_min) * DAY_S;
+        let minimum_s = u64::from(class.min_duration_days) * DAY_S;
         if let Some(written_s) = self.written_s(blob, now_s) {
             return Some(minimum_s.saturating_sub(now_s.saturating_sub(written_s)));
         }

@@ -123,7 +123,7 @@ fn own(memory: &Memory, size_bytes: u64, at_s: u64) -> impl Iterator<Item = f32>
         (memory.requests as f32 / read_days).ln_1p(),
         sent.ln_1p(),
         (memory.former as f32).ln_1p(),
-        days(memory.former_life_s).ln_1p(),
+        days(memory.noncurrent_life_s).ln_1p(),
     ];
     first.into_iter().chain(faded).chain(gaps).chain(last)
 }

@@ -19,7 +19,7 @@ const HALVINGS_MAX: u64 = 32;
 pub struct Memory {
     /// The number of earlier versions, and how long the last of them existed.
     pub former: u32,
-    pub former_life_s: u64,
+    pub noncurrent_life_s: u64,
     /// When this version was written, or the log began.
     pub created_s: u64,
     pub was_put: bool,
@@ -55,7 +55,7 @@ impl Memory {
     /// The version ended.
     pub fn end(&mut self, life: &Life) {
         self.former += 1;
-        self.former_life_s = life.until_s - life.from_s;
+        self.noncurrent_life_s = life.until_s - life.from_s;
         self.is_seen = true;
     }
 

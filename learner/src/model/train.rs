@@ -180,7 +180,7 @@ fn seen(batch: &[&Example<'_>]) -> Vec<f32> {
     seen
 }
 
-/// The mean of each feature, and the inverse of its standard deviation.
+/// The mean of each feature, and the inverse of its standard pending write-back.
 fn standard(examples: &[Example<'_>]) -> (Vec<f32>, Vec<f32>) {
     let count = examples.len().max(1) as f64;
     let mut sums = [(0.0_f64, 0.0_f64); COUNT];

@@ -56,9 +56,9 @@ impl Window {
     }
 }
 
-/// The ticks of the window and of the minimum stays that go on after it.
+/// The ticks of the window and of the minimum storage duration that go on after it.
 pub fn ticks(book: &Book, window: Window) -> Ticks {
-    let stays = book.tiers.iter().map(|tier| u64::from(tier.stay_days_min));
+    let stays = book.tiers.iter().map(|tier| u64::from(tier.min_duration_days));
     let after = stays.max().unwrap_or(0) + 3;
     Ticks::new(book.month, window.from_s / DAY_S..window.until_s / DAY_S + after)
 }

@@ -133,9 +133,9 @@ impl<'a> LowerBounds<'a> {
         let cards = self.prices.cards;
         let entered = self.allowed.iter().map(|tier| {
             let card = &cards[*tier];
-            // The part of the minimum stay that lies after the object's deletion is paid in any case.
+            // The part of the minimum storage duration that lies after the object's deletion is paid in any case.
             let rest = match self.life.has_ended {
-                true => self.prices.ticks.between(self.life.until_s, at_s + card.stay_min_s),
+                true => self.prices.ticks.between(self.life.until_s, at_s + card.min_duration_s),
                 false => 0,
             };
             card.transition + card.storage().times(rest) + by_tier[*tier]

@@ -23,7 +23,7 @@ fn tier_sets() -> Vec<Vec<usize>> {
     sets.collect()
 }
 
-/// A price book whose minimum stays and idle ages all end within a test.
+/// A price book whose minimum storage duration and idle ages all end within a test.
 fn small_book(stays: [u32; 4], steps: (u32, u32), rates: &[u64]) -> Book {
     let mut book = books::builtin();
     let mut rates = rates.iter().map(|rate| i128::from(*rate));
@@ -34,7 +34,7 @@ fn small_book(stays: [u32; 4], steps: (u32, u32), rates: &[u64]) -> Book {
         tier.transition.0 = next() * 10;
         tier.requests.get.0 = next();
         tier.requests.put.0 = next() * 10;
-        tier.stay_days_min = 0;
+        tier.min_duration_days = 0;
         if let Some(native) = &mut tier.native {
             let (first, second) = (tier.storage.0 / 2, tier.storage.0 / 5);
             let step = |idle_days, nanos| NativeStep {
@@ -44,7 +44,7 @@ fn small_book(stays: [u32; 4], steps: (u32, u32), rates: &[u64]) -> Book {
             let steps = vec![step(steps.0, first), step(steps.0 + steps.1, second)];
             *native = AutoTiering { steps, ..native.clone() };
         } else if place != book.hot {
-            tier.stay_days_min = stays[place % stays.len()];
+            tier.min_duration_days = stays[place % stays.len()];
         }
         if let Some(restore) = &mut tier.restore {
             *restore = Restore { ..*restore };

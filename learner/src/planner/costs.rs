@@ -22,7 +22,7 @@ const AMOUNT_BITS: u32 = 38;
 /// logs, seeds 101 to 103, and on those of the other generator, seeds 1 to 3.)
 const WAY_BACK_PART: i64 = 10;
 
-/// A year and the longest minimum stay. The unit is chosen so that storage for this time fits.
+/// A year and the longest minimum storage duration. The unit is chosen so that storage for this time fits.
 const LONGEST_HALF_DAYS: i128 = 2 * (365 + 365);
 
 /// The storage price per half day from an idle age on.
@@ -53,7 +53,7 @@ pub struct Costs {
     pub restore: i64,
     /// To keep that copy for half a day more.
     pub copy: i64,
-    /// The minimum stay in half days, and the fee for each half day of it that is left.
+    /// The minimum storage duration in half days, and the fee for each half day of it that is left.
     pub stay: i64,
     pub early: i64,
     phases: [Phase; PHASES_MAX],
@@ -71,7 +71,7 @@ impl Costs {
         sum
     }
 
-    /// The fee for the rest of a minimum stay.
+    /// The fee for the rest of a minimum storage duration.
     pub fn rest(&self, left: i64) -> i64 {
         left.max(0) * self.early
     }
@@ -121,7 +121,7 @@ fn one(tier: usize, card: &ObjectPrices, day: Day<'_>, dropped: u32) -> Costs {
         own.from = half_days(phase.idle_s);
         own.half_day = half_day(phase.storage + card.monitoring);
     }
-    let (stay, early) = (half_days(card.stay_min_s), half_day(card.storage()));
+    let (stay, early) = (half_days(card.min_duration_s), half_day(card.storage()));
     let restore = small(restored(card));
     let doubt = if card.restore.is_some() { (restore + stay * early) / WAY_BACK_PART } else { 0 };
     Costs {

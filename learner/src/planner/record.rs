@@ -53,8 +53,9 @@ pub struct Record {
 #[serde(deny_unknown_fields)]
 pub struct Place {
     pub tier: String,
-    /// The rest of the minimum stay and the idle time, in half days.
-    pub stay_left: i64,
+    /// The rest of the minimum storage duration and the idle time, in half days.
+    #[serde(rename = "stay_left")]
+    pub duration_left: i64,
     pub idle: i64,
     /// A restored copy still exists.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -82,7 +83,7 @@ impl Record {
             tiers: situation.allowed.iter().map(|tier| name(*tier)).collect(),
             from: situation.seat.map(|seat| Place {
                 tier: name(seat.tier),
-                stay_left: seat.stay_left,
+                duration_left: seat.duration_left,
                 idle: seat.idle,
                 copy: seat.has_copy,
             }),
@@ -111,13 +112,13 @@ impl Record {
         };
         let allowed = self.tiers.iter().map(|name| tier(name)).collect::<Result<Vec<_>, _>>()?;
         let mut seat = None;
-        if let Some(Place { tier: name, stay_left, idle, copy }) = &self.from {
-            if !TIMES.contains(stay_left) || !TIMES.contains(idle) {
+        if let Some(Place { tier: name, duration_left, idle, copy }) = &self.from {
+            if !TIMES.contains(duration_left) || !TIMES.contains(idle) {
                 return Ok(None);
             }
             seat = Some(Seat {
                 tier: tier(name)?,
-                stay_left: *stay_left,
+                duration_left: *duration_left,
                 idle: *idle,
                 has_copy: *copy,
             });

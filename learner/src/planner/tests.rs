@@ -105,7 +105,7 @@ fn hot_or_archived(from: &str, has_copy: bool, forecast: Forecast) -> (Plan, &'s
     let book = books::builtin();
     let allowed = ["STANDARD", "DEEP_ARCHIVE"].map(|name| book.tier(name).unwrap());
     let cards = book.cards(1 << 30);
-    let seat = Seat { tier: book.tier(from).unwrap(), stay_left: 0, idle: 0, has_copy };
+    let seat = Seat { tier: book.tier(from).unwrap(), duration_left: 0, idle: 0, has_copy };
     let plan = plan(&Situation {
         cards: &cards,
         allowed: &allowed,
@@ -145,7 +145,7 @@ fn a_copy_is_kept_as_long_as_another_read_is_likely() {
     assert_eq!([in_a_week(2), in_a_week(10)], [7, 1]);
 }
 
-/// The minimum stay costs as much as eight days in the hot tier.
+/// The minimum storage duration costs as much as eight days in the hot tier.
 #[test]
 fn an_archive_has_to_save_more_than_its_price() {
     let ends = |days| Forecast { end: Hazards::certain(Some(days)), ..Forecast::default() };

@@ -166,6 +166,6 @@ fn gap_cost(
         true => read_all + warm.transition,
         false => ExactAmount::ZERO,
     };
-    let there_s = (length_s - rule.idle_s).max(cold.stay_min_s);
+    let there_s = (length_s - rule.idle_s).max(cold.min_duration_s);
     rent(warm, rule.idle_s) + moved + rent(cold, there_s) + read + back
 }

@@ -53,7 +53,7 @@ fn return_to_hot(view: ObjectView<'_>) -> Option<usize> {
     if view.tier == hot || view.reads_there.count == 0 {
         return None;
     }
-    let bound_until_s = view.entered_s + here.stay_min_s;
+    let bound_until_s = view.entered_s + here.min_duration_s;
     let rest = here.storage().times(view.prices.ticks.between(view.at_s, bound_until_s));
     let coming = full_read_cost(view, view.tier) + back.transition + rest;
     let reads = view.reads_there;

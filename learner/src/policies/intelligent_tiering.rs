@@ -20,7 +20,7 @@ impl Policy for IntelligentTiering {
 
     fn decide(&self, view: ObjectView<'_>) -> usize {
         let (book, wanted) = (view.prices.book, self.place(view));
-        // An object without a known minimum stay has been there since before charging began. Moving
+        // An object without a known minimum storage duration has been there since before charging began. Moving
         // one that another policy has put elsewhere would cost a full read.
         let is_old = view.bound_until_s == 0;
         let is_below = is_old && is_colder(&book.tiers[view.tier], &book.tiers[wanted]);

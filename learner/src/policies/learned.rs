@@ -75,7 +75,7 @@ pub fn situation<'a>(view: ObjectView<'a>, allowed: &'a [usize]) -> Option<Situa
     let seen_s = view.entered_s.max(view.at_s - view.idle_s);
     let seat = Seat {
         tier: view.tier,
-        stay_left: half_days(view.bound_until_s.saturating_sub(view.at_s)),
+        duration_left: half_days(view.bound_until_s.saturating_sub(view.at_s)),
         idle: half_days(view.at_s - seen_s),
         has_copy: view.readable_until_s > view.at_s,
     };
@@ -126,7 +126,7 @@ mod tests {
             is_new: false,
             tier,
             entered_s: DAY_S,
-            bound_until_s: DAY_S + cards[tier].stay_min_s,
+            bound_until_s: DAY_S + cards[tier].min_duration_s,
             readable_until_s: 0,
             idle_s: 0,
             reads_there: ReadTotals::default(),

@@ -25,7 +25,7 @@ pub struct ObjectView<'a> {
     /// Its tier, and when it moved there.
     pub tier: usize,
     pub entered_s: u64,
-    /// The end of the minimum stay in this tier.
+    /// The end of the minimum storage duration in this tier.
     pub bound_until_s: u64,
     /// When the copy expires that was restored for a read.
     pub readable_until_s: u64,

@@ -20,21 +20,21 @@ use crate::spill::{Record, temporary_file_error};
 /// Also the buffer size of each reader.
 pub const FRAME_BYTES: usize = 64 << 10;
 const TAG_BYTES: usize = 16;
-const SEALED_FRAME_BYTES: u64 = (FRAME_BYTES + TAG_BYTES) as u64;
+const ENCRYPTED_FRAME_BYTES: u64 = (FRAME_BYTES + TAG_BYTES) as u64;
 
 /// Stands before the frames. It gives each file a key of its own, so that frames can be numbered from zero.
 type FileSalt = [u8; 32];
 const SALT_BYTES: u64 = size_of::<FileSalt>() as u64;
 
 #[derive(Debug)]
-pub struct SealedFile {
+pub struct EncryptedFile {
     file: File,
     key: LessSafeKey,
     /// None: it is a temporary one.
     path: Option<PathBuf>,
 }
 
-impl SealedFile {
+impl EncryptedFile {
     /// Opens a file that [`Writer::create`] made. With another secret, no frame can be read.
     pub fn open(path: &Path, secret: &[u8]) -> io::Result<Self> {
         let (file, mut salt) = (File::open(path)?, FileSalt::default());
@@ -44,7 +44,7 @@ impl SealedFile {
 
     /// The positions of all whole frames.
     pub fn extent(&self) -> io::Result<Range<u64>> {
-        let frames = self.file.metadata()?.len().saturating_sub(SALT_BYTES) / SEALED_FRAME_BYTES;
+        let frames = self.file.metadata()?.len().saturating_sub(SALT_BYTES) / ENCRYPTED_FRAME_BYTES;
         Ok(0..frames * FRAME_BYTES as u64)
     }
 
@@ -60,14 +60,14 @@ impl SealedFile {
     }
 
     fn write_frame(&self, number: u64, frame: &mut Vec<u8>) -> io::Result<()> {
-        let sealed = self.key.seal_in_place_append_tag(nonce(number), Aad::empty(), frame);
-        sealed.map_err(|_| io::ErrorKind::InvalidInput)?;
-        self.file.write_all_at(frame, SALT_BYTES + number * SEALED_FRAME_BYTES)
+        let encrypted = self.key.seal_in_place_append_tag(nonce(number), Aad::empty(), frame);
+        encrypted.map_err(|_| io::ErrorKind::InvalidInput)?;
+        self.file.write_all_at(frame, SALT_BYTES + number * ENCRYPTED_FRAME_BYTES)
     }
 
     fn read_frame(&self, number: u64, frame: &mut Vec<u8>) -> io::Result<()> {
         frame.resize(FRAME_BYTES + TAG_BYTES, 0);
-        self.file.read_exact_at(frame, SALT_BYTES + number * SEALED_FRAME_BYTES)?;
+        self.file.read_exact_at(frame, SALT_BYTES + number * ENCRYPTED_FRAME_BYTES)?;
         let opened = self.key.open_in_place(nonce(number), Aad::empty(), frame);
         opened.map(drop).map_err(|_| io::ErrorKind::InvalidData.into())
     }
@@ -88,7 +88,7 @@ fn nonce(frame: u64) -> Nonce {
 #[derive(Debug)]
 pub struct Writer {
     /// It has everything up to the last flush.
-    pub file: Arc<SealedFile>,
+    pub file: Arc<EncryptedFile>,
     buffer: Vec<u8>,
     frames: u64,
 }
@@ -112,7 +112,7 @@ impl Writer {
     fn of(file: File, path: Option<PathBuf>, secret: &[u8]) -> io::Result<Self> {
         let salt: FileSalt = rand::rng().random();
         file.write_all_at(&salt, 0)?;
-        let file = Arc::new(SealedFile { file, key: key(&salt, secret)?, path });
+        let file = Arc::new(EncryptedFile { file, key: key(&salt, secret)?, path });
         Ok(Self { file, buffer: Vec::new(), frames: 0 })
     }
 
@@ -160,7 +160,7 @@ impl Writer {
 /// A part of a file with a read position of its own.
 #[derive(Debug)]
 pub struct Reader {
-    file: Arc<SealedFile>,
+    file: Arc<EncryptedFile>,
     left: Range<u64>,
     frame: Vec<u8>,
     frame_number: Option<u64>,
@@ -168,7 +168,7 @@ pub struct Reader {
 
 impl Reader {
     /// Both ends of the range must be where a record begins, or where the last one ends.
-    pub fn new(file: &Arc<SealedFile>, bytes: Range<u64>) -> Self {
+    pub fn new(file: &Arc<EncryptedFile>, bytes: Range<u64>) -> Self {
         Self { file: Arc::clone(file), left: bytes, frame: Vec::new(), frame_number: None }
     }
 

@@ -10,7 +10,7 @@ use std::vec;
 
 use crate::error::Error;
 use crate::spill::Record;
-use crate::spill::file::{Reader, SealedFile, Writer};
+use crate::spill::file::{EncryptedFile, Reader, Writer};
 
 /// The most runs to merge at once, as each needs a buffer. Further runs are merged before.
 pub const RUNS_MAX: usize = 256;
@@ -125,7 +125,7 @@ struct Run<R> {
 }
 
 impl<R: Record> Merge<R> {
-    fn new(file: &Arc<SealedFile>, runs: &[Range<u64>]) -> Result<Self, Error> {
+    fn new(file: &Arc<EncryptedFile>, runs: &[Range<u64>]) -> Result<Self, Error> {
         let mut merge = Self { runs: Vec::new(), next: BinaryHeap::new() };
         for (index, bytes) in runs.iter().enumerate() {
             let mut reader = Reader::new(file, bytes.clone());

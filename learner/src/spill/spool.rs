@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use crate::error::Error;
 use crate::spill::Record;
-use crate::spill::file::{Reader, SealedFile, Writer};
+use crate::spill::file::{EncryptedFile, Reader, Writer};
 
 #[derive(Debug)]
 pub struct Spool<R> {
-    file: Arc<SealedFile>,
+    file: Arc<EncryptedFile>,
     bytes: Range<u64>,
     records: PhantomData<fn() -> R>,
 }
@@ -24,7 +24,7 @@ impl<R: Record> Spool<R> {
     }
 
     /// The records in a part of a file.
-    pub fn within(file: &Arc<SealedFile>, bytes: Range<u64>) -> Self {
+    pub fn within(file: &Arc<EncryptedFile>, bytes: Range<u64>) -> Self {
         Self { file: Arc::clone(file), bytes, records: PhantomData }
     }
 

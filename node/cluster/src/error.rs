@@ -91,7 +91,7 @@ pub enum Error {
         "the secret of {subject} cannot be decrypted with {path}; restore the key file that \
          belongs to this data directory"
     )]
-    Sealed { subject: String, path: PathBuf },
+    Undecryptable { subject: String, path: PathBuf },
 
     /// A part of the process did not start, or stopped: journal, tables, Raft, a server, a stream.
     #[error("{what}: {why}")]
@@ -108,7 +108,7 @@ pub enum Error {
     #[error("backend {name} cannot be reached from this node: {why}")]
     BackendAbsent { name: String, why: String },
 
-    /// The safety brake holds the deletions of a shard on a backend.
+    /// The safety mass-deletion guard holds the deletions of a shard on a backend.
     #[error(
         "deletions of shard {shard} on backend {backend} are held by the mass-deletion guard; \
          they resume within an hour, or `vaultaire backend list` on this node shows how to allow \

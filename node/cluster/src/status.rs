@@ -128,7 +128,7 @@ pub fn of(error: &Error) -> Status {
         | Error::DeletionsHeld { .. }
         | Error::DeletionsPaused
         | Error::Join { .. } => Code::FailedPrecondition,
-        Error::Sealed { .. } | Error::Damaged { .. } => Code::DataLoss,
+        Error::Undecryptable { .. } | Error::Damaged { .. } => Code::DataLoss,
         // What no call should run into.
         _ => Code::Internal,
     };

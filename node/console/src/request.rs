@@ -1,4 +1,4 @@
-//! A request from a browser, before it is known who sends it: its fields and its sealed cookies.
+//! A request from a browser, before it is known who sends it: its fields and its encrypted cookies.
 
 use std::str::FromStr;
 use std::sync::Arc;
@@ -146,12 +146,12 @@ impl PageRequest {
         let own: Vec<_> =
             all.filter_map(|pair| pair.trim_ascii().strip_prefix(start.as_bytes())).collect();
         let [value] = own[..] else { return None };
-        self.console.admin.sealer.unseal_ticket(purpose, &BASE64.decode(value).ok()?)
+        self.console.admin.cipher.decrypt_ticket(purpose, &BASE64.decode(value).ok()?)
     }
 
     /// `SameSite=Strict` would leave it out on the way back from an identity provider.
     pub fn set_cookie(&self, reply: &mut Reply, purpose: &str, text: &str, kept: Duration) {
-        let value = BASE64.encode(self.console.admin.sealer.seal_ticket(purpose, text));
+        let value = BASE64.encode(self.console.admin.cipher.encrypt_ticket(purpose, text));
         let (name, secure) =
             (self.cookie_name(purpose), if self.is_over_tls() { "; Secure" } else { "" });
         let line = format!(

@@ -187,7 +187,7 @@ routes! {
         POST "/storage/tiers/book" tiers::set_book;
         POST "/storage/regions/pause" regions::pause;
         POST "/storage/regions/requeue" regions::requeue;
-        POST "/storage/regions/hand-over" regions::hand_over;
+        POST "/storage/regions/hand-over" regions::block_writes;
         POST "/storage/regions/switchover" switchovers::start;
         POST "/storage/regions/cancel-switchover" switchovers::cancel_for_site;
         POST "/storage/adopted/give-back" adopted::give_back;

@@ -1,4 +1,4 @@
-//! Signing in and out. A session is a temporary key, which a sealed cookie names. Its row is read for
+//! Signing in and out. A session is a temporary key, which an encrypted cookie names. Its row is read for
 //! every request, so it ends at once on all nodes.
 
 use std::time::Duration;

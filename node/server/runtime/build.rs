@@ -11,6 +11,20 @@ use protox::prost_reflect::{DescriptorPool, FieldDescriptor, Kind};
 const ROOT: &str = "..";
 const FOLDER: &str = "../vaultaire/admin/v1";
 
+/// The released names of fields, and the manual's words under which the code knows them. Clients,
+/// reflection and the audit log see the released names. `src/admin.rs` does the same for types.
+const FIELD_NAMES: [(&str, &str); 9] = [
+    ("custody", "migration"),
+    ("deviations", "pending_write_backs"),
+    ("origin", "source_bucket"),
+    ("parked", "failed"),
+    ("remnants", "stale_objects"),
+    ("sealed_key", "encrypted_key"),
+    ("sealed_token", "encrypted_token"),
+    ("spread", "failure_domain"),
+    ("strays", "out_of_band_writes"),
+];
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed={FOLDER}");
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
@@ -24,6 +38,17 @@ fn main() -> Result<(), Box<dyn Error>> {
     compiler.include_source_info(true).include_imports(true).open_files(files)?;
     std::fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
     std::fs::write(out.join("details.rs"), details(&compiler.descriptor_pool()))?;
+
+    let mut descriptors = compiler.file_descriptor_set();
+    let mut messages =
+        Vec::from_iter(descriptors.file.iter_mut().flat_map(|file| &mut file.message_type));
+    while let Some(message) = messages.pop() {
+        for field in &mut message.field {
+            field.name = Some(name_in_code(field.name()).to_owned());
+        }
+        messages.extend(&mut message.nested_type);
+    }
+
     prost_build::Config::new()
         // These fields are only passed on, and `Bytes` can be without a copy.
         .bytes([
@@ -31,8 +56,12 @@ fn main() -> Result<(), Box<dyn Error>> {
             ".vaultaire.admin.v1.ReadObjectResponse.chunk",
         ])
         .service_generator(Box::new(Methods::default()))
-        .compile_fds(compiler.file_descriptor_set())?;
+        .compile_fds(descriptors)?;
     Ok(())
+}
+
+fn name_in_code(field: &str) -> &str {
+    FIELD_NAMES.iter().find(|(released, _)| *released == field).map_or(field, |(_, name)| name)
 }
 
 /// Implements `Details` for every request, and for the messages in it.
@@ -64,10 +93,13 @@ fn field_details(field: &FieldDescriptor) -> Option<String> {
         return None;
     }
 
+    let member = name_in_code(name);
     let value = match field.kind() {
-        Kind::String | Kind::Bytes | Kind::Message(_) => format!("self.r#{name}.details({name:?})"),
-        Kind::Enum(_) => format!("self.r#{name}().as_str_name().into()"),
-        _ => format!("self.r#{name}.clone().into()"),
+        Kind::String | Kind::Bytes | Kind::Message(_) => {
+            format!("self.r#{member}.details({name:?})")
+        }
+        Kind::Enum(_) => format!("self.r#{member}().as_str_name().into()"),
+        _ => format!("self.r#{member}.clone().into()"),
     };
     Some(format!("({name:?}, {value}),"))
 }

@@ -2,36 +2,36 @@
 //! the router serves them. Here operators adopt buckets, list them and remove them.
 //!
 //! These calls belong to the top layer, because they combine two features: tiering plans
-//! (`learning::adopted`) and migration (`custody`). `origin` validates the connection to the source
+//! (`learning::adopted`) and migration (`migration`). `source_bucket` validates the connection to the source
 //! bucket, and `owning` answers the calls about a migration.
 
-mod origin;
+mod source_bucket;
 pub mod owning;
 
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::catalog::commands::{Proposer, rejected};
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::buckets;
-use vaultaire_migration::custody::orders::OwnOptions;
+use vaultaire_migration::orders::OwnOptions;
 use vaultaire_planning::learning::PlanningContext;
 use vaultaire_planning::learning::adopted::ledger::AdoptionLedger;
-use vaultaire_planning::learning::adopted::{Adopted, ledger, status, store, tiering, with_origin};
+use vaultaire_planning::learning::adopted::{Adopted, ledger, status, store, tiering, with_source};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
-use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::row::source_bucket::AdoptionMode;
 use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketName, Consistency, GroupId, Operation, Rejection, UserId};
-use vaultaire_router::custody::Custodian;
+use vaultaire_router::migration::Migrator;
 use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_runtime::grpc::handler::{Effect, reads};
 use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::{admin, handlers, providers};
 use vaultaire_storage::config::location::StoreLocation;
-use vaultaire_storage::origin::survey::Survey;
+use vaultaire_storage::source_bucket::survey::Survey;
 
 const FRESH: Consistency = Consistency::Linearizable;
 const SURVEYS_AT_ONCE: usize = 16;
@@ -41,8 +41,8 @@ const SURVEYS_AT_ONCE: usize = 16;
 pub struct AdoptionContext {
     pub proposer: Proposer,
     pub control: ControlPlane,
-    pub sealer: Arc<Sealer>,
-    pub custodian: Custodian,
+    pub cipher: Arc<SecretCipher>,
+    pub migrator: Migrator,
     /// The locations of this node's cloud backends, which must not be adopted.
     pub stores: Vec<StoreLocation>,
     pub planning: Arc<PlanningContext>,
@@ -53,11 +53,11 @@ handlers! {
     AdoptBucketRequest => adopt, |request| Effect::on(&request.name);
     ListAdoptionsRequest => list, reads;
     UnadoptBucketRequest => unadopt, |request| Effect::on(&request.name);
-    OrderCustodyRequest => owning::order, |request| Effect::on(&request.name);
+    OrderMigrationRequest => owning::order, |request| Effect::on(&request.name);
     ListRemainingRequest => owning::remaining, reads;
     LookUpSourceObjectsRequest => owning::look_up, |request| Effect::on(&request.name);
-    ResolveStraysRequest => owning::resolve,
-        |request| Effect::on(&request.name).unless(request.decision() == admin::StrayDecision::Unspecified);
+    ResolveOutOfBandWritesRequest => owning::resolve,
+        |request| Effect::on(&request.name).unless(request.decision() == admin::OutOfBandWriteDecision::Unspecified);
 }
 
 async fn adopt(
@@ -65,7 +65,7 @@ async fn adopt(
     request: admin::AdoptBucketRequest,
 ) -> Result<admin::AdoptBucketResponse, Error> {
     ctx.control.ensure_groups()?;
-    let name = names::new_bucket(&request.name).map_err(|error| match request.origin {
+    let name = names::new_bucket(&request.name).map_err(|error| match request.source_bucket {
         Some(_) => Error::Usage(format!("{error}; choose a local name with --as NAME")),
         None => error,
     })?;
@@ -93,7 +93,8 @@ async fn adopt(
     let owns = wanted == admin::AdoptionMode::Own;
     let copies_up =
         request.planning.as_ref().is_some_and(|planning| planning.copies_up == Some(true));
-    let asked = origin::asked(ctx, former.as_ref().map(|former| &former.origin), request)?;
+    let asked =
+        source_bucket::asked(ctx, former.as_ref().map(|former| &former.source_bucket), request)?;
     if (owns || mode == AdoptionMode::Shared) && !asked.azure_account.is_empty() {
         return Err(Error::Unmet(
             "an Azure container can only be served read-only; nothing was changed".to_owned(),
@@ -102,13 +103,18 @@ async fn adopt(
     // Writes and deletions can be stopped while the store is down.
     let only_stops = !owns
         && mode != AdoptionMode::Shared
-        && former.as_ref().is_some_and(|former| former.origin == asked);
-    let (origin, survey) = match origin::find(ctx, asked.clone()).await {
-        Ok((origin, survey)) => (origin, Ok(survey)),
+        && former.as_ref().is_some_and(|former| former.source_bucket == asked);
+    let (source_bucket, survey) = match source_bucket::find(ctx, asked.clone()).await {
+        Ok((source_bucket, survey)) => (source_bucket, Ok(survey)),
         Err(why) if only_stops => (asked, Err(why)),
         Err(why) => return Err(Error::Unmet(format!("{why}; nothing was changed"))),
     };
-    origin::check_places(ctx, &origin, former.as_ref().map(|former| &former.origin)).await?;
+    source_bucket::check_places(
+        ctx,
+        &source_bucket,
+        former.as_ref().map(|former| &former.source_bucket),
+    )
+    .await?;
     if let Ok(survey) = &survey {
         let foreign = owning::foreign_ownership_marker(
             ctx,
@@ -118,11 +124,11 @@ async fn adopt(
         if let Some(why) = foreign.filter(|_| !only_stops) {
             return Err(Error::Unmet(format!(
                 "bucket {}: {why}; nothing was changed",
-                origin.name
+                source_bucket.name
             )));
         }
         if owns {
-            owning::check_fit(ctx, &origin, survey).await?;
+            owning::check_fit(ctx, &source_bucket, survey).await?;
         }
     }
     let has_versions = survey.as_ref().is_ok_and(|survey| survey.versioning.as_deref() != Some(""));
@@ -137,21 +143,29 @@ async fn adopt(
         matches!(mode, AdoptionMode::Returning | AdoptionMode::Closing | AdoptionMode::Clearing);
     let row = match former {
         // A rollback changes the mode by itself, so a command that repeats the mode could be refused.
-        Some(former) if is_rolling_back && present == Some(mode) && former.origin == origin => {
+        Some(former)
+            if is_rolling_back
+                && present == Some(mode)
+                && former.source_bucket == source_bucket =>
+        {
             former.row
         }
         Some(Adopted { row, .. }) => {
             let bucket = settle_bucket(ctx.proposer.catalog(), row).await?.id;
-            let change = BucketChange::Origin { origin: origin.clone(), mode };
+            let change = BucketChange::SourceBucket { source_bucket: source_bucket.clone(), mode };
             commit(ctx, &name, Operation::ChangeBucket { bucket, change }).await?
         }
         None => {
-            let origin = origin.clone();
-            commit(ctx, &name, Operation::AdoptBucket { name: name.clone(), owner, origin, mode })
-                .await?
+            let source_bucket = source_bucket.clone();
+            commit(
+                ctx,
+                &name,
+                Operation::AdoptBucket { name: name.clone(), owner, source_bucket, mode },
+            )
+            .await?
         }
     };
-    let adopted = Adopted { row, origin };
+    let adopted = Adopted { row, source_bucket };
     if !owns && !mode.has_rows() {
         tiering::watch(&ctx.planning, &adopted).await?;
         return Ok(admin::AdoptBucketResponse {
@@ -215,22 +229,23 @@ async fn former(
 ) -> Result<Option<Adopted>, Error> {
     let row = queries::bucket(ctx.proposer.catalog(), FRESH, name.clone()).await?;
     let Some(row) = row.filter(|row| row.phase != BucketPhase::Deleted) else {
-        return match request.origin {
+        return match request.source_bucket {
             Some(_) => Ok(None),
             None => Err(Error::Usage(format!(
                 "no bucket {name} is adopted; specify a source bucket as s3://{name}"
             ))),
         };
     };
-    let Some(wanted) = &request.origin else {
-        return with_origin(&ctx.proposer, row).await.map(Some);
+    let Some(wanted) = &request.source_bucket else {
+        return with_source(&ctx.proposer, row).await.map(Some);
     };
     // With the same name at another address, clients would silently get other objects.
     let is_same = |former: &Adopted| {
-        former.origin.name == *wanted && origin::is_at(&former.origin, request.url.as_deref())
+        former.source_bucket.name == *wanted
+            && source_bucket::is_at(&former.source_bucket, request.url.as_deref())
     };
     let former = match row.rules.adoption {
-        Some(_) => Some(with_origin(&ctx.proposer, row).await?).filter(is_same),
+        Some(_) => Some(with_source(&ctx.proposer, row).await?).filter(is_same),
         None => None,
     };
     let taken = || {
@@ -276,8 +291,8 @@ fn is_adopted(row: &Bucket) -> bool {
 }
 
 async fn surveyed(ctx: &AdoptionContext, row: Bucket) -> Result<admin::Adoption, Error> {
-    let adopted = with_origin(&ctx.proposer, row).await?;
-    let survey = origin::look_at(ctx, &adopted.origin).await;
+    let adopted = with_source(&ctx.proposer, row).await?;
+    let survey = source_bucket::look_at(ctx, &adopted.source_bucket).await;
     shown(ctx, adopted, Some(survey)).await
 }
 
@@ -287,7 +302,7 @@ async fn unadopt(
 ) -> Result<admin::UnadoptBucketResponse, Error> {
     ctx.control.ensure_groups()?;
     let adopted =
-        with_origin(&ctx.proposer, names::find_any_bucket(&ctx.proposer, &request.name).await?)
+        with_source(&ctx.proposer, names::find_any_bucket(&ctx.proposer, &request.name).await?)
             .await?;
     if adopted.row.rules.adoption.is_some_and(AdoptionMode::has_rows) {
         return Err(rejected(&format!("bucket {}", adopted.row.name), Rejection::Owned));
@@ -304,7 +319,7 @@ async fn unadopt(
         })?,
     };
     let moved = AdoptionLedger::read(&ctx.planning.planner, adopted.row.id).await?.census.moved;
-    let book = store::book(&adopted.origin)?;
+    let book = store::book(&adopted.source_bucket)?;
     let left = moved.into_iter().map(|(class, objects)| {
         let tier = book.as_ref().and_then(|book| book.tiers.get(book.tier(&class)?));
         let read_gigabyte_nano_usd =
@@ -315,7 +330,7 @@ async fn unadopt(
     let row = settle_bucket(ctx.proposer.catalog(), adopted.row.clone()).await?;
     // An earlier attempt may have been cut off.
     if row.phase != BucketPhase::Deleted {
-        commit(ctx, &row.name, Operation::ForgetOrigin { bucket: row.id }).await?;
+        commit(ctx, &row.name, Operation::ForgetSource { bucket: row.id }).await?;
     }
     ledger::forget(&ctx.planning.planner, row.id).await?;
     let adoption = admin::Adoption { saving, ..shown(ctx, adopted, None).await? };
@@ -342,9 +357,9 @@ async fn shown(
     let (saving, of_plans) = status::saving(&ctx.planning, &adopted)
         .await
         .unwrap_or_else(|error| (None, vec![format!("its ledger cannot be read: {error}")]));
-    let (custody, of_custody) =
+    let (migration, of_migration) =
         owning::status(ctx, &adopted, survey.iter().flatten().next()).await?;
-    let Adopted { row, origin } = adopted;
+    let Adopted { row, source_bucket } = adopted;
     let mode = match row.rules.adoption {
         Some(AdoptionMode::ReadOnly) => admin::AdoptionMode::ReadOnly,
         Some(AdoptionMode::Shared) => admin::AdoptionMode::Shared,
@@ -360,32 +375,35 @@ async fn shown(
             "the access key can list the bucket, but cannot read the first object; grant it s3:GetObject".to_owned(),
         );
     }
-    problems.extend(of_plans.into_iter().chain(of_custody));
+    problems.extend(of_plans.into_iter().chain(of_migration));
     let url_of = |place: String| (!place.is_empty()).then(|| format!("s3://{place}"));
     Ok(admin::Adoption {
         saving,
-        custody,
+        migration,
         planning: Some(admin::AdoptionPlanning {
             prices: None,
-            log: url_of(origin.log),
-            inventory: url_of(origin.inventory),
-            sees_all_reads: Some(origin.sees_all_reads),
-            copies_up: Some(origin.copies_up),
-            nodes_in: Some(origin.nodes_in).filter(|place| !place.is_empty()),
+            log: url_of(source_bucket.log),
+            inventory: url_of(source_bucket.inventory),
+            sees_all_reads: Some(source_bucket.sees_all_reads),
+            copies_up: Some(source_bucket.copies_up),
+            nodes_in: Some(source_bucket.nodes_in).filter(|place| !place.is_empty()),
         }),
         name: format!("{}{}", names::BUCKETS, row.name),
         owner: buckets::owner(&ctx.proposer, row.owner).await?,
         mode: mode.into(),
         since_ms: row.created.0,
-        url: origin.url,
-        endpoint: vaultaire_runtime::outside::options::shown(&origin.authority, origin.endpoint),
-        azure_account: origin.azure_account,
-        region: origin.region,
-        origin: origin.name,
-        access_key: origin.access_key,
-        requester_pays: origin.requester_pays,
+        url: source_bucket.url,
+        endpoint: vaultaire_runtime::outside::options::shown(
+            &source_bucket.authority,
+            source_bucket.endpoint,
+        ),
+        azure_account: source_bucket.azure_account,
+        region: source_bucket.region,
+        source_bucket: source_bucket.name,
+        access_key: source_bucket.access_key,
+        requester_pays: source_bucket.requester_pays,
         store: survey.as_ref().map(|survey| providers::of_source(&survey.capabilities)),
-        survey: survey.map(|survey| admin::OriginSurvey {
+        survey: survey.map(|survey| admin::SourceSurvey {
             may_read: survey.may_read,
             versioning: survey.versioning,
             encryption: survey.encryption,

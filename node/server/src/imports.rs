@@ -13,7 +13,7 @@ use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::level::DEFAULT_BACKUPS_LEVEL;
 use vaultaire_proto::policy::{POLICY_SYNTAX_LEVEL, Policy};
 use vaultaire_proto::row::import::{ImportRecord, ImportedSettings};
-use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::row::source_bucket::AdoptionMode;
 use vaultaire_proto::row::{Bucket, BucketExtras, BucketPhase};
 use vaultaire_proto::{BucketId, BucketName, Consistency, Operation, TimeMs};
 use vaultaire_runtime::admin::{self, MigrationStage};
@@ -60,9 +60,9 @@ async fn get(
         has_searched_drives: record.has_searched_drives,
     });
 
-    if let Some(origin) = extras.origin {
-        let adopted = Adopted { row, origin };
-        (response.custody, response.problems) = owning::status(ctx, &adopted, None).await?;
+    if let Some(source_bucket) = extras.source_bucket {
+        let adopted = Adopted { row, source_bucket };
+        (response.migration, response.problems) = owning::status(ctx, &adopted, None).await?;
     }
     Ok(response)
 }
@@ -84,8 +84,10 @@ fn source_of(url: &str, name: &BucketName) -> String {
 }
 
 fn is_from(extras: &BucketExtras, source: &str) -> bool {
-    match (&extras.origin, &extras.import) {
-        (Some(origin), _) => format!("{}/{}", origin.url, origin.name) == source,
+    match (&extras.source_bucket, &extras.import) {
+        (Some(source_bucket), _) => {
+            format!("{}/{}", source_bucket.url, source_bucket.name) == source
+        }
         (None, Some(record)) => record.source == source,
         (None, None) => false,
     }

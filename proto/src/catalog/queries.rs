@@ -18,14 +18,14 @@ use crate::object::selector::VersionSelector;
 use crate::object::{Blob, Location, VersionEntry};
 use crate::row::audit::AuditRecord;
 use crate::row::completed_call::CompletedCall;
-use crate::row::custody::{Deviation, OriginTotals, Stray, WritePermit};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::identity::{ChangeRecord, Entity, SsoAccount, SsoBinding};
 use crate::row::inventory::Inventory;
 use crate::row::link::{Lane, Links, Taken, Unsent, UnsentPlace};
+use crate::row::migration::{OutOfBandWrite, PendingWriteBack, SourceTotals, WritePermit};
 use crate::row::move_source::{MoveSource, Successor};
 use crate::row::named_key::NamedKey;
-use crate::row::replication::{MarkNote, Remote};
+use crate::row::replication::{RecoveryPointNote, Remote};
 use crate::row::role::Role;
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::share::Share;
@@ -175,7 +175,7 @@ typed_queries! {
         = Query::PendingEvents { shard, webhook, limit };
     remotes() -> Remotes(Vec<Remote>) = Query::Remotes;
     /// The last notes of all regions that send here, by sender and shard.
-    mark_notes() -> MarkNotes(Vec<MarkNote>) = Query::MarkNotes;
+    recovery_point_notes() -> RecoveryPointNotes(Vec<RecoveryPointNote>) = Query::RecoveryPointNotes;
     deleted_buckets() -> Buckets(Vec<Bucket>) = Query::DeletedBuckets;
     erased_elsewhere(shard: GroupId, bucket: BucketId) -> Count(u64) = Query::ErasedElsewhere { shard, bucket };
     switchovers() -> Switchovers(Vec<Switchover>) = Query::Switchovers;
@@ -210,16 +210,16 @@ typed_queries! {
     /// The tiering of a bucket as a shard knows it, and what moves have risked there.
     shard_tiering(shard: GroupId, bucket: BucketId) -> ShardTiering(Option<ShardTiering>)
         = Query::ShardTiering { shard, bucket };
-    shard_origin_totals(shard: GroupId, bucket: BucketId) -> OriginTotals(OriginTotals)
-        = Query::OriginTotals { shard, bucket };
-    /// A page of an owned bucket's deviations, from a key on.
-    deviations(shard: GroupId, bucket: BucketId, from: String, limit: usize) -> Deviations(Vec<Deviation>)
-        = Query::Deviations { shard, bucket, from, limit };
+    shard_source_totals(shard: GroupId, bucket: BucketId) -> SourceTotals(SourceTotals)
+        = Query::SourceTotals { shard, bucket };
+    /// A page of a migrating bucket's pending write-backs, from a key on.
+    pending_write_backs(shard: GroupId, bucket: BucketId, from: String, limit: usize) -> PendingWriteBacks(Vec<PendingWriteBack>)
+        = Query::PendingWriteBacks { shard, bucket, from, limit };
     /// Those whose remains are due at the time `until`.
-    remnants(shard: GroupId, bucket: BucketId, until: TimeMs, limit: usize) -> Deviations(Vec<Deviation>)
-        = Query::Remnants { shard, bucket, until, limit };
-    strays(shard: GroupId, bucket: BucketId, from: String, limit: usize) -> Strays(Vec<Stray>)
-        = Query::Strays { shard, bucket, from, limit };
+    stale_objects(shard: GroupId, bucket: BucketId, until: TimeMs, limit: usize) -> PendingWriteBacks(Vec<PendingWriteBack>)
+        = Query::StaleObjects { shard, bucket, until, limit };
+    out_of_band_writes(shard: GroupId, bucket: BucketId, from: String, limit: usize) -> OutOfBandWrites(Vec<OutOfBandWrite>)
+        = Query::OutOfBandWrites { shard, bucket, from, limit };
     write_permits(shard: GroupId, bucket: BucketId, limit: usize) -> WritePermits(Vec<WritePermit>)
         = Query::WritePermits { shard, bucket, limit };
 }
@@ -310,21 +310,21 @@ pub async fn live_data_of(
     Ok(live_data(catalog, consistency).await?.get(&backend).copied().unwrap_or_default())
 }
 
-/// What all shards together count of an owned bucket.
-pub async fn origin_totals(
+/// What all shards together count of a migrating bucket.
+pub async fn source_totals(
     catalog: &dyn Catalog,
     consistency: Consistency,
     bucket: BucketId,
-) -> Result<OriginTotals, CatalogError> {
-    let mut all = OriginTotals::default();
+) -> Result<SourceTotals, CatalogError> {
+    let mut all = SourceTotals::default();
     for shard in (1..=catalog.cluster().shards).map(GroupId) {
-        let one = shard_origin_totals(catalog, consistency, shard, bucket).await?;
-        all = OriginTotals {
+        let one = shard_source_totals(catalog, consistency, shard, bucket).await?;
+        all = SourceTotals {
             originals: all.originals + one.originals,
             original_bytes: all.original_bytes.saturating_add(one.original_bytes),
-            deviations: all.deviations + one.deviations,
-            remnants: all.remnants + one.remnants,
-            strays: all.strays + one.strays,
+            pending_write_backs: all.pending_write_backs + one.pending_write_backs,
+            stale_objects: all.stale_objects + one.stale_objects,
+            out_of_band_writes: all.out_of_band_writes + one.out_of_band_writes,
             refusals: all.refusals + one.refusals,
             refusal: all.refusal.max(one.refusal),
             versions: all.versions + one.versions,

@@ -10,12 +10,12 @@ use crate::row::events::EventRule;
 use crate::row::function::{Function, FunctionInput};
 use crate::row::import::{ImportRecord, ImportedSettings};
 use crate::row::lifecycle::{LifecycleRule, LifecycleState};
-use crate::row::origin::{AdoptionMode, OriginBucket};
 use crate::row::pack::Packing;
 use crate::row::quota::Quota;
 use crate::row::replication::Replication;
 use crate::row::rules::{EncryptionRule, ObjectLock, ObjectOwnership};
 use crate::row::share::ShareSettings;
+use crate::row::source_bucket::{AdoptionMode, SourceBucket};
 use crate::row::website::Website;
 use crate::time::TimeMs;
 
@@ -64,7 +64,7 @@ pub enum BucketChange {
     Archive(Option<ArchiveRules>),
     Replication(Replication),
     /// Refuses the writes of clients until this time. None: no longer.
-    HandOver(Option<TimeMs>),
+    BlockWrites(Option<TimeMs>),
     /// Until this time, failback does not wait for the bucket's replicas. None: no longer.
     AllowStaleReads(Option<TimeMs>),
     /// Its objects are encrypted, and by this rule.
@@ -77,9 +77,9 @@ pub enum BucketChange {
         record: ImportRecord,
         settings: ImportedSettings,
     },
-    /// Another way to the origin of an adopted bucket, or another mode.
-    Origin {
-        origin: OriginBucket,
+    /// Another way to the source bucket of an adopted bucket, or another mode.
+    SourceBucket {
+        source_bucket: SourceBucket,
         mode: AdoptionMode,
     },
 }

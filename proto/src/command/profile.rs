@@ -5,11 +5,12 @@ use self::CommandScope::{Control, Everywhere, ShardOf, Shards};
 use self::RepeatRule::{ByDigest, Harmless, Remembered};
 use super::archives::RequestRestore;
 use super::changes::{BucketChange, SetGuard, UserRulesChange};
-use super::custody::{
-    CustodyChange, Occasion, OriginalChange, PermitChange, PermitMode, REVERT_LEVEL, VersionsChange,
-};
 use super::identity::IdentityChange;
 use super::members::MemberChange;
+use super::migration::{
+    MigrationChange, Occasion, OriginalChange, PermitChange, PermitMode, REVERT_LEVEL,
+    VersionsChange,
+};
 use super::replication::{
     BeginReplica, ChangeMirror, LinkChange, LinkNews, PutReplica, RemoveReplica, ReplicaBytes,
     ReplicasSent,
@@ -102,10 +103,10 @@ impl Operation {
                 .with_bytes(pairs_bytes(&new.tags)),
             Self::ChangeBucket { change, .. } => row(level_of_bucket(change), Control, Remembered)
                 .with_bytes(change_bytes(change)),
-            Self::AdoptBucket { origin, .. } => row(15, Control, Remembered)
-                .with_bytes(origin.authority.len()).with_endpoint(&origin.endpoint),
-            Self::ForgetOrigin { .. }      => row(15, Control, Remembered),
-            Self::ChangeCustody { change, .. } => row(level_of_custody(change), Control, Remembered),
+            Self::AdoptBucket { source_bucket, .. } => row(15, Control, Remembered)
+                .with_bytes(source_bucket.authority.len()).with_endpoint(&source_bucket.endpoint),
+            Self::ForgetSource { .. }      => row(15, Control, Remembered),
+            Self::ChangeMigration { change, .. } => row(level_of_migration(change), Control, Remembered),
             Self::BeginSharing { .. }      => row(8, Control, Harmless),
             Self::ChangeUserRules(change)  => row(level_of_rules(change), Control, Remembered)
                 .with_bytes(rules_bytes(change)),
@@ -115,8 +116,8 @@ impl Operation {
             Self::ReleaseRetained { .. }   => row(23, Control, Harmless),
             Self::SetCloudBackups { .. }   => row(23, Control, Remembered),
             Self::NoteRecoverySecret { .. } => row(23, Control, Harmless),
-            Self::CompleteCall { sealed_response, .. } => row(23, Control, Harmless)
-                .with_bytes(sealed_response.len()),
+            Self::CompleteCall { encrypted_response, .. } => row(23, Control, Harmless)
+                .with_bytes(encrypted_response.len()),
             Self::SetBucketTags { tags, .. } => row(6, Control, Remembered)
                 .with_bytes(pairs_bytes(tags)),
             Self::SetPolicy { policy, .. } => row(6, Control, Remembered).with_bytes(policy.len()),
@@ -196,11 +197,11 @@ impl Operation {
             Self::NoteInventory { attempt, .. } | Self::NoteLoad { attempt, .. }
                                            => row(18, Control, Harmless).with_bytes(attempt.problem.len()),
             Self::NoteDelivery { problem, .. } => row(18, Control, Harmless).with_bytes(problem.len()),
-            Self::PutWebhook(Webhook { url, sealed_token, database: Some(database), endpoint, .. })
+            Self::PutWebhook(Webhook { url, encrypted_token, database: Some(database), endpoint, .. })
                                            => row(18, Control, Remembered)
-                .with_bytes(url.len() + sealed_token.len() + database.authority.len()).with_endpoint(endpoint),
+                .with_bytes(url.len() + encrypted_token.len() + database.authority.len()).with_endpoint(endpoint),
             Self::PutWebhook(webhook)      => row(if webhook.authority.is_empty() { 8 } else { 22 }, Control, Remembered)
-                .with_bytes(webhook.url.len() + webhook.sealed_token.len() + webhook.authority.len())
+                .with_bytes(webhook.url.len() + webhook.encrypted_token.len() + webhook.authority.len())
                 .with_endpoint(&webhook.endpoint),
             Self::DeleteWebhook { .. }     => row(8, Control, Remembered),
             Self::PutPriceBook { text }    => row(5, Control, Harmless).with_bytes(text.len()),
@@ -209,8 +210,8 @@ impl Operation {
             Self::DeleteRemote { .. }      => row(13, Control, Remembered),
             Self::PauseRemote { .. }       => row(13, Control, Remembered),
             // A repeat only counts one more round.
-            Self::NoteMarks(note)          => row(13, Control, Harmless)
-                .with_bytes(note.marks.len() * LISTED_PART_BYTES),
+            Self::NoteRecoveryPoints(note)          => row(13, Control, Harmless)
+                .with_bytes(note.recovery_points.len() * LISTED_PART_BYTES),
 
             Self::Attributed { attribution, operation } => {
                 let inner = operation.profile();
@@ -307,7 +308,7 @@ impl Operation {
 
             Self::CreateUpload(create)     => row(level_of_upload(create), ShardOf(&create.target), Remembered)
                 .with_bytes(object_bytes(&create.target, &create.attributes) + create.policy_facts.len()),
-            Self::PutPart(part)            => row(if part.ignores_quota { 23 } else { guarded(part.blob.sealing.is_some()) }, ShardOf(&part.target), ByDigest(&part.digest))
+            Self::PutPart(part)            => row(if part.ignores_quota { 23 } else { guarded(part.blob.blob_encryption.is_some()) }, ShardOf(&part.target), ByDigest(&part.digest))
                 .with_blob(&part.blob),
             Self::CompleteUpload(complete) => row(1, ShardOf(&complete.target), Remembered)
                 .with_bytes(complete.parts.len() * LISTED_PART_BYTES),
@@ -338,7 +339,7 @@ impl Operation {
             Self::AddHistories { histories, .. } => row(22, Shards, Harmless)
                 .with_bytes(histories.iter().map(|one| one.key.as_str().len() + history_bytes(&one.versions)).sum()),
             Self::ChangeOriginal { key, change, .. } => profile_of_original(key, change),
-            Self::PurgeOrigin { .. }       => row(16, Shards, Harmless),
+            Self::PurgeSource { .. }       => row(16, Shards, Harmless),
             // A permit that a late repeat brings back expires.
             Self::ChangePermit { change: PermitChange::Grant { keys, mode, .. }, .. } => row(if *mode == PermitMode::Shared { 22 } else { 23 }, Shards, Harmless)
                 .with_bytes(keys.iter().map(|key| key.as_str().len()).sum()),
@@ -354,9 +355,9 @@ impl Operation {
     pub fn without_attribution(self) -> Self {
         match self {
             Self::Attributed { operation, .. } => *operation,
-            Self::Reported(Reported { origin, operation }) => {
+            Self::Reported(Reported { initiator, operation }) => {
                 let operation = Box::new(operation.without_attribution());
-                Self::Reported(Reported { origin, operation })
+                Self::Reported(Reported { initiator, operation })
             }
             other => other,
         }
@@ -377,9 +378,9 @@ impl Operation {
 
     /// The command without the generation of its object's bucket, which a retry may see change.
     pub fn without_generation(mut self) -> Self {
-        if let Self::Reported(Reported { origin, operation }) = self {
+        if let Self::Reported(Reported { initiator, operation }) = self {
             let operation = Box::new(operation.without_generation());
-            return Self::Reported(Reported { origin, operation });
+            return Self::Reported(Reported { initiator, operation });
         }
         if let Self::Attributed { attribution, operation } = self {
             return operation.without_generation().attributed(attribution);
@@ -479,7 +480,8 @@ fn profile_of_identity(change: &IdentityChange) -> CommandProfile<'_> {
 
 fn profile_of_role(role: &Role, policy: &str) -> CommandProfile<'static> {
     let tokens = role.trusted_tokens.as_ref();
-    let newer_bytes = tokens.map_or(0, |tokens| tokens.sealed_token.len() + tokens.key_set.len());
+    let newer_bytes =
+        tokens.map_or(0, |tokens| tokens.encrypted_token.len() + tokens.key_set.len());
     let authority_bytes = tokens.map_or(0, |tokens| tokens.authority.len());
     let level = if newer_bytes > 0 { 22 } else { 14 };
     let profile =
@@ -552,20 +554,20 @@ fn profile_of_replica(put: &PutReplica) -> CommandProfile<'_> {
     }
 }
 
-fn level_of_custody(change: &CustodyChange) -> u32 {
+fn level_of_migration(change: &MigrationChange) -> u32 {
     match change {
-        CustodyChange::Mode { .. }
-        | CustodyChange::Claimed { .. }
-        | CustodyChange::KeepOriginals(_)
-        | CustodyChange::StoreGone(_)
-        | CustodyChange::BeginAudit
-        | CustodyChange::Audited { .. }
-        | CustodyChange::Obstacle(_)
-        | CustodyChange::ReleaseBrake(_) => 16,
-        CustodyChange::Fence { .. }
-        | CustodyChange::BeginIndexing { .. }
-        | CustodyChange::AcceptUnlisted
-        | CustodyChange::AcceptUnverified(_) => 22,
+        MigrationChange::Mode { .. }
+        | MigrationChange::Claimed { .. }
+        | MigrationChange::KeepOriginals(_)
+        | MigrationChange::StoreGone(_)
+        | MigrationChange::BeginAudit
+        | MigrationChange::Audited { .. }
+        | MigrationChange::Obstacle(_)
+        | MigrationChange::ReleaseDeletionGuard(_) => 16,
+        MigrationChange::Fence { .. }
+        | MigrationChange::BeginIndexing { .. }
+        | MigrationChange::AcceptUnlisted
+        | MigrationChange::AcceptUnverified(_) => 22,
     }
 }
 
@@ -664,7 +666,7 @@ fn level_of(change: &MemberChange) -> u32 {
     }
 }
 
-/// Rows that were put back may be older than the first pack.
+/// Rows that were rolled back may be older than the first pack.
 fn level_of_found(blob: &Blob) -> u32 {
     if blob.copies.iter().any(|copy| copy.in_pack().is_some()) { 20 } else { 11 }
 }
@@ -691,9 +693,13 @@ fn level_of_bucket(change: &BucketChange) -> u32 {
         BucketChange::Packing(_) | BucketChange::SetFunction { .. } => 20,
         BucketChange::Compression(_) => 19,
         BucketChange::Subscribe { .. } => 18,
-        BucketChange::Origin { origin, .. } if !origin.endpoint.is_default() => 22,
-        BucketChange::Origin { mode, .. } if mode.has_rows() => 16,
-        BucketChange::Origin { .. } => 15,
+        BucketChange::SourceBucket { source_bucket, .. }
+            if !source_bucket.endpoint.is_default() =>
+        {
+            22
+        }
+        BucketChange::SourceBucket { mode, .. } if mode.has_rows() => 16,
+        BucketChange::SourceBucket { .. } => 15,
         BucketChange::EncryptionRule(_)
         | BucketChange::Website(_)
         | BucketChange::SwitchedOff(_) => 14,
@@ -706,7 +712,7 @@ fn level_of_bucket(change: &BucketChange) -> u32 {
         {
             14
         }
-        BucketChange::Replication(_) | BucketChange::HandOver(_) => 13,
+        BucketChange::Replication(_) | BucketChange::BlockWrites(_) => 13,
         BucketChange::Archive(_) => 9,
         BucketChange::Quota(_) | BucketChange::Events(_) | BucketChange::TieringLifecycle(_) => 8,
         _ => 7,
@@ -728,8 +734,8 @@ fn change_bytes(change: &BucketChange) -> usize {
             record.enabled_rules.iter().map(String::len).sum::<usize>() + settings.text_bytes()
         }
         BucketChange::Website(Some(website)) => website.text_bytes(),
-        BucketChange::Origin { origin, .. } => {
-            origin.authority.len() + origin.endpoint.text_bytes()
+        BucketChange::SourceBucket { source_bucket, .. } => {
+            source_bucket.authority.len() + source_bucket.endpoint.text_bytes()
         }
         _ => 0,
     }

@@ -102,7 +102,7 @@ pub fn upload_of_replica(
     UploadId { shard, created: VersionId::of_hash(xxhash_rust::xxh3::xxh3_128(&name)) }
 }
 
-/// What a shard has heard of a remote. It also moves the shard's time on, and with it the mark.
+/// What a shard has heard of a remote. It also moves the shard's time on, and with it the recovery point.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicasSent {
     /// Without `heard`, what was heard before stays.
@@ -129,7 +129,7 @@ pub struct Delivery {
     pub lane: Lane,
     pub number: u64,
     pub revision: u64,
-    /// Why it is parked. None: it has arrived.
+    /// Why it is failed. None: it has arrived.
     pub refusal: Option<String>,
     /// From level 22 on: the destination lacks the version, and a pass has not offered its data.
     pub is_missing: bool,
@@ -147,7 +147,7 @@ pub enum LinkChange {
     ContinuePass,
     /// Lets held markers go, and those of the next hour.
     Release,
-    /// Makes parked versions wait like new ones.
+    /// Makes failed versions wait like new ones.
     Retry,
     /// Deletes the rows of a link that was removed.
     Purge,

@@ -67,9 +67,9 @@ impl Operation {
     pub fn with_retry_scope(self, scope: RetryScope) -> Self {
         match self {
             // A reported command is never within another one.
-            Self::Reported(Reported { origin, operation }) => {
+            Self::Reported(Reported { initiator, operation }) => {
                 let operation = Box::new(operation.with_retry_scope(scope));
-                Self::Reported(Reported { origin, operation })
+                Self::Reported(Reported { initiator, operation })
             }
             other => Self::Deduplicated { scope, operation: Box::new(other) },
         }

@@ -7,21 +7,21 @@ use super::shape::{ConversionError, Field, Wire};
 #[cfg(test)]
 use crate::command::DeleteVersion;
 use crate::command::{Operation, Reported};
-use crate::row::events::{EventRule, Origin, Outbox, PendingEvent, ShardEvents, Webhook};
+use crate::row::events::{EventRule, Initiator, Outbox, PendingEvent, ShardEvents, Webhook};
 use crate::stored::Stored;
 use crate::wire::v1 as wire;
 
-record!(Webhook, "webhook", { name, url, sealed_token, database, authority, endpoint }, renamed { created: created_ms });
+record!(Webhook, "webhook", { name, url, encrypted_token, database, authority, endpoint }, renamed { created: created_ms });
 record!(EventRule, "rule for events", { id, webhook, arn, events, prefix, suffix });
 record!(ShardEvents, "rules for events of a shard", { generation, bucket, owner, rules });
-record!(Origin, "origin of a change", { how, user, address, request });
+record!(Initiator, "initiator of a change", { how, user, address, request });
 record!(
     PendingEvent, "event",
-    { rule, name, bucket, owner, key, version, null, alias, size_bytes, etag, change, origin },
+    { rule, name, bucket, owner, key, version, null, alias, size_bytes, etag, change, initiator },
     renamed { at: at_ms }
 );
 record!(Outbox, "outbox", { waiting, lost });
-record!(Reported, "reported command", { origin, operation });
+record!(Reported, "reported command", { initiator, operation });
 
 /// A command within another one is bytes, so that the generated types need not contain themselves.
 impl Field for Box<Operation> {

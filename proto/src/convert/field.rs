@@ -10,7 +10,7 @@ use proptest::{
 };
 
 use super::shape::{ConversionError, Field, Wire};
-use crate::command::custody::PermitMode;
+use crate::command::migration::PermitMode;
 use crate::command::replication::LinkChange;
 use crate::id::{
     BackendId, BlobKey, BucketId, ClusterId, EpochId, GroupId, LinkId, NodeId, RequestId, UploadId,
@@ -25,13 +25,15 @@ use crate::rejection::Rejection;
 use crate::row::function::FunctionInput;
 use crate::row::lifecycle::LifecycleState;
 use crate::row::link::Lane;
-use crate::row::origin::AdoptionMode;
 use crate::row::rules::ObjectOwnership;
 use crate::row::share::ShareStanding;
+use crate::row::source_bucket::AdoptionMode;
 use crate::row::stored_operation::{StoredOperationKind, StoredOperationPhase};
 use crate::row::switchover::SwitchoverPhase;
 use crate::row::tombstone::{Removal, Revival};
-use crate::row::{BackendState, BucketPhase, NodePhase, NodeRole, Settings, Spread, Versioning};
+use crate::row::{
+    BackendState, BucketPhase, FailureDomain, NodePhase, NodeRole, Settings, Versioning,
+};
 use crate::site::membership::JoinPhase;
 use crate::site::subject::SubjectKind;
 use crate::time::TimeMs;
@@ -305,7 +307,7 @@ plain_enum! {
     Versioning { Off, Enabled, Suspended } or Unspecified;
     BucketPhase { Open, Deleting, Deleted } or Unspecified;
     BackendState { Active, Draining, Removed, Lost } or Unspecified;
-    Spread { Node, Zone, Region };
+    FailureDomain { Node, Zone, Region };
     PermitMode { Shared, Exclusive };
     Permission { Read, Write, ReadAcl, WriteAcl, FullControl } or Unspecified;
     RetentionMode { Governance, Compliance } or Unspecified;
@@ -325,7 +327,7 @@ plain_enum! {
     ReplicationStatus { Unasked, Completed, Pending, Failed, Replica, Local };
     FunctionInput { Unspecified, Decoded, Raw };
     ShareStanding { Legacy, Authorized, Restored };
-    Lane { New, Existing, Parked, Held };
+    Lane { New, Existing, Failed, Held };
     LinkChange { BeginPass, ContinuePass, Release, Retry, Purge, BeginRestoringPass, BeginRecentPass, Acknowledge, ForgetLoss } or Unspecified;
     Removal { Undeleted, Purged, Cleared, Erased, Expired } or Unspecified;
     Revival { Never, IfExpired, Always };

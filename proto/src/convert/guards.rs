@@ -7,12 +7,12 @@ use crate::row::RingKey;
 use crate::row::endpoint::EndpointOptions;
 use crate::row::lifecycle::{LifecycleFilter, LifecycleRule, LifecycleTransition};
 use crate::row::named_key::{KeyManager, NamedKey};
-use crate::row::origin::OriginBucket;
 use crate::row::quota::{HeldShare, Quota, QuotaShare};
 use crate::row::role::{Role, Session, TrustedTokens};
 use crate::row::rules::{
     BucketRules, DefaultRetention, EncryptionRule, ObjectLock, UserGroup, UserRules,
 };
+use crate::row::source_bucket::SourceBucket;
 use crate::row::website::{Redirect, RoutingRule, Website};
 use crate::wire::v1 as wire;
 use crate::wire::v1::change_bucket::Change as BucketChangeOneof;
@@ -54,7 +54,7 @@ record!(
         adoption, packing, has_site_replicas, keys, is_mirrored, encrypts_for_sites,
     },
     renamed {
-        handed_over_until: handed_over_until_ms,
+        switchover_until: switchover_until_ms,
         site_blocked_until: site_blocked_until_ms,
         stale_reads_until: stale_reads_until_ms,
     },
@@ -83,12 +83,12 @@ record!(
     HeldShare, "held share of a quota",
     { bucket, size_bytes, objects, size_bytes_max, objects_max }
 );
-record!(RingKey, "key of the ring", { number, sealed_key }, renamed { created: created_ms });
+record!(RingKey, "key of the ring", { number, encrypted_key }, renamed { created: created_ms });
 record!(
-    NamedKey, "named key", { name, number, sealed_key, manager, is_deleted },
+    NamedKey, "named key", { name, number, encrypted_key, manager, is_deleted },
     renamed { created: created_ms }
 );
-record!(KeyManager, "key manager", { url, key, sealed_token, authority, endpoint });
+record!(KeyManager, "key manager", { url, key, encrypted_token, authority, endpoint });
 record!(
     EndpointOptions, "options of an endpoint", { pinned_certificates, proxy, allow_http },
     absent Some(Self::default())
@@ -98,8 +98,8 @@ record!(
     absent Some(Self::default())
 );
 record!(
-    OriginBucket, "origin of a bucket",
-    { url, region, name, access_key, sealed_secret, authority, endpoint, requester_pays, prices, log, inventory, sees_all_reads, copies_up, nodes_in, azure_account }
+    SourceBucket, "source bucket",
+    { url, region, name, access_key, encrypted_secret, authority, endpoint, requester_pays, prices, log, inventory, sees_all_reads, copies_up, nodes_in, azure_account }
 );
 record!(Website, "website", { redirect_all, index_suffix, error_key, rules });
 record!(RoutingRule, "routing rule", { prefix, error_status, redirect });
@@ -109,7 +109,7 @@ record!(
     { policy, groups, changed, quota, sessions, sessions_revoked, is_disabled, is_restricted, sso_issuer, sso_subject }
 );
 record!(Role, "role", { name, user, trusted_users, trusted_tokens, duration_max_s });
-record!(TrustedTokens, "trusted tokens", { issuer, audience, subjects, authority, sealed_token, key_set, endpoint });
+record!(TrustedTokens, "trusted tokens", { issuer, audience, subjects, authority, encrypted_token, key_set, endpoint });
 record!(
     Session, "session",
     { name, token, policy, issuer, issued, issuer_digest, web_issuer, web_subject, assumed_by, caller },
@@ -132,7 +132,7 @@ choice!(
         Events in Events { rules },
         Archive in Archives { rules },
         Replication in Replicate { replication },
-        HandOver in HandOver { until_ms },
+        BlockWrites in BlockWrites { until_ms },
         AllowStaleReads in AllowStaleReads { until_ms },
         EncryptionRule in Encrypt { rule },
         Website in Publish { website },
@@ -142,7 +142,7 @@ choice!(
     },
     records {
         CheckLifecycle { generation, state },
-        Origin { origin, mode },
+        SourceBucket { source_bucket, mode },
         Import { record, settings },
         Subscribe { webhook, rule },
         SetFunction { name, function },

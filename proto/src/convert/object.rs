@@ -5,8 +5,8 @@ use crate::etag::ETag;
 use crate::object::archived::{Archived, Restore};
 use crate::object::parts::ManifestIndex;
 use crate::object::{
-    Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, Compression,
-    ContentHeaders, DeleteMarker, Location, Manifest, Part, Sealing, TierAssignment, Version,
+    Attributes, Blob, BlobEncryption, Body, Checksum, ChecksumAlgorithm, ChecksumScope,
+    Compression, ContentHeaders, DeleteMarker, Location, Manifest, Part, TierAssignment, Version,
     VersionEntry,
 };
 use crate::wire::v1 as wire;
@@ -15,9 +15,9 @@ use crate::wire::v1::version_entry::Entry as EntryOneof;
 
 record!(ETag, "ETag", { md5, parts });
 record!(Location, "location", { backend, key });
-record!(Blob, "blob", { size_bytes, crc64nvme, copies, sealing, compression, block_checksums });
+record!(Blob, "blob", { size_bytes, crc64nvme, copies, blob_encryption, compression, block_checksums });
 record!(Compression, "compression", { size_bytes, crc64nvme, frame_sizes });
-record!(Sealing, "sealing", { size_bytes, crc64nvme, ring_key, salt, content_md5 });
+record!(BlobEncryption, "sealing", { size_bytes, crc64nvme, ring_key, salt, content_md5 });
 record!(Checksum, "checksum", { algorithm, scope, value });
 record!(
     ContentHeaders, "content headers",

@@ -12,16 +12,17 @@ use crate::object::lock_history::LockHistory;
 use crate::object::replication::ReplicationState;
 use crate::object::replication_status::MirrorState;
 use crate::region::{
-    FarBucket, FarLag, FarMark, FarNote, FarRemoval, RegionAnswer, RegionCall, RegionRequest,
-    Replica, ShardReceipt, TierPrice, Verdict,
+    FarBucket, FarLag, FarNote, FarRemoval, RegionAnswer, RegionCall, RegionRequest,
+    RemoteRecoveryPoint, Replica, ShardReceipt, TierPrice, Verdict,
 };
 use crate::row::link::{
-    Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerBrake, Pass, Presence, Taken, Unsent,
+    Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerGuard, Pass, Presence, Taken, Unsent,
     UnsentPlace, UnsentPlaces,
 };
 use crate::row::mirror::MirroredRemoval;
 use crate::row::replication::{
-    Mark, MarkNote, Receipt, Remote, Replication, ReplicationRule, ShardReplication, SharedBucket,
+    Receipt, RecoveryPoint, RecoveryPointNote, Remote, Replication, ReplicationRule,
+    ShardReplication, SharedBucket,
 };
 use crate::row::tombstone::{RemovedElsewhere, Tombstone};
 use crate::wire::v1 as wire;
@@ -61,7 +62,7 @@ impl Field for Option<Box<LockHistory>> {
     }
 }
 
-record!(Remote, "remote", { name, url, access_key, sealed_secret, authority, endpoint, is_paused, is_restored, foreign_region, omits_encryption, omits_tags });
+record!(Remote, "remote", { name, url, access_key, encrypted_secret, authority, endpoint, is_paused, is_restored, foreign_region, omits_encryption, omits_tags });
 record!(Replication, "replication of a bucket", { role, rules }, absent Some(Self::default()));
 record!(
     ReplicationRule, "replication rule",
@@ -73,11 +74,11 @@ record!(
 record!(ShardReplication, "replication rules of a shard", { generation, rules, is_mirrored });
 record!(SharedBucket, "shared bucket", { had_versions, crossed, was_mirrored }, renamed { latest: latest_ms });
 record!(Receipt, "receipt", { history, round }, absent Some(Self::default()));
-record!(Mark, "mark", { bucket, except }, renamed { until: until_ms });
+record!(RecoveryPoint, "mark", { bucket, except }, renamed { until: until_ms });
 record!(
-    MarkNote, "note of marks", { sender, cluster, shard, shards, receipt, marks },
+    RecoveryPointNote, "note of marks", { sender, cluster, shard, shards, receipt, recovery_points },
     renamed {
-        sent_at: sent_at_ms, noted_at: noted_at_ms, lost_at: lost_at_ms, put_back_at: put_back_at_ms,
+        sent_at: sent_at_ms, noted_at: noted_at_ms, lost_at: lost_at_ms, rolled_back_at: rolled_back_at_ms,
         silent_from: silent_from_ms, silent_until: silent_until_ms
     }
 );
@@ -85,15 +86,15 @@ record!(
 record!(
     Link, "link",
     {
-        bucket, id, remote, destination, destination_id, is_removed, next, new, existing, parked,
-        held, pass, brake, problem, is_disabled, skipped,
+        bucket, id, remote, destination, destination_id, is_removed, next, new, existing, failed,
+        held, pass, deletion_guard, problem, is_disabled, skipped,
     },
     renamed { lost_at: lost_at_ms, skipped_at: skipped_at_ms }
 );
 record!(Backlog, "backlog", { count, size_bytes, first }, absent Some(Self::default()));
 record!(Pass, "pass over a bucket", { is_refill, has_ended, after, seen_bytes, awaited, is_at_tombstones, restores_removed, sends_skipped, omits_old });
 record!(
-    MarkerBrake, "brake for markers", { left }, renamed { ends_at: ends_at_ms },
+    MarkerGuard, "brake for markers", { left }, renamed { ends_at: ends_at_ms },
     absent Some(Self::default())
 );
 record!(
@@ -106,7 +107,7 @@ record!(
 );
 record!(UnsentPlace, "place of an unsent version", { link, lane, number });
 record!(UnsentPlaces, "places of an unsent version", {}, renamed { 0: places });
-record!(Contact, "contact with a remote", { remote, heard, problem, brake_percent, presence, is_foreign }, renamed { lost_at: lost_at_ms });
+record!(Contact, "contact with a remote", { remote, heard, problem, guard_percent, presence, is_foreign }, renamed { lost_at: lost_at_ms });
 record!(
     Presence, "presence", { must_rejoin }, renamed { tried_at: tried_at_ms },
     absent Some(Self::default())
@@ -117,7 +118,7 @@ record!(
 );
 record!(RemovedElsewhere, "removals in other regions", { buckets, erased_in });
 record!(Taken, "taken row", { source, number, version });
-record!(Heard, "answer of a remote", { cluster, receipt, is_mending }, renamed { at: at_ms, put_back_at: put_back_at_ms });
+record!(Heard, "answer of a remote", { cluster, receipt, is_repairing }, renamed { at: at_ms, rolled_back_at: rolled_back_at_ms });
 record!(
     LinkProgress,
     "progress of a link",
@@ -161,7 +162,7 @@ choice!(
     messages [Note],
     records {
         Inspect { to, storage_classes, needs_lock },
-        Site { sealed },
+        Site { encrypted },
         Offer { to, replicas },
         Put { to, replica },
         Begin { to, replica },
@@ -178,10 +179,10 @@ choice!(
     RegionAnswer => AnswerOneof in region_answer, "answer of a region",
     units [Done],
     records {
-        Site { sealed },
+        Site { encrypted },
         Verdicts { verdicts },
         Begun { parts },
-        Noted { cluster, receipt, is_mending, buckets, taken },
+        Noted { cluster, receipt, is_repairing, buckets, taken },
         Listed { page, has_attributes, archived, undecryptable },
         Lagging { receipts, buckets, idle_ms, site_sequence, has_paused_deletions },
     },
@@ -201,7 +202,7 @@ record!(FarRemoval, "removal in a region", { key, row, null, removal, bucket, mi
 record!(TierPrice, "price of a tier", { tier, gibibyte_month, object_month, billed_bytes_min, put });
 record!(Verdict, "verdict", { is_wanted, refusal });
 record!(
-    FarNote => region_call::Note, "note of a region", { shard, shards, receipt, marks, sources },
+    FarNote => region_call::Note, "note of a region", { shard, shards, receipt, recovery_points, sources },
     renamed { sent_at: sent_at_ms, lost_at: lost_at_ms }
 );
-record!(FarMark, "mark of a region", { bucket, id, except }, renamed { until: until_ms });
+record!(RemoteRecoveryPoint, "mark of a region", { bucket, id, except }, renamed { until: until_ms });

@@ -35,7 +35,7 @@ record!(
 );
 record!(
     BucketExtras, "extras of a bucket",
-    { cors, tags, policy, public_access, acl, lifecycle, quota, events, archive, replication, encryption, website, switched_off, origin, custody, functions, sharing, import, former_owners }
+    { cors, tags, policy, public_access, acl, lifecycle, quota, events, archive, replication, encryption, website, switched_off, source_bucket, migration, functions, sharing, import, former_owners }
 );
 record!(
     ImportRecord, "import record", { source, enabled_rules, has_searched_drives, is_complete },
@@ -52,7 +52,7 @@ record!(
 record!(
     CompletedCall,
     "completed call",
-    { sealed_response },
+    { encrypted_response },
     renamed { expires_at: expires_at_ms }
 );
 record!(ArchiveRules, "rules for archives", { restores, days, speed, wait_s });
@@ -72,7 +72,7 @@ record!(User, "user row", { id, name }, renamed { created: created_ms });
 record!(
     AccessKey, "access key row",
     {
-        access_key, user, sealed_secret, policies_changed, session, limits, description,
+        access_key, user, encrypted_secret, policies_changed, session, limits, description,
         is_inactive, sessions_revoked,
     },
     renamed { created: created_ms, last_used: last_used_ms }
@@ -80,10 +80,10 @@ record!(
 record!(
     NodeRow => wire::Node, "node row", { id, name, incarnation, address, role, phase, zone, region }
 );
-record!(CopyPolicy => wire::Copies, "copies of a bucket", { count, spread });
+record!(CopyPolicy => wire::Copies, "copies of a bucket", { count, failure_domain });
 record!(JoinToken, "join token", { used, many, admitted, creator }, renamed { expires_at: expires_at_ms });
 record!(
-    ClusterRow => wire::Cluster, "cluster row", { cluster, generation, shards, region, token_key, survivor }
+    ClusterRow => wire::Cluster, "cluster row", { cluster, generation, shards, region, token_key, recovered_node }
 );
 
 record!(
@@ -111,7 +111,7 @@ record!(
 );
 record!(Transition, "transition", { bucket, key, version, null, tier, size_bytes, failures });
 record!(
-    MoveFailures, "failures of a move", { attempts, paid_attempts, is_parked, reason },
+    MoveFailures, "failures of a move", { attempts, paid_attempts, is_suspended, reason },
     absent Some(Self::default())
 );
 record!(
@@ -119,7 +119,7 @@ record!(
     renamed { requested: requested_ms, until: until_ms }
 );
 record!(
-    TransitionTotals => wire::Underway, "transitions under way", { objects, size_bytes, parked }
+    TransitionTotals => wire::Underway, "transitions under way", { objects, size_bytes, suspended }
 );
 
 record!(Sweep, "sweep", { backend, done, finished });

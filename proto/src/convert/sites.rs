@@ -66,7 +66,7 @@ record!(
 );
 record!(
     SiteMembership, "site membership",
-    { name, access_key, phase, sequence, peers, is_restored, sealed_private_key, is_filling, removed_keys, removed_by },
+    { name, access_key, phase, sequence, peers, is_restored, encrypted_private_key, is_filling, removed_keys, removed_by },
     renamed { joined_at: joined_at_ms }
 );
 record!(SiteView, "view of sites", { membership, entries });
@@ -75,11 +75,11 @@ choice!(
     SiteChange => ChangeOneof in site_change, "change of sites",
     units [EndFilling, Mirror],
     records {
-        Begin { member, sealed_private_key, known, excluded, is_empty },
-        Admit { member, sealed_secret },
+        Begin { member, encrypted_private_key, known, excluded, is_empty },
+        Admit { member, encrypted_secret },
         Remove { name },
         Withdraw { name },
-        AcceptKey { access_key, sealed_secret },
+        AcceptKey { access_key, encrypted_secret },
         Connect { remote },
         Advance { phase },
         Publish { subjects },

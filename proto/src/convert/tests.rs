@@ -11,7 +11,7 @@ mod blocks;
 mod mirror;
 mod move_sources;
 mod compression;
-mod origins;
+mod source_buckets;
 mod packs;
 mod tiers;
 mod people;

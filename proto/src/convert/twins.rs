@@ -73,7 +73,8 @@ pub fn of_upload(create: &CreateUpload) -> Kind {
 }
 
 pub fn of_part(part: &PutPart) -> Kind {
-    let kind = if part.blob.sealing.is_some() { Kind::PutSealedPart } else { Kind::PutPart };
+    let kind =
+        if part.blob.blob_encryption.is_some() { Kind::PutEncryptedPart } else { Kind::PutPart };
     kind(part.to_wire())
 }
 

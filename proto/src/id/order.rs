@@ -81,7 +81,7 @@ impl Writer {
         }
     }
 
-    /// The tag tells clusters apart. It changes each second, since a cluster that was put back comes to the
+    /// The tag tells clusters apart. It changes each second, since a cluster that was rolled back comes to the
     /// same places in its log again. Two ids of one key with the same tag would still have to agree in
     /// time and place to be the same.
     fn id_at(self, time: TimeMs) -> VersionId {
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_was_put_back_gives_no_id_twice() {
+    fn a_log_that_was_rollback_gives_no_id_twice() {
         let ahead = Some(writer(2, 900, 1_000_000).id_after(None));
         assert_ne!(writer(1, 7, 5000).id_after(ahead), writer(1, 7, 9000).id_after(ahead));
     }

@@ -44,7 +44,7 @@ fn version(index: u64, modified: TimeMs) -> Version {
             size_bytes: 100,
             crc64nvme: 0,
             copies: vec![],
-            sealing: None,
+            blob_encryption: None,
             compression: None,
             block_checksums: Vec::new(),
         }),

@@ -11,7 +11,7 @@ pub fn digest(version: Option<&Version>) -> [u8; 16] {
     let Some(version) = version else { return [0; 16] };
     let attributes = &version.attributes;
     let mut bytes = version.owner.0.to_be_bytes().to_vec();
-    // The tags of such an object are at its origin.
+    // The tags of such an object are at its source bucket.
     bytes.push(u8::from(matches!(version.body, Body::Original { is_retagged: false, .. })));
 
     // No UTF-8 text contains the separators 0xfe and 0xff.

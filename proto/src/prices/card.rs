@@ -23,7 +23,7 @@ pub struct ObjectPrices {
     /// Monitoring it for one tick.
     pub monitoring: ExactAmount,
     /// Storage is charged for at least this time.
-    pub stay_min_s: u64,
+    pub min_duration_s: u64,
     /// Restoring it. None: it is always readable.
     pub restore: Option<RestoreCard>,
 }
@@ -103,7 +103,7 @@ impl Book {
             transition: self.once(tier.transition),
             phases,
             monitoring,
-            stay_min_s: u64::from(tier.stay_days_min) * DAY_S,
+            min_duration_s: u64::from(tier.min_duration_days) * DAY_S,
             restore,
         }
     }

@@ -168,7 +168,7 @@ fn nearline_is_paid_for_thirty_days() {
     let card = card(&book, "NEARLINE", gb(&book, 1_000));
     let (start, gone) = (at("2026-04-01"), at("2026-04-16"));
     let kept = card.storage().times(book.ticks(start, gone));
-    let rest = card.storage().times(book.ticks(gone, start + card.stay_min_s));
+    let rest = card.storage().times(book.ticks(gone, start + card.min_duration_s));
     assert_eq!([kept, rest].map(|part| dollars(&book, part)), ["5.00", "5.00"]);
 }
 
@@ -228,7 +228,7 @@ fn a_blob_leaves_azure_archive_early() {
     let (start, left) = (at("2025-10-03"), at("2026-01-01"));
     assert_eq!(left - start, 90 * DAY_S);
     // January, February and March are 90 days as well.
-    let rest = card.storage().times(book.ticks(left, start + card.stay_min_s));
+    let rest = card.storage().times(book.ticks(left, start + card.min_duration_s));
     assert_eq!(dollars(&book, rest), "6.00");
     let back = card.restore.as_ref().unwrap().retrieval;
     assert_eq!(dollars(&book, back), "22.00055");
@@ -304,7 +304,7 @@ fn r2_counts_thirty_days_and_leaves_some_free() {
     let infrequent = card(&book, "STANDARD_IA", gb(&book, 1_000));
     let (start, gone) = (at("2026-06-01"), at("2026-06-06"));
     let kept = infrequent.storage().times(book.ticks(start, gone));
-    let rest = infrequent.storage().times(book.ticks(gone, start + infrequent.stay_min_s));
+    let rest = infrequent.storage().times(book.ticks(gone, start + infrequent.min_duration_s));
     assert_eq!(dollars(&book, kept + rest), "10.00");
     assert_eq!(dollars(&book, infrequent.retrieval(gb(&book, 1_000))), "10.00");
     let million = [infrequent.put, infrequent.get].map(|request| request.times(1_000_000));
@@ -329,7 +329,7 @@ fn wasabi_is_paid_for_ninety_days() {
     let card = card(&book, "STANDARD", gb(&book, 1_024));
     let (start, gone) = (at("2026-08-01"), at("2026-08-16"));
     let kept = card.storage().times(book.ticks(start, gone));
-    let rest = card.storage().times(book.ticks(gone, start + card.stay_min_s));
+    let rest = card.storage().times(book.ticks(gone, start + card.min_duration_s));
     assert_eq!(rest, kept.times(5));
     assert_eq!(dollars(&book, kept.times(2)), "7.989999616");
 }

@@ -51,7 +51,8 @@ struct TierFile {
     get_1000: String,
     retrieval_gb: String,
     transition_1000: String,
-    stay_days_min: u32,
+    #[serde(rename = "stay_days_min")]
+    min_duration_days: u32,
     billed_bytes_min: u64,
     #[serde(default)]
     overhead_bytes: u64,
@@ -194,7 +195,7 @@ fn tier(file: &TierFile) -> Result<Tier, BookError> {
         },
         retrieval: price(name, "retrieval_gb", &file.retrieval_gb)?,
         transition: each("transition_1000", &file.transition_1000)?,
-        stay_days_min: file.stay_days_min,
+        min_duration_days: file.min_duration_days,
         billed_bytes_min: file.billed_bytes_min,
         overhead_bytes: file.overhead_bytes,
         overhead_hot_bytes: file.overhead_hot_bytes,

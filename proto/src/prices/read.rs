@@ -9,8 +9,8 @@ const TIERS_MAX: usize = 64;
 /// The most steps of a tier that moves objects itself. S3 Intelligent-Tiering has four.
 const NATIVE_STEPS_MAX: usize = 4;
 
-/// A longer minimum stay must be a typing error: the longest that is sold is one year.
-const STAY_DAYS_MAX: u32 = 3_650;
+/// A longer minimum storage duration must be a typing error: the longest that is sold is one year.
+const DURATION_DAYS_MAX: u32 = 3_650;
 
 /// More metadata, or a larger minimum size, must be one as well.
 const BYTES_MAX: u64 = 1 << 30;
@@ -49,8 +49,8 @@ impl Book {
             );
         }
         let hot = self.hot_tier();
-        // Nothing leaves the only tier of a book, so that one may have a minimum stay.
-        let binds = hot.stay_days_min > 0 && self.tiers.len() > 1;
+        // Nothing leaves the only tier of a book, so that one may have a minimum storage duration.
+        let binds = hot.min_duration_days > 0 && self.tiers.len() > 1;
         if hot.restore.is_some() || binds || hot.native.is_some() {
             return implausible(
                 &hot.name,
@@ -71,7 +71,7 @@ fn amounts(tier: &Tier) -> Result<(), BookError> {
             "storage_gb_month is zero, so everything would move there; give your actual cost, however small",
         );
     }
-    if tier.stay_days_min > STAY_DAYS_MAX {
+    if tier.min_duration_days > DURATION_DAYS_MAX {
         return implausible(&tier.name, "stay_days_min is more than ten years");
     }
     let bytes = [tier.billed_bytes_min, tier.overhead_bytes, tier.overhead_hot_bytes];
@@ -85,7 +85,7 @@ fn amounts(tier: &Tier) -> Result<(), BookError> {
 
 fn native(tier: &Tier) -> Result<(), BookError> {
     let Some(native) = &tier.native else { return Ok(()) };
-    if tier.stay_days_min > 0 {
+    if tier.min_duration_days > 0 {
         return implausible(&tier.name, "a tier with native steps has no minimum storage duration");
     }
     if native.steps.is_empty() || native.steps.len() > NATIVE_STEPS_MAX {

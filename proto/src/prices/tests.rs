@@ -114,7 +114,7 @@ fn a_book_that_makes_no_sense_says_where() {
 #[test]
 fn what_is_new_is_bound_only_where_there_is_no_other_tier() {
     let alone = "base = \"wasabi\"\nname = \"ours\"\n";
-    assert_eq!(Book::parse(alone).unwrap().hot_tier().stay_days_min, 90);
+    assert_eq!(Book::parse(alone).unwrap().hot_tier().min_duration_days, 90);
     let disk = "[[tier]]\nnew = true\nname = \"disk\"\nstorage_gb_month = \"0.005\"\nput_1000 = \"0\"\nget_1000 = \"0\"\n\
          retrieval_gb = \"0\"\ntransition_1000 = \"0\"\nstay_days_min = 0\nbilled_bytes_min = 0\n";
     let error = Book::parse(&format!("{alone}{disk}")).unwrap_err().to_string();

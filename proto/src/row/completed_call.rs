@@ -5,6 +5,6 @@ use crate::time::TimeMs;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CompletedCall {
     /// Encrypted with the cluster's key file. Empty: the response is not stored.
-    pub sealed_response: Vec<u8>,
+    pub encrypted_response: Vec<u8>,
     pub expires_at: TimeMs,
 }

@@ -12,8 +12,8 @@ use crate::time::TimeMs;
 pub struct Webhook {
     pub name: String,
     pub url: String,
-    /// `secrets.key` has sealed it. Empty: there is none.
-    pub sealed_token: Vec<u8>,
+    /// Encrypted with `secrets.key`. Empty: there is none.
+    pub encrypted_token: Vec<u8>,
     pub created: TimeMs,
     /// None: it takes messages over HTTP.
     pub database: Option<Database>,
@@ -78,7 +78,7 @@ pub struct ShardEvents {
 
 /// Who caused a change, as its report says it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Origin {
+pub struct Initiator {
     /// The last part of the event's name, where the command does not tell it: `Copy`.
     pub how: String,
     /// None: nobody has signed.
@@ -109,7 +109,7 @@ pub struct PendingEvent {
     pub etag: Option<ETag>,
     /// The place of the change in the log.
     pub change: VersionId,
-    pub origin: Origin,
+    pub initiator: Initiator,
 }
 
 /// What a shard has to report to one webhook.

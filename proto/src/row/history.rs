@@ -9,7 +9,7 @@ use crate::name::ObjectKey;
 use crate::object::VersionEntry;
 use crate::object::selector::VersionSelector;
 use crate::row::Versioning;
-use crate::row::custody::Fingerprint;
+use crate::row::migration::Fingerprint;
 use crate::row::rules::ObjectLock;
 use crate::time::TimeMs;
 

@@ -1,5 +1,5 @@
 //! What `vaultaire migrate` records about a bucket, and the settings that it copies from the source.
-//! The record outlasts the adoption. The state of the objects is in `custody`.
+//! The record outlasts the adoption. The state of the objects is in `migration`.
 
 use md5::{Digest, Md5};
 use serde_json::{Map, Value, json};

@@ -23,11 +23,11 @@ pub struct Link {
     pub next: u64,
     pub new: Backlog,
     pub existing: Backlog,
-    pub parked: Backlog,
+    pub failed: Backlog,
     pub held: Backlog,
     /// None: nobody has asked for the versions that were there.
     pub pass: Option<Pass>,
-    pub brake: MarkerBrake,
+    pub deletion_guard: MarkerGuard,
     /// Why the destination takes nothing. Empty: it does.
     pub problem: String,
     /// All its rules are disabled. The backlog stays, and nothing is sent.
@@ -50,12 +50,12 @@ pub enum Lane {
     /// What a pass has found.
     Existing,
     /// What was refused, and is tried again now and then.
-    Parked,
+    Failed,
     /// Delete markers that wait for an operator.
     Held,
 }
 
-pub const LANES: [Lane; 4] = [Lane::New, Lane::Existing, Lane::Parked, Lane::Held];
+pub const LANES: [Lane; 4] = [Lane::New, Lane::Existing, Lane::Failed, Lane::Held];
 
 /// What waits in a lane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -90,7 +90,7 @@ pub struct Pass {
 
 /// How many more existing keys may be deleted at the destination within this hour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct MarkerBrake {
+pub struct MarkerGuard {
     pub ends_at: TimeMs,
     pub left: u64,
 }
@@ -106,7 +106,7 @@ impl Link {
         match lane {
             Lane::New => self.new,
             Lane::Existing => self.existing,
-            Lane::Parked => self.parked,
+            Lane::Failed => self.failed,
             Lane::Held => self.held,
         }
     }
@@ -115,7 +115,7 @@ impl Link {
         match lane {
             Lane::New => &mut self.new,
             Lane::Existing => &mut self.existing,
-            Lane::Parked => &mut self.parked,
+            Lane::Failed => &mut self.failed,
             Lane::Held => &mut self.held,
         }
     }
@@ -142,8 +142,8 @@ impl Link {
 
     /// Whether the destination has lost versions, and refuses to take some of them again.
     pub fn has_failed_refill(&self) -> bool {
-        let is_of_refill = |pass: &Pass| pass.is_refill && self.parked.first < pass.awaited;
-        self.parked.count > 0 && self.pass.as_ref().is_some_and(is_of_refill)
+        let is_of_refill = |pass: &Pass| pass.is_refill && self.failed.first < pass.awaited;
+        self.failed.count > 0 && self.pass.as_ref().is_some_and(is_of_refill)
     }
 
     /// Whether skipped versions are still to arrive, which [`Self::except`] no longer counts.
@@ -151,9 +151,9 @@ impl Link {
         self.is_copying() && self.pass.as_ref().is_some_and(|pass| pass.sends_skipped)
     }
 
-    /// The versions that the mark passes over.
+    /// The versions that the recovery point passes over.
     pub fn except(&self) -> u64 {
-        self.parked.count.saturating_add(self.held.count).saturating_add(self.skipped)
+        self.failed.count.saturating_add(self.held.count).saturating_add(self.skipped)
     }
 
     pub fn has_rows(&self) -> bool {
@@ -194,7 +194,7 @@ pub struct Unsent {
     /// As the rule has them.
     pub storage_class: String,
     pub restores: bool,
-    /// Why it is parked.
+    /// Why it is failed.
     pub refusal: String,
     /// Present: the version was removed, and only that is sent.
     pub removal: Option<Removal>,
@@ -210,7 +210,7 @@ pub struct Unsent {
 }
 
 /// The row with the highest number that a shard has taken from one source. A sender that never had this row
-/// was put back, and has lost versions that it wrote.
+/// was rolled back, and has lost versions that it wrote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Taken {
     /// See [`Link::source`].
@@ -239,7 +239,7 @@ pub struct Contact {
     /// Why the last note did not arrive. Empty: it did.
     pub problem: String,
     /// `gc.brake_percent` of the node that sends.
-    pub brake_percent: u32,
+    pub guard_percent: u32,
     /// From level 22 on: whether the remote is a plain S3 service.
     pub is_foreign: bool,
     /// When it last turned out to have rows that this shard has forgotten. 0: never. Only `apply` sets it.
@@ -271,9 +271,9 @@ pub struct Heard {
     /// When the note was sent: then the remote still had all that it had acknowledged.
     pub at: TimeMs,
     /// Whether it has lost a backend, and not yet replaced all that was there.
-    pub is_mending: bool,
-    /// When its own notes last showed that it was put back. 0: never.
-    pub put_back_at: TimeMs,
+    pub is_repairing: bool,
+    /// When its own notes last showed that it was rolled back. 0: never.
+    pub rolled_back_at: TimeMs,
 }
 
 /// Links of a shard, from one view of its rows.
@@ -315,10 +315,13 @@ impl Links {
         of_contact.into_iter().chain([link.problem.as_str()]).find(|problem| !problem.is_empty())
     }
 
-    /// The mark: all changes until then have arrived, except those that [`Link::except`] counts. None: it
+    /// The recovery point: all changes until then have arrived, except those that [`Link::except`] counts. None: it
     /// is withdrawn.
-    pub fn mark(&self, LinkProgress { link, oldest, .. }: &LinkProgress) -> Option<TimeMs> {
-        let heard = self.heard(&link.remote).filter(|heard| !heard.is_mending)?;
+    pub fn recovery_point(
+        &self,
+        LinkProgress { link, oldest, .. }: &LinkProgress,
+    ) -> Option<TimeMs> {
+        let heard = self.heard(&link.remote).filter(|heard| !heard.is_repairing)?;
         link.destination_id
             .filter(|id| id.0 != 0 && !link.is_refilling() && !link.is_sending_skipped())?;
         // Another change may come within the same millisecond.

@@ -12,10 +12,10 @@ pub const OF_RING: &str = "aws/s3";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NamedKey {
     pub name: String,
-    /// Random, so that a cluster that was put back never gives one twice.
+    /// Random, so that a cluster that was rolled back never gives one twice.
     pub number: u32,
-    /// `secrets.key` has sealed it: the key itself, or what its manager has made of it.
-    pub sealed_key: Vec<u8>,
+    /// Encrypted with `secrets.key`: the key itself, or what its manager has made of it.
+    pub encrypted_key: Vec<u8>,
     /// None: the cluster keeps the key.
     pub manager: Option<KeyManager>,
     pub created: TimeMs,
@@ -30,8 +30,8 @@ pub struct KeyManager {
     pub url: String,
     /// The name of its own key, which encrypts ours.
     pub key: String,
-    /// `secrets.key` has sealed it.
-    pub sealed_token: Vec<u8>,
+    /// Encrypted with `secrets.key`.
+    pub encrypted_token: Vec<u8>,
     /// Certificates that are trusted for it, as PEM. Empty: those of the system.
     pub authority: String,
     pub endpoint: EndpointOptions,

@@ -17,8 +17,8 @@ pub struct Remote {
     pub name: String,
     pub url: String,
     pub access_key: String,
-    /// `secrets.key` has sealed it.
-    pub sealed_secret: Vec<u8>,
+    /// Encrypted with `secrets.key`.
+    pub encrypted_secret: Vec<u8>,
     /// Certificates that are trusted for it, as PEM. Empty: those of the system.
     pub authority: String,
     /// Whether nothing is sent to it.
@@ -168,22 +168,22 @@ pub struct SharedBucket {
 
 /// What one shard of another region has last said of how far it has got.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MarkNote {
+pub struct RecoveryPointNote {
     /// The name that this cluster has given to that region.
     pub sender: String,
     pub cluster: ClusterId,
     pub shard: GroupId,
     pub shards: u16,
     pub receipt: Receipt,
-    /// By the sender's clock, as the marks are.
+    /// By the sender's clock, as the recovery points are.
     pub sent_at: TimeMs,
     /// By this cluster's clock.
     pub noted_at: TimeMs,
-    pub marks: Vec<Mark>,
+    pub recovery_points: Vec<RecoveryPoint>,
     /// As the sender's `Contact` has it.
     pub lost_at: TimeMs,
     /// When that last changed, by this cluster's clock. 0: never. Only `apply` sets it.
-    pub put_back_at: TimeMs,
+    pub rolled_back_at: TimeMs,
     /// From level 22 on: the last interruption of the notes, by this cluster's clock. 0: there was none.
     /// Only `apply` sets them.
     pub silent_from: TimeMs,
@@ -195,7 +195,7 @@ pub const SILENCE_MIN_MS: u64 = 5_000;
 /// A node may first read the notes this long after they have resumed.
 const RESUMPTION_MS: u64 = 60_000;
 
-impl MarkNote {
+impl RecoveryPointNote {
     /// When the absence began that ends with this note, or is still to end.
     pub fn absent_since(&self) -> TimeMs {
         let has_just_resumed = self.silent_until != TimeMs(0)
@@ -205,9 +205,9 @@ impl MarkNote {
 }
 
 /// When a region last turned out to have lost what it had sent here. 0: never.
-pub fn put_back_at(notes: &[MarkNote], sender: ClusterId) -> TimeMs {
+pub fn rolled_back_at(notes: &[RecoveryPointNote], sender: ClusterId) -> TimeMs {
     let of_sender = notes.iter().filter(|note| note.cluster == sender);
-    of_sender.map(|note| note.put_back_at).max().unwrap_or_default()
+    of_sender.map(|note| note.rolled_back_at).max().unwrap_or_default()
 }
 
 /// Counts the notes that a region has taken. Its sender shows the last one with the next note. A region
@@ -221,16 +221,16 @@ pub struct Receipt {
 
 /// All that was written for a bucket until a time has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Mark {
+pub struct RecoveryPoint {
     /// The bucket that receives.
     pub bucket: BucketId,
     /// None: nothing is promised, since older versions are still on their way.
     pub until: Option<TimeMs>,
-    /// Versions that are parked, held or skipped, and that the mark passes over.
+    /// Versions that are failed, held or skipped, and that the recovery point passes over.
     pub except: u64,
 }
 
-impl Mark {
+impl RecoveryPoint {
     /// What both promise together.
     pub fn and(self, other: Self) -> Self {
         let except = self.except.saturating_add(other.except);
@@ -238,26 +238,28 @@ impl Mark {
     }
 }
 
-/// The marks of each region that sends here, from the notes of its shards.
-pub fn marks(notes: &[MarkNote]) -> Vec<(&str, Mark)> {
+/// The recovery points of each region that sends here, from the notes of its shards.
+pub fn recovery_points(notes: &[RecoveryPointNote]) -> Vec<(&str, RecoveryPoint)> {
     let mut found = Vec::new();
     for of_sender in notes.chunk_by(|one, next| one.sender == next.sender) {
         let Some(last) = of_sender.iter().max_by_key(|note| note.noted_at) else { continue };
         // A region that was founded anew may have fewer shards than the one before.
         let current = || of_sender.iter().filter(|note| note.cluster == last.cluster);
-        let mut joined = std::collections::BTreeMap::<BucketId, (Mark, Vec<GroupId>)>::new();
-        for (shard, mark) in
-            current().flat_map(|note| note.marks.iter().map(|mark| (note.shard, *mark)))
-        {
-            let (sum, shards) =
-                joined.entry(mark.bucket).or_insert((Mark { except: 0, ..mark }, Vec::new()));
-            *sum = sum.and(mark);
+        let mut joined =
+            std::collections::BTreeMap::<BucketId, (RecoveryPoint, Vec<GroupId>)>::new();
+        for (shard, recovery_point) in current().flat_map(|note| {
+            note.recovery_points.iter().map(|recovery_point| (note.shard, *recovery_point))
+        }) {
+            let (sum, shards) = joined
+                .entry(recovery_point.bucket)
+                .or_insert((RecoveryPoint { except: 0, ..recovery_point }, Vec::new()));
+            *sum = sum.and(recovery_point);
             shards.push(shard);
         }
-        for (mark, mut shards) in joined.into_values() {
+        for (recovery_point, mut shards) in joined.into_values() {
             shards.dedup();
-            let until = mark.until.filter(|_| shards.len() == usize::from(last.shards));
-            found.push((last.sender.as_str(), Mark { until, ..mark }));
+            let until = recovery_point.until.filter(|_| shards.len() == usize::from(last.shards));
+            found.push((last.sender.as_str(), RecoveryPoint { until, ..recovery_point }));
         }
     }
     found

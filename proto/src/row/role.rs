@@ -34,7 +34,7 @@ pub struct TrustedTokens {
     /// Certificates that are trusted for the provider, as PEM. Empty: those of the system.
     pub authority: String,
     /// The bearer token for the provider's discovery document and keys. Empty: none is sent.
-    pub sealed_token: Vec<u8>,
+    pub encrypted_token: Vec<u8>,
     /// A JSON Web Key Set that replaces discovery. Empty: the provider is asked.
     pub key_set: String,
     pub endpoint: EndpointOptions,

@@ -3,9 +3,9 @@
 use crate::object::guards::RetentionMode;
 use crate::row::key_rules::KeyRules;
 use crate::row::lifecycle::LifecycleState;
-use crate::row::origin::AdoptionMode;
 use crate::row::pack::Packing;
 use crate::row::quota::Quota;
+use crate::row::source_bucket::AdoptionMode;
 use crate::time::TimeMs;
 
 /// What a bucket prescribes for its objects.
@@ -35,7 +35,7 @@ pub struct BucketRules {
     /// Whether some site encrypts all new objects, so that this one has to as well.
     pub encrypts_for_sites: bool,
     /// Until then clients cannot write, since they are to go on in another region.
-    pub handed_over_until: Option<TimeMs>,
+    pub switchover_until: Option<TimeMs>,
     /// The same, by a switchover of the whole site.
     pub site_blocked_until: Option<TimeMs>,
     /// Until then failback does not wait for what other regions have written to it.
@@ -48,15 +48,15 @@ pub struct BucketRules {
 
 impl BucketRules {
     pub fn writes_blocked_until(&self) -> Option<TimeMs> {
-        self.handed_over_until.max(self.site_blocked_until)
+        self.switchover_until.max(self.site_blocked_until)
     }
 
-    /// Whether requests need nothing of adoption: no origin, and no rules for keys that came from one.
+    /// Whether requests need nothing of adoption: no source bucket, and no rules for keys that came from one.
     pub fn is_ordinary(&self) -> bool {
         self.adoption.is_none() && self.keys.is_exact()
     }
 
-    /// Whether the bucket's origin says which objects there are, and not its rows.
+    /// Whether the bucket's source bucket says which objects there are, and not its rows.
     pub fn is_forwarded(&self) -> bool {
         self.adoption.is_some_and(|mode| !mode.is_owned())
     }

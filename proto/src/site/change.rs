@@ -12,7 +12,7 @@ pub enum SiteChange {
     /// sites and of the excluded buckets, and is empty for the first site.
     Begin {
         member: SiteMember,
-        sealed_private_key: Vec<u8>,
+        encrypted_private_key: Vec<u8>,
         known: Vec<SiteEntry>,
         excluded: Vec<String>,
         /// The joining cluster has no objects, or takes no clients yet.
@@ -28,7 +28,7 @@ pub enum SiteChange {
     /// Reserves a name for a joining site, and accepts its key.
     Admit {
         member: SiteMember,
-        sealed_secret: Vec<u8>,
+        encrypted_secret: Vec<u8>,
     },
     /// Removes a site, and revokes all site tokens. With its own name, this cluster leaves.
     Remove {
@@ -41,7 +41,7 @@ pub enum SiteChange {
     /// Stores the secret with which another site signs at this one.
     AcceptKey {
         access_key: String,
-        sealed_secret: Vec<u8>,
+        encrypted_secret: Vec<u8>,
     },
     /// Stores the remote of a site, and gives every shared bucket a rule for it.
     Connect {

@@ -85,7 +85,7 @@ const SET: &[u8] = &[1];
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Fields(pub BTreeMap<String, Vec<u8>>);
 
-/// A secret. In the tables, `secrets.key` has sealed it for `purpose`. Between sites, only the
+/// A secret. In the tables, it is encrypted with `secrets.key` for `purpose`. Between sites, only the
 /// message around it is encrypted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SiteSecret {

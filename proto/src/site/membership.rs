@@ -58,8 +58,8 @@ pub struct SiteMembership {
     /// The cluster was restored, and no remote has been resumed since. It may be a test copy, which must
     /// not acknowledge changes for the real site.
     pub is_restored: bool,
-    /// Sealed by `secrets.key`. It never leaves this site.
-    pub sealed_private_key: Vec<u8>,
+    /// Encrypted by `secrets.key`. It never leaves this site.
+    pub encrypted_private_key: Vec<u8>,
     /// The site had no objects at its join, and has not received all of them yet. It takes no clients.
     pub is_filling: bool,
     /// The access keys of the sites that were removed last, so that one which returns can be told.

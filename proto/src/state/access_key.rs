@@ -28,12 +28,12 @@ pub(crate) fn create_plain(
     context: &mut Context<'_>,
     user: UserId,
     id: &str,
-    sealed_secret: &[u8],
+    encrypted_secret: &[u8],
 ) -> ApplyResult {
     let new = AccessKey {
         access_key: id.to_owned(),
         user,
-        sealed_secret: sealed_secret.to_vec(),
+        encrypted_secret: encrypted_secret.to_vec(),
         ..AccessKey::default()
     };
     create(context, new)
@@ -66,7 +66,7 @@ pub(crate) fn replace(context: &mut Context<'_>, new: AccessKey) -> ApplyResult 
 
     let row = AccessKey {
         user: new.user,
-        sealed_secret: new.sealed_secret,
+        encrypted_secret: new.encrypted_secret,
         limits: new.limits,
         description: new.description,
         ..former

@@ -25,8 +25,8 @@ use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
 use crate::state::{
-    cluster_status, deleted_bucket, generation, import, inventory, named_key, origin, rows, site,
-    switchover, user_rules,
+    cluster_status, deleted_bucket, generation, import, inventory, named_key, rows, site,
+    source_bucket, switchover, user_rules,
 };
 use crate::tables::{Reader, scan};
 
@@ -106,7 +106,7 @@ pub(crate) fn change(
     change: &BucketChange,
 ) -> ApplyResult {
     let row = open_bucket(context, id)?;
-    origin::check_change(context, &row, change)?;
+    source_bucket::check_change(context, &row, change)?;
     let mut rules = row.rules;
     let subject = SubjectKind::Bucket.named(row.name.as_str());
     match change {
@@ -221,13 +221,13 @@ pub(crate) fn change(
             change_extras(context, id, |extras| extras.replication.clone_from(new));
             rules.has_replication |= !new.rules.is_empty();
         }
-        BucketChange::HandOver(until) => {
+        BucketChange::BlockWrites(until) => {
             switchover::note_replaced_block(context, Some(id));
-            rules.handed_over_until = *until;
+            rules.switchover_until = *until;
         }
         BucketChange::AllowStaleReads(until) => rules.stale_reads_until = *until,
-        BucketChange::Origin { origin, mode } => {
-            change_extras(context, id, |extras| extras.origin = Some(origin.clone()));
+        BucketChange::SourceBucket { source_bucket, mode } => {
+            change_extras(context, id, |extras| extras.source_bucket = Some(source_bucket.clone()));
             rules.adoption = Some(*mode);
         }
     }
@@ -394,7 +394,7 @@ pub(crate) fn set_versioning(
     versioning: Versioning,
 ) -> ApplyResult {
     let row = open_bucket(context, id)?;
-    origin::refuse_adopted(&row)?;
+    source_bucket::refuse_adopted(&row)?;
     if versioning == Versioning::Off {
         return Err(Rejection::Malformed);
     }
@@ -432,7 +432,7 @@ pub(crate) fn set_copies(
 /// Shards would call an adopted bucket empty.
 pub(crate) fn delete(context: &mut Context<'_>, id: BucketId) -> ApplyResult {
     let row = open_bucket(context, id)?;
-    origin::refuse_adopted(&row)?;
+    source_bucket::refuse_adopted(&row)?;
     Ok(begin_deletion(context, row))
 }
 

@@ -10,7 +10,7 @@ use crate::state::{key, rows};
 pub(super) fn store(
     context: &mut Context<'_>,
     call: RequestId,
-    sealed_response: &[u8],
+    encrypted_response: &[u8],
 ) -> Response {
     let row_key = key::completed_call(call);
 
@@ -22,7 +22,7 @@ pub(super) fn store(
     }
 
     let expires_at = context.now.plus_ms(context.settings.dedupe_ms);
-    let row = CompletedCall { sealed_response: sealed_response.to_vec(), expires_at };
+    let row = CompletedCall { encrypted_response: encrypted_response.to_vec(), expires_at };
     context.tables.put(key::expiry(expires_at, &row_key), Vec::new());
     rows::put(context.tables, row_key, &row);
     Response::Done
@@ -39,7 +39,8 @@ mod tests {
     const CALL: RequestId = RequestId([7; 16]);
 
     fn complete(control: &mut Control, response: &[u8]) -> CompletedCall {
-        let operation = Operation::CompleteCall { call: CALL, sealed_response: response.to_vec() };
+        let operation =
+            Operation::CompleteCall { call: CALL, encrypted_response: response.to_vec() };
         assert_eq!(control.run(operation), Response::Done);
         stored(control).unwrap()
     }
@@ -75,7 +76,7 @@ mod tests {
         control.now += 1;
         let third = complete(&mut control, b"third");
         dedupe::delete_expired(&mut control.tables, 10);
-        assert_eq!(stored(&control).unwrap().sealed_response, b"third");
+        assert_eq!(stored(&control).unwrap().encrypted_response, b"third");
 
         control.now = third.expires_at.0 + 1;
         control.run(Operation::CompareRows);

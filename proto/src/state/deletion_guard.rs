@@ -13,7 +13,7 @@ use crate::object::VersionEntry;
 use crate::object::replication_status::ReplicationStatus;
 use crate::object::selector::VersionSelector;
 use crate::row::ShardBucket;
-use crate::row::link::{Contact, Lane, Link, MarkerBrake};
+use crate::row::link::{Contact, Lane, Link, MarkerGuard};
 use crate::row::tombstone::{RETENTION_MS, Removal, Tombstone};
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
@@ -68,7 +68,7 @@ pub(crate) fn admit_erasure(
 }
 
 fn start_of_hour(link: &Link) -> TimeMs {
-    TimeMs(link.brake.ends_at.0.saturating_sub(HOUR_MS))
+    TimeMs(link.deletion_guard.ends_at.0.saturating_sub(HOUR_MS))
 }
 
 fn admit_if(
@@ -78,13 +78,13 @@ fn admit_if(
     row_key_of: fn(BucketId, LinkId, TimeMs, &ObjectKey) -> Vec<u8>,
     counts: impl FnOnce(&Context<'_>, &Link) -> bool,
 ) -> Lane {
-    if link.brake.ends_at <= context.now {
+    if link.deletion_guard.ends_at <= context.now {
         let contact: Option<Contact> = rows::get(context.tables, &key::contact(&link.remote));
-        let percent = contact.map_or(0, |contact| contact.brake_percent);
+        let percent = contact.map_or(0, |contact| contact.guard_percent);
         let bucket: Option<ShardBucket> =
             rows::get(context.tables, &key::shard_bucket(link.bucket));
         let left = allowance(context, bucket.map_or(0, |bucket| bucket.objects), percent);
-        link.brake = MarkerBrake { ends_at: context.now.plus_ms(HOUR_MS), left };
+        link.deletion_guard = MarkerGuard { ends_at: context.now.plus_ms(HOUR_MS), left };
     }
 
     // Nodes of an older release count every marker, and all replicas of a shard must decide alike.
@@ -92,8 +92,8 @@ fn admit_if(
         return spend(link);
     }
 
-    let row_key = row_key_of(link.bucket, link.id, link.brake.ends_at, key);
-    let is_free = link.brake.left == UNLIMITED
+    let row_key = row_key_of(link.bucket, link.id, link.deletion_guard.ends_at, key);
+    let is_free = link.deletion_guard.left == UNLIMITED
         || context.tables.get(&row_key).is_some()
         || !counts(context, link);
     if is_free {
@@ -102,7 +102,7 @@ fn admit_if(
 
     let lane = spend(link);
     if lane == Lane::New {
-        context.tables.put(key::expiry(link.brake.ends_at, &row_key), Vec::new());
+        context.tables.put(key::expiry(link.deletion_guard.ends_at, &row_key), Vec::new());
         context.tables.put(row_key, Vec::new());
     }
     lane
@@ -110,15 +110,15 @@ fn admit_if(
 
 /// A key that has an object again no longer counts as deleted.
 pub(crate) fn note_restored(context: &mut Context<'_>, link: &mut Link, key: &ObjectKey) {
-    if link.brake.ends_at <= context.now {
+    if link.deletion_guard.ends_at <= context.now {
         return;
     }
 
-    let row_key = key::guarded_key(link.bucket, link.id, link.brake.ends_at, key);
+    let row_key = key::guarded_key(link.bucket, link.id, link.deletion_guard.ends_at, key);
     if context.tables.get(&row_key).is_some() {
-        context.tables.delete(&key::expiry(link.brake.ends_at, &row_key));
+        context.tables.delete(&key::expiry(link.deletion_guard.ends_at, &row_key));
         context.tables.delete(&row_key);
-        link.brake.left = link.brake.left.saturating_add(1);
+        link.deletion_guard.left = link.deletion_guard.left.saturating_add(1);
     }
 }
 
@@ -157,8 +157,8 @@ pub(crate) fn allowance(context: &Context<'_>, objects: u64, percent: u32) -> u6
 }
 
 fn spend(link: &mut Link) -> Lane {
-    let Some(left) = link.brake.left.checked_sub(1) else { return Lane::Held };
-    link.brake.left = left;
+    let Some(left) = link.deletion_guard.left.checked_sub(1) else { return Lane::Held };
+    link.deletion_guard.left = left;
     Lane::New
 }
 

@@ -86,7 +86,7 @@ pub(crate) struct FoundEpoch {
     pub generation: u32,
     pub node: NodeId,
     pub id: EpochId,
-    /// Whether it may be of the present generation, since the rows were put back.
+    /// Whether it may be of the present generation, since the rows were rolled back.
     pub is_forgotten: bool,
 }
 

@@ -9,7 +9,7 @@ use crate::name::ObjectKey;
 use crate::object::VersionEntry;
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::events::{Origin, Outbox, PendingEvent, ShardEvents, Webhook};
+use crate::row::events::{Initiator, Outbox, PendingEvent, ShardEvents, Webhook};
 use crate::row::inventory::{Database, NightlyRun};
 use crate::row::{BucketExtras, BucketPhase, ShardBucket};
 use crate::state::context::{ApplyResult, Context};
@@ -29,7 +29,7 @@ const OWN_WORK: &str = "s3.amazonaws.com";
 /// Why a command is carried out.
 #[derive(Clone, Debug)]
 pub(crate) enum Cause {
-    Request(Origin),
+    Request(Initiator),
     Lifecycle,
     Replication,
 }
@@ -58,7 +58,7 @@ impl Cause {
             Self::Lifecycle => "LifecycleExpiration",
         };
         let how = match self {
-            Self::Request(origin) if !origin.how.is_empty() => origin.how.as_str(),
+            Self::Request(initiator) if !initiator.how.is_empty() => initiator.how.as_str(),
             Self::Request(_) | Self::Lifecycle | Self::Replication => "Put",
         };
         match happening {
@@ -76,11 +76,11 @@ impl Cause {
         }
     }
 
-    fn origin(&self) -> Origin {
+    fn initiator(&self) -> Initiator {
         match self {
-            Self::Request(origin) => origin.clone(),
+            Self::Request(initiator) => initiator.clone(),
             Self::Lifecycle | Self::Replication => {
-                Origin { address: OWN_WORK.to_owned(), ..Origin::default() }
+                Initiator { address: OWN_WORK.to_owned(), ..Initiator::default() }
             }
         }
     }
@@ -97,7 +97,7 @@ pub(crate) fn report(
     let Some(cause) = &context.cause else { return };
     let row: Option<ShardEvents> = rows::get(context.tables, &key::shard_events(bucket));
     let Some(events) = row.filter(|row| !row.rules.is_empty()) else { return };
-    let (name, origin) = (cause.name(happening), cause.origin());
+    let (name, initiator) = (cause.name(happening), cause.initiator());
     let mut told = BTreeSet::new();
     for rule in events.rules.iter().filter(|rule| rule.wants(&name, key)) {
         if !told.insert(&rule.webhook) {
@@ -119,7 +119,7 @@ pub(crate) fn report(
                 VersionEntry::DeleteMarker(_) => None,
             },
             change: context.version_id(),
-            origin: origin.clone(),
+            initiator: initiator.clone(),
         };
         add(context, &rule.webhook, &event);
     }

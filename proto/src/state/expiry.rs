@@ -1,4 +1,4 @@
-//! Lets go what lifecycle rules say. The rules are read by a worker, whose clock may be wrong: the
+//! Expires the versions that lifecycle rules select. The rules are read by a worker, whose clock may be wrong: the
 //! group's time decides whether anything is due, and what has changed since stays.
 
 use crate::command::{

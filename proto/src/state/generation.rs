@@ -37,7 +37,11 @@ pub(crate) fn first(generation: u32, room: u64) -> u64 {
 }
 
 /// Begins a generation in this group. A repeat changes nothing.
-pub(crate) fn begin(context: &mut Context<'_>, generation: u32, survivor: NodeId) -> ApplyResult {
+pub(crate) fn begin(
+    context: &mut Context<'_>,
+    generation: u32,
+    recovered_node: NodeId,
+) -> ApplyResult {
     let row: ClusterRow =
         rows::get(context.tables, &key::cluster()).ok_or(Rejection::NotInitialised)?;
     if generation == row.generation {
@@ -47,7 +51,7 @@ pub(crate) fn begin(context: &mut Context<'_>, generation: u32, survivor: NodeId
         return Err(Rejection::Malformed);
     }
     if !context.group.is_shard() {
-        member::keep_only(context, survivor)?;
+        member::keep_only(context, recovered_node)?;
         bucket::renew(context);
         backend::renew(context);
         tiering::renew(context);
@@ -58,7 +62,7 @@ pub(crate) fn begin(context: &mut Context<'_>, generation: u32, survivor: NodeId
     rows::put(
         context.tables,
         key::cluster(),
-        &ClusterRow { generation, survivor: Some(survivor), ..row },
+        &ClusterRow { generation, recovered_node: Some(recovered_node), ..row },
     );
     Ok(Response::Done)
 }
@@ -78,7 +82,8 @@ mod tests {
     use crate::state::tests::shard::Shard;
     use crate::state::version;
 
-    const SECOND: Operation = Operation::BeginGeneration { generation: 2, survivor: NodeId(1) };
+    const SECOND: Operation =
+        Operation::BeginGeneration { generation: 2, recovered_node: NodeId(1) };
 
     fn bucket(control: &mut Control, owner: UserId, name: &str) -> Bucket {
         let (name, region) = (BucketName::parse(name).unwrap(), String::new());
@@ -130,7 +135,7 @@ mod tests {
         control.run(Operation::LetUnknownGo);
         assert_eq!(since(&control), None);
         control.run(Operation::PauseDeletions { paused: true });
-        control.run(Operation::BeginGeneration { generation: 3, survivor: NodeId(1) });
+        control.run(Operation::BeginGeneration { generation: 3, recovered_node: NodeId(1) });
         control.run(Operation::LetUnknownGo);
         assert!(since(&control).is_some(), "an operator has paused them too");
     }
@@ -179,7 +184,7 @@ mod tests {
         let adopted: crate::row::Epoch = adopted.unwrap();
         assert!(matches!(adopted.state, EpochState::Closed { .. }));
         assert_eq!(shard.apply(adopt(2)), Response::Rejected(Rejection::Malformed));
-        let older = Operation::BeginGeneration { generation: 1, survivor: NodeId(1) };
+        let older = Operation::BeginGeneration { generation: 1, recovered_node: NodeId(1) };
         assert_eq!(shard.apply(older), Response::Rejected(Rejection::Malformed));
     }
 

@@ -23,7 +23,7 @@ pub(crate) fn init(context: &mut Context<'_>, init: &InitCluster) -> ApplyResult
         shards: init.shards,
         region: init.region.clone(),
         token_key: init.token_key.clone(),
-        survivor: None,
+        recovered_node: None,
     };
     match rows::get::<ClusterRow>(context.tables, &key::cluster()) {
         Some(former) if former == row => Ok(Response::Done),

@@ -8,8 +8,8 @@ use crate::rejection::Rejection;
 use crate::row::identity::Entity;
 use crate::row::import::{ImportRecord, ImportedSettings, is_imported_policy};
 use crate::row::lifecycle::LifecycleState;
-use crate::row::origin::AdoptionMode;
 use crate::row::quota::Quota;
+use crate::row::source_bucket::AdoptionMode;
 use crate::row::{Bucket, BucketExtras};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
@@ -131,13 +131,13 @@ mod tests {
     use super::*;
     use crate::command::Operation;
     use crate::command::changes::BucketChange;
-    use crate::command::custody::CustodyChange;
+    use crate::command::migration::MigrationChange;
     use crate::id::BucketId;
     use crate::name::BucketName;
     use crate::response::Response;
     use crate::row::import::{marked_cors, marked_policy};
     use crate::row::lifecycle::LifecycleRule;
-    use crate::row::origin::OriginBucket;
+    use crate::row::source_bucket::SourceBucket;
     use crate::row::{CorsRule, PublicAccessBlock};
     use crate::state::tests::control::Control;
     use crate::state::{key, rows, user};
@@ -158,7 +158,7 @@ mod tests {
         let adopt = Operation::AdoptBucket {
             name: name.clone(),
             owner: user::by_name(&control.tables, "ann").unwrap().id,
-            origin: OriginBucket::default(),
+            source_bucket: SourceBucket::default(),
             mode: AdoptionMode::Shared,
         };
 
@@ -303,8 +303,8 @@ mod tests {
 
             for mode in [Parting, next] {
                 let row: Bucket = rows::get(&control.tables, &key::bucket(bucket)).unwrap();
-                let change = CustodyChange::Mode { generation: row.generation, mode: Some(mode) };
-                settled(&mut control, Operation::ChangeCustody { bucket, change });
+                let change = MigrationChange::Mode { generation: row.generation, mode: Some(mode) };
+                settled(&mut control, Operation::ChangeMigration { bucket, change });
             }
             assert_eq!(compared(&control, bucket).is_some(), is_kept, "{next:?}");
         }

@@ -10,8 +10,8 @@ use crate::id::{BackendId, BlobKey, BucketId};
 use crate::name::ObjectKey;
 use crate::object::selector::VersionSelector;
 use crate::object::{Blob, Location, Version, VersionEntry};
-use crate::row::custody::{Deviation, OriginTotals};
 use crate::row::link::{LANES, Unsent, UnsentPlace, UnsentPlaces};
+use crate::row::migration::{PendingWriteBack, SourceTotals};
 use crate::row::move_source::MoveSource;
 use crate::row::{
     BlobOwner, BlobRow, BlobState, Epoch, EpochState, ShardBucket, TransitionTotals, UploadPart,
@@ -20,7 +20,7 @@ use crate::row::{
 use crate::state::key::{self, Prefix};
 use crate::state::query::scans;
 use crate::state::{
-    backend, deviation, link, restore, rows, tombstone, underway, unsent, upload, version,
+    backend, link, pending_write_back, restore, rows, tombstone, underway, unsent, upload, version,
 };
 use crate::tables::{Reader, scan};
 use crate::time::TimeMs;
@@ -39,7 +39,7 @@ pub fn check(reader: &dyn Reader) -> Vec<Violation> {
         i7_swept_epochs_own_nothing_spent(reader),
         i9_place_epochs_are_positive(reader),
         i10_objects_have_their_bucket(reader),
-        i11_deviations_are_exact(reader),
+        i11_pending_write_backs_are_exact(reader),
         i12_packs_count_their_members(reader),
         move_sources_are_stored_and_indexed(reader),
         heads_are_the_newest(reader),
@@ -235,26 +235,28 @@ pub fn i10_objects_have_their_bucket(reader: &dyn Reader) -> Result<(), Violatio
     Ok(())
 }
 
-/// I11: no original waits to be deleted, every object that its origin lacks has a deviation, and all are counted.
-pub fn i11_deviations_are_exact(reader: &dyn Reader) -> Result<(), Violation> {
+/// I11: no original waits to be deleted, every object that its source bucket lacks has a pending write-back, and
+/// all are counted.
+pub fn i11_pending_write_backs_are_exact(reader: &dyn Reader) -> Result<(), Violation> {
     for (bucket, row) in shard_buckets(reader) {
         let Some(mode) = row.adoption else { continue };
         let is_versioned = row.versioning != Versioning::Off;
         let rows_of = |prefix| scan(reader, &key::rows_of_bucket(prefix, bucket)).count() as u64;
-        let counted = deviation::totals(reader, bucket);
-        let mut held = OriginTotals {
+        let counted = pending_write_back::totals(reader, bucket);
+        let mut held = SourceTotals {
             originals: 0,
             original_bytes: 0,
-            deviations: rows_of(Prefix::Deviation),
-            remnants: rows_of(Prefix::Remnant),
-            strays: rows_of(Prefix::Stray),
+            pending_write_backs: rows_of(Prefix::PendingWriteBack),
+            stale_objects: rows_of(Prefix::StaleObject),
+            out_of_band_writes: rows_of(Prefix::OutOfBandWrite),
             ..counted.clone()
         };
         for (_, key, head) in versions(reader).iter().filter(|(of, ..)| *of == bucket) {
-            let row = deviation::find(reader, bucket, key);
-            let is_doomed = head.is_original() && row.as_ref().is_some_and(Deviation::has_remains);
-            let needs_row = !is_versioned && deviation::deviates(head);
-            if is_doomed || mode.tracks_origin() && row.is_some() != needs_row {
+            let row = pending_write_back::find(reader, bucket, key);
+            let is_doomed =
+                head.is_original() && row.as_ref().is_some_and(PendingWriteBack::has_remains);
+            let needs_row = !is_versioned && pending_write_back::needs_write_back(head);
+            if is_doomed || mode.tracks_source() && row.is_some() != needs_row {
                 return Err(format!("I11: {key} is {:?} and has {row:?}", head.body));
             }
             if head.is_original() {
@@ -370,7 +372,7 @@ pub fn transitions_are_of_versions(reader: &dyn Reader) -> Result<(), Violation>
             return Err(format!("transition {number} of {} is of no version", row.key));
         }
         held.objects = held.objects.saturating_add(1);
-        held.parked = held.parked.saturating_add(row.failures.is_parked.into());
+        held.suspended = held.suspended.saturating_add(row.failures.is_suspended.into());
         held.size_bytes = held.size_bytes.saturating_add(row.size_bytes);
     }
     match underway::totals(reader) {
@@ -399,7 +401,7 @@ pub fn restores_are_of_versions(reader: &dyn Reader) -> Result<(), Violation> {
 }
 
 /// Each row that waits for another region has its version or tombstone, and is found by it. The counts of its link are
-/// exact, and changes wait in the order of their times: the mark relies on both.
+/// exact, and changes wait in the order of their times: the recovery point relies on both.
 pub fn unsent_rows_are_of_versions(reader: &dyn Reader) -> Result<(), Violation> {
     let mut found = 0_usize;
     for link in link::of_bucket(reader, None) {

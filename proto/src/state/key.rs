@@ -68,7 +68,7 @@ pub enum Prefix {
     /// Name -> another region.
     Remote = 0x37,
     /// (sender, its shard) -> how far it has got with what it sends here.
-    MarkNote = 0x38,
+    RecoveryPointNote = 0x38,
     /// This cluster's place among the sites, one row.
     SiteMembership = 0x60,
     /// (kind, name) -> what the sites share of a subject.
@@ -142,14 +142,14 @@ pub enum Prefix {
     SessionByExpiry = 0x42,
     /// (name, number) -> a key that has or had this name.
     NamedKey = 0x43,
-    /// Bucket -> how much of it is at its origin.
-    OriginTotals = 0x44,
-    /// (bucket, key) -> how the origin differs from what clients see.
-    Deviation = 0x45,
-    /// (bucket, due, key) -> the row key of a deviation that has something to delete.
-    Remnant = 0x46,
-    /// (bucket, key) -> what somebody has done at the origin directly.
-    Stray = 0x47,
+    /// Bucket -> how much of it is at its source bucket.
+    SourceTotals = 0x44,
+    /// (bucket, key) -> how the source bucket differs from what clients see.
+    PendingWriteBack = 0x45,
+    /// (bucket, due, key) -> the row key of a pending write-back that has something to delete.
+    StaleObject = 0x46,
+    /// (bucket, key) -> what somebody has done at the source bucket directly.
+    OutOfBandWrite = 0x47,
     /// Slot -> who has changed what, in every group.
     AuditRecord = 0x48,
     /// How many of these there have been, one row.
@@ -178,7 +178,7 @@ pub enum Prefix {
     GuardedKey = 0x70,
     /// The same for a key of which a mirrored bucket has lost data versions.
     GuardedErasure = 0x71,
-    /// (bucket, id) -> a write that a node forwards to the bucket's origin.
+    /// (bucket, id) -> a write that a node forwards to the bucket's source bucket.
     WritePermit = 0x7b,
     /// (bucket, mode, id) -> a second row for each permit that is not shared, so that other writes need to scan only these.
     PermitByMode = 0x7c,
@@ -310,8 +310,8 @@ pub fn remote(name: &str) -> Vec<u8> {
 }
 
 /// Names have no zero byte.
-pub fn mark_note(sender: &str, shard: GroupId) -> Vec<u8> {
-    joined(Prefix::MarkNote, &[sender.as_bytes(), &[0], &shard.0.to_be_bytes()])
+pub fn recovery_point_note(sender: &str, shard: GroupId) -> Vec<u8> {
+    joined(Prefix::RecoveryPointNote, &[sender.as_bytes(), &[0], &shard.0.to_be_bytes()])
 }
 
 pub fn stored_operation(id: u32) -> Vec<u8> {
@@ -428,7 +428,7 @@ pub fn lane(bucket: BucketId, link: LinkId, lane: Lane) -> Vec<u8> {
     let lane = match lane {
         Lane::New => 0,
         Lane::Existing => 1,
-        Lane::Parked => 2,
+        Lane::Failed => 2,
         Lane::Held => 3,
     };
     joined(Prefix::Unsent, &[&bucket.0.to_be_bytes(), &link.0.to_be_bytes(), &[lane]])
@@ -481,12 +481,12 @@ pub fn guarded_erasure(
     joined(Prefix::GuardedErasure, &[numbers.as_flattened(), key.as_str().as_bytes()])
 }
 
-pub fn origin_totals(bucket: BucketId) -> Vec<u8> {
-    rows_of_bucket(Prefix::OriginTotals, bucket)
+pub fn source_totals(bucket: BucketId) -> Vec<u8> {
+    rows_of_bucket(Prefix::SourceTotals, bucket)
 }
 
-/// The deviation or the stray of a key.
-pub fn at_origin(prefix: Prefix, bucket: BucketId, key: &str) -> Vec<u8> {
+/// The pending write-back or the out-of-band write of a key.
+pub fn at_source(prefix: Prefix, bucket: BucketId, key: &str) -> Vec<u8> {
     joined(prefix, &[&bucket.0.to_be_bytes(), key.as_bytes()])
 }
 
@@ -506,8 +506,8 @@ pub fn exclusive_permits(bucket: BucketId) -> Vec<u8> {
     rows_of_bucket(Prefix::PermitByMode, bucket)
 }
 
-pub fn remnant(bucket: BucketId, due: TimeMs, key: &str) -> Vec<u8> {
-    joined(Prefix::Remnant, &[&bucket.0.to_be_bytes(), &due.0.to_be_bytes(), key.as_bytes()])
+pub fn stale_object(bucket: BucketId, due: TimeMs, key: &str) -> Vec<u8> {
+    joined(Prefix::StaleObject, &[&bucket.0.to_be_bytes(), &due.0.to_be_bytes(), key.as_bytes()])
 }
 
 /// The one row of `Prefix::PriceBook`.

@@ -15,15 +15,15 @@ pub fn all(reader: &dyn Reader) -> Vec<RingKey> {
 }
 
 /// Adds a key, unless another one got the number first.
-pub(crate) fn add(context: &mut Context<'_>, number: u32, sealed_key: &[u8]) -> ApplyResult {
+pub(crate) fn add(context: &mut Context<'_>, number: u32, encrypted_key: &[u8]) -> ApplyResult {
     let newest = all(context.tables).last().map_or(0, |row| row.number);
-    if sealed_key.is_empty() {
+    if encrypted_key.is_empty() {
         return Err(Rejection::Malformed);
     }
     if newest.checked_add(1) != Some(number) {
         return Err(Rejection::AlreadyExists);
     }
-    let row = RingKey { number, sealed_key: sealed_key.to_vec(), created: context.now };
+    let row = RingKey { number, encrypted_key: encrypted_key.to_vec(), created: context.now };
     rows::put(context.tables, key::ring_key(number), &row);
     Ok(Response::Done)
 }
@@ -48,7 +48,7 @@ mod tests {
     #[test]
     fn keys_are_numbered_without_gaps_and_two_nodes_cannot_both_add_one() {
         let mut control = Control::new();
-        let add = |number| Operation::AddRingKey { number, sealed_key: vec![1] };
+        let add = |number| Operation::AddRingKey { number, encrypted_key: vec![1] };
         assert_eq!(control.run(add(2)), Response::Rejected(Rejection::AlreadyExists));
         assert_eq!(control.run(add(1)), Response::Done);
         assert_eq!(control.run(add(1)), Response::Rejected(Rejection::AlreadyExists));

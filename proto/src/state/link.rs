@@ -7,7 +7,7 @@ use crate::object::selector::VersionSelector;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::link::{
-    Backlog, Contact, LANES, Lane, Link, LinkProgress, Links, MarkerBrake, Taken, Unsent,
+    Backlog, Contact, LANES, Lane, Link, LinkProgress, Links, MarkerGuard, Taken, Unsent,
     UnsentPlace,
 };
 use crate::row::replication::{ReplicationRule, ShardReplication};
@@ -77,10 +77,10 @@ fn of_rule(context: &Context<'_>, bucket: BucketId, rule: &ReplicationRule) -> L
         next: context.position_number(),
         new: Backlog::default(),
         existing: Backlog::default(),
-        parked: Backlog::default(),
+        failed: Backlog::default(),
         held: Backlog::default(),
         pass: None,
-        brake: MarkerBrake::default(),
+        deletion_guard: MarkerGuard::default(),
         problem: String::new(),
         is_disabled: false,
         skipped: 0,
@@ -111,14 +111,14 @@ pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
     let row_key = key::contact(&sent.contact.remote);
     let known: Option<Contact> = rows::get(context.tables, &row_key);
     if known.is_none() {
-        widen_brakes(context, &sent.contact);
+        widen_deletion_guards(context, &sent.contact);
     }
     let Contact { heard: former, mut lost_at, presence, .. } = known.unwrap_or_default();
     let presence = rejoin::after_attempt(context, &sent.contact.remote, presence);
     let mut heard = sent.contact.heard.or(former);
     if let (Some(new), Some(former)) = (&mut heard, former) {
-        let has_lost_own = new.put_back_at > former.put_back_at;
-        new.put_back_at = new.put_back_at.max(former.put_back_at);
+        let has_lost_own = new.rolled_back_at > former.rolled_back_at;
+        new.rolled_back_at = new.rolled_back_at.max(former.rolled_back_at);
         match new.receipt.history == former.receipt.history && !has_lost_own {
             // The news of a former leader may come late.
             true if new.receipt.round < former.receipt.round => *new = former,
@@ -177,13 +177,14 @@ pub(crate) fn reserve_number(
 }
 
 /// Only a contact tells the configured share. An hour that began before the first one has had the least.
-fn widen_brakes(context: &mut Context<'_>, contact: &Contact) {
+fn widen_deletion_guards(context: &mut Context<'_>, contact: &Contact) {
     for mut link in of_bucket(context.tables, None) {
         let bucket = rows::get::<ShardBucket>(context.tables, &key::shard_bucket(link.bucket));
         if let Some(bucket) = bucket.filter(|_| link.remote == contact.remote) {
-            let [least, most] = [0, contact.brake_percent]
+            let [least, most] = [0, contact.guard_percent]
                 .map(|percent| deletion_guard::allowance(context, bucket.objects, percent));
-            link.brake.left = link.brake.left.saturating_add(most.saturating_sub(least));
+            link.deletion_guard.left =
+                link.deletion_guard.left.saturating_add(most.saturating_sub(least));
             rows::put(context.tables, key::link(link.bucket, link.id), &link);
         }
     }
@@ -212,13 +213,13 @@ fn deliver(context: &mut Context<'_>, link: &mut Link, delivery: &Delivery) {
     }
     let Some(refusal) = &delivery.refusal else { return };
     let selector = VersionSelector::of(row.version, row.null);
-    if place.lane != Lane::Parked
+    if place.lane != Lane::Failed
         && let Some(entry) = version::find(context.tables, link.bucket, &row.key, selector)
     {
         context.cause = Some(Cause::Replication);
         events::report(context, link.bucket, &row.key, Happening::ReplicationFailed, &entry);
     }
-    unsent::insert(context.tables, link, Lane::Parked, &Unsent { refusal: refusal.clone(), ..row });
+    unsent::insert(context.tables, link, Lane::Failed, &Unsent { refusal: refusal.clone(), ..row });
 }
 
 pub(crate) fn change(
@@ -243,15 +244,15 @@ pub(crate) fn change(
                 pass::begin_recent(link, keeps_restoring);
                 false
             }
-            LinkChange::ContinuePass => pass::go_on(context, link),
+            LinkChange::ContinuePass => pass::proceed(context, link),
             LinkChange::Release => {
-                link.brake = MarkerBrake {
+                link.deletion_guard = MarkerGuard {
                     ends_at: context.now.plus_ms(deletion_guard::HOUR_MS),
                     left: u64::MAX,
                 };
                 requeue(context, link, Lane::Held)
             }
-            LinkChange::Retry => requeue(context, link, Lane::Parked),
+            LinkChange::Retry => requeue(context, link, Lane::Failed),
             LinkChange::Purge => link.is_removed && purge(context, link),
             LinkChange::Acknowledge => {
                 link.skipped = 0;
@@ -278,7 +279,7 @@ fn take_page(context: &mut Context<'_>, link: &mut Link, lane: Lane) -> Vec<Unse
     page.iter().filter_map(|row| unsent::take(context.tables, link, lane, row.number)).collect()
 }
 
-/// The rows keep their numbers and times, so the mark goes back to them.
+/// The rows keep their numbers and times, so the recovery point goes back to them.
 fn requeue(context: &mut Context<'_>, link: &mut Link, lane: Lane) -> bool {
     for row in take_page(context, link, lane) {
         unsent::insert(context.tables, link, Lane::New, &Unsent { refusal: String::new(), ..row });
@@ -330,7 +331,7 @@ pub fn progress(reader: &dyn Reader, bucket: Option<BucketId>) -> Links {
         };
         let of_refill = link.is_refilling().then(|| queued_at(Lane::Existing)).flatten();
         let oldest = queued_at(Lane::New).into_iter().chain(of_refill).min();
-        let newest_failed = unsent::last(reader, &link, Lane::Parked).map(|row| row.queued_at);
+        let newest_failed = unsent::last(reader, &link, Lane::Failed).map(|row| row.queued_at);
         LinkProgress { link, oldest, newest_failed }
     };
     Links {

@@ -148,12 +148,15 @@ fn withdraw(context: &mut Context<'_>, which: impl Fn(&JoinToken) -> bool) {
 }
 
 /// Removes every node but one, which gets a vote. Nobody can know which invitations were used up.
-pub(crate) fn keep_only(context: &mut Context<'_>, survivor: NodeId) -> Result<(), Rejection> {
-    let survivor = present(context, survivor)?;
-    for row in all(context.tables).into_iter().filter(|row| row.id != survivor.id) {
+pub(crate) fn keep_only(
+    context: &mut Context<'_>,
+    recovered_node: NodeId,
+) -> Result<(), Rejection> {
+    let recovered_node = present(context, recovered_node)?;
+    for row in all(context.tables).into_iter().filter(|row| row.id != recovered_node.id) {
         put(context, NodeRow { phase: NodePhase::Removed, ..row });
     }
-    put(context, NodeRow { role: NodeRole::Voter, phase: NodePhase::Member, ..survivor });
+    put(context, NodeRow { role: NodeRole::Voter, phase: NodePhase::Member, ..recovered_node });
     withdraw(context, |_| true);
     Ok(())
 }

@@ -25,12 +25,12 @@ pub(crate) fn exists(reader: &dyn Reader, id: &str) -> bool {
 
 /// Adds a key. Of one that is there, only the way to its manager changes.
 pub(crate) fn put(context: &mut Context<'_>, new: &NamedKey) -> ApplyResult {
-    if new.name.is_empty() || new.number < NUMBER_MIN || new.sealed_key.is_empty() {
+    if new.name.is_empty() || new.number < NUMBER_MIN || new.encrypted_key.is_empty() {
         return Err(Rejection::Malformed);
     }
     let all = named(context.tables, None);
     let row = match all.iter().find(|row| row.number == new.number) {
-        Some(row) if (&row.name, &row.sealed_key) == (&new.name, &new.sealed_key) => {
+        Some(row) if (&row.name, &row.encrypted_key) == (&new.name, &new.encrypted_key) => {
             NamedKey { manager: new.manager.clone(), ..row.clone() }
         }
         None if new.is_deleted || !exists(context.tables, &new.name) => {
@@ -60,18 +60,18 @@ pub(crate) fn rewrap(
     context: &mut Context<'_>,
     number: u32,
     former: &[u8],
-    sealed_key: &[u8],
+    encrypted_key: &[u8],
 ) -> ApplyResult {
     let row = named(context.tables, None).into_iter().find(|row| row.number == number);
     let row = row.ok_or(Rejection::NoSuchNamedKey)?;
-    if sealed_key.is_empty() || row.manager.is_none() {
+    if encrypted_key.is_empty() || row.manager.is_none() {
         return Err(Rejection::Malformed);
     }
-    if row.sealed_key != former {
+    if row.encrypted_key != former {
         return Err(Rejection::RevisionMismatch);
     }
 
-    let row = NamedKey { sealed_key: sealed_key.to_vec(), ..row };
+    let row = NamedKey { encrypted_key: encrypted_key.to_vec(), ..row };
     rows::put(context.tables, key::named_key(&row.name, number), &row);
     Ok(Response::Done)
 }
@@ -87,7 +87,7 @@ mod tests {
         let mut control = Control::new();
         let put = |number: u32, byte| {
             let (name, number) = ("pay".to_owned(), NUMBER_MIN | number);
-            let key = NamedKey { name, number, sealed_key: vec![byte], ..NamedKey::default() };
+            let key = NamedKey { name, number, encrypted_key: vec![byte], ..NamedKey::default() };
             Operation::PutNamedKey(key)
         };
         let taken = Response::Rejected(Rejection::AlreadyExists);
@@ -99,7 +99,7 @@ mod tests {
         assert!(!exists(&control.tables, "pay"), "a late repeat does not bring it back");
         assert_eq!(control.run(put(2, 2)), Response::Done);
         let bytes: Vec<_> =
-            named(&control.tables, None).into_iter().map(|row| row.sealed_key).collect();
+            named(&control.tables, None).into_iter().map(|row| row.encrypted_key).collect();
         assert_eq!(bytes, [[1], [2]]);
     }
 }

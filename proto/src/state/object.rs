@@ -13,7 +13,8 @@ use crate::state::context::{ApplyResult, Context};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
 use crate::state::{
-    blob, deviation, key, lock, mirror, order, original, quota, removal, rows, unsent, version,
+    blob, key, lock, mirror, order, original, pending_write_back, quota, removal, rows, unsent,
+    version,
 };
 
 /// Makes bytes that are already on their backends the current version.
@@ -86,7 +87,7 @@ pub(crate) fn install(
         row.spared_bytes = row.spared_bytes.saturating_add(new.spared_bytes);
     });
     version::set_head(context, *bucket, key, Some(&new));
-    deviation::note_write(context, target, row, replaced.as_ref());
+    pending_write_back::note_write(context, target, row, replaced.as_ref());
     if context.cause.is_some() {
         let entry = VersionEntry::Object(new.clone());
         events::report(context, *bucket, key, Happening::Created, &entry);
@@ -155,7 +156,7 @@ pub(crate) fn delete(
         (None, Versioning::Enabled | Versioning::Suspended) => add_marker(context, delete, &bucket),
     };
     if owned.is_some() {
-        deviation::note_write(context, &delete.target, &bucket, owned.as_ref());
+        pending_write_back::note_write(context, &delete.target, &bucket, owned.as_ref());
     }
     Ok(response)
 }
@@ -248,7 +249,7 @@ pub(crate) fn set_tags(
     version::update(context, target.bucket, &target.key, &tagged);
     original::import::note_change(context, target.bucket, &bucket);
     if tagged.is_original() && bucket.versioning == Versioning::Off {
-        deviation::update(context, target.bucket, &target.key, |_| {});
+        pending_write_back::update(context, target.bucket, &target.key, |_| {});
     }
     let entry = VersionEntry::Object(tagged);
     events::report(context, target.bucket, &target.key, Happening::Tagged, &entry);

@@ -1,5 +1,5 @@
-//! Objects of an owned bucket whose bytes are at its origin: they get rows, leave for a tier, and come home.
-//! Nothing is deleted or replaced at the origin that the rows do not explain (I11).
+//! Objects of a migrating bucket whose bytes are at its source bucket: they get rows, leave for a tier, and come home.
+//! Nothing is deleted or replaced at the source bucket that the rows do not explain (I11).
 
 mod sighting;
 mod moves;
@@ -7,7 +7,7 @@ mod claims;
 pub(crate) mod import;
 mod versions;
 
-use crate::command::custody::{OriginalChange, upload_of_move};
+use crate::command::migration::{OriginalChange, upload_of_move};
 use crate::command::{Target, shard_of};
 use crate::id::{BucketId, UserId};
 use crate::name::ObjectKey;
@@ -15,12 +15,12 @@ use crate::object::replication::ReplicationState;
 use crate::object::{Attributes, Body, Version};
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::custody::{Deviation, Fingerprint, Stray};
-use crate::row::origin::AdoptionMode;
+use crate::row::migration::{Fingerprint, OutOfBandWrite, PendingWriteBack};
+use crate::row::source_bucket::AdoptionMode;
 use crate::row::{ShardBucket, Transition, Versioning};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
-use crate::state::{deviation, rows, upload, version};
+use crate::state::{pending_write_back, rows, upload, version};
 use crate::tables::scan;
 
 const PURGED_ROWS_MAX: usize = 1000;
@@ -34,7 +34,7 @@ struct KeyRows<'a> {
     is_versioned: bool,
     /// In a versioned bucket, this is the version that a move is about.
     head: Option<Version>,
-    deviation: Option<Deviation>,
+    pending_write_back: Option<PendingWriteBack>,
 }
 
 pub(crate) fn add(
@@ -51,7 +51,7 @@ pub(crate) fn add(
     for (key, found) in listed {
         let row_key = key::head(bucket, key.as_str());
         if context.tables.get(&row_key).is_none()
-            && deviation::find(context.tables, bucket, key).is_none()
+            && pending_write_back::find(context.tables, bucket, key).is_none()
         {
             let row = row_of(context, owner, found);
             rows::put(context.tables, row_key, &row);
@@ -74,7 +74,7 @@ pub(crate) fn change(
 ) -> ApplyResult {
     check_shard(context, bucket, key)?;
     let row = shard_bucket(context, bucket)?;
-    let mode = row.adoption.filter(|mode| mode.tracks_origin()).ok_or(Rejection::Superseded)?;
+    let mode = row.adoption.filter(|mode| mode.tracks_source()).ok_or(Rejection::Superseded)?;
     let is_versioned = row.versioning != Versioning::Off;
     let is_about_versions = matches!(change, OriginalChange::Versions(_));
     if change.transition().is_none() && is_about_versions != is_versioned {
@@ -86,8 +86,8 @@ pub(crate) fn change(
             .and_then(|moving| version::by_id(context.tables, bucket, key, moving.version)),
         None => version::head(context.tables, bucket, key),
     };
-    let deviation = deviation::find(context.tables, bucket, key);
-    let rows = KeyRows { bucket, owner, mode, key, is_versioned, head, deviation };
+    let pending_write_back = pending_write_back::find(context.tables, bucket, key);
+    let rows = KeyRows { bucket, owner, mode, key, is_versioned, head, pending_write_back };
 
     match change {
         OriginalChange::Versions(change) => rows.change_versions(context, change)?,
@@ -128,14 +128,17 @@ pub(crate) fn change(
     Ok(Response::Done)
 }
 
-/// Refuses while an object would be lost with its row, or with the way to its origin.
+/// Refuses while an object would be lost with its row, or with the way to its source bucket.
 pub(crate) fn purge(context: &mut Context<'_>, bucket: BucketId) -> ApplyResult {
-    let (row, totals) = (shard_bucket(context, bucket)?, deviation::totals(context.tables, bucket));
+    let (row, totals) =
+        (shard_bucket(context, bucket)?, pending_write_back::totals(context.tables, bucket));
     let is_versioned = row.versioning != Versioning::Off;
     let heads_max = match row.adoption {
         Some(AdoptionMode::Clearing) if is_versioned && totals.first_change.is_none() => 0,
         Some(AdoptionMode::Clearing)
-            if !is_versioned && totals.deviations == 0 && totals.originals == row.objects =>
+            if !is_versioned
+                && totals.pending_write_backs == 0
+                && totals.originals == row.objects =>
         {
             PURGED_ROWS_MAX
         }
@@ -152,27 +155,40 @@ pub(crate) fn purge(context: &mut Context<'_>, bucket: BucketId) -> ApplyResult 
         version::release(context, bucket, head);
         version::set_head(context, bucket, key, None);
     }
-    let deviations: Vec<Deviation> =
-        deviation::page(context.tables, (Prefix::Deviation, bucket), "", PURGED_ROWS_MAX);
-    deviations.iter().for_each(|row| _ = deviation::remove(context, bucket, &row.key));
-    let strays: Vec<Stray> =
-        deviation::page(context.tables, (Prefix::Stray, bucket), "", PURGED_ROWS_MAX);
-    strays.iter().for_each(|row| deviation::remove_stray(context, bucket, &row.key));
+    let pending_write_backs: Vec<PendingWriteBack> = pending_write_back::page(
+        context.tables,
+        (Prefix::PendingWriteBack, bucket),
+        "",
+        PURGED_ROWS_MAX,
+    );
+    pending_write_backs
+        .iter()
+        .for_each(|row| _ = pending_write_back::remove(context, bucket, &row.key));
+    let out_of_band_writes: Vec<OutOfBandWrite> = pending_write_back::page(
+        context.tables,
+        (Prefix::OutOfBandWrite, bucket),
+        "",
+        PURGED_ROWS_MAX,
+    );
+    out_of_band_writes
+        .iter()
+        .for_each(|row| pending_write_back::remove_out_of_band_write(context, bucket, &row.key));
 
     let is_rollback = row.adoption == Some(AdoptionMode::Clearing);
     let versions =
         if is_versioned && is_rollback { import::purge_versions(context, bucket) } else { 0 };
     let removals = import::purge_removals(context, bucket);
 
-    let more = [heads.len(), deviations.len(), strays.len(), versions, removals]
-        .contains(&PURGED_ROWS_MAX);
+    let more =
+        [heads.len(), pending_write_backs.len(), out_of_band_writes.len(), versions, removals]
+            .contains(&PURGED_ROWS_MAX);
     if !more {
-        context.tables.delete(&key::origin_totals(bucket));
+        context.tables.delete(&key::source_totals(bucket));
     }
     Ok(Response::Pruned { more })
 }
 
-/// Counts a version as an original no more, and returns what the origin has of it. None: it was none.
+/// Counts a version as an original no more, and returns what the source bucket has of it. None: it was none.
 pub(crate) fn forget(
     context: &mut Context<'_>,
     bucket: BucketId,
@@ -181,7 +197,7 @@ pub(crate) fn forget(
 ) -> Option<Fingerprint> {
     let original = Fingerprint::of(version)?;
     drop_parts(context, bucket, key, version);
-    deviation::count(context, bucket, |all| {
+    pending_write_back::count(context, bucket, |all| {
         all.originals = all.originals.saturating_sub(1);
         all.original_bytes = all.original_bytes.saturating_sub(version.size_bytes);
     });
@@ -208,7 +224,7 @@ impl KeyRows<'_> {
         self.head.as_ref().is_some_and(Version::is_original)
     }
 
-    /// Makes the key what the origin has. `moved` says whether that has the bytes of the present object.
+    /// Makes the key what the source bucket has. `moved` says whether that has the bytes of the present object.
     fn follow(&self, context: &mut Context<'_>, found: Option<&Fingerprint>, moved: bool) {
         let Self { bucket, owner, key, .. } = *self;
         if let Some(former) = &self.head {
@@ -220,7 +236,7 @@ impl KeyRows<'_> {
         if let Some(found) = found {
             count_new(context, bucket, 1, found.size_bytes);
         }
-        deviation::remove(context, bucket, key);
+        pending_write_back::remove(context, bucket, key);
     }
 }
 
@@ -252,7 +268,7 @@ fn count_new(context: &mut Context<'_>, bucket: BucketId, objects: u64, size_byt
     version::update_counters(context, bucket, |row| {
         row.size_bytes = row.size_bytes.saturating_add(size_bytes)
     });
-    deviation::count(context, bucket, |all| {
+    pending_write_back::count(context, bucket, |all| {
         all.originals = all.originals.saturating_add(objects);
         all.original_bytes = all.original_bytes.saturating_add(size_bytes);
     });

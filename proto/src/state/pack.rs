@@ -61,7 +61,7 @@ fn extent_in(pack: &Blob, member: &PlacementChange) -> Option<Extent> {
     moved.new_copies().eq(expected).then_some(extent)
 }
 
-/// Counts a member that has become live. A pack without a row was found after the rows were put back.
+/// Counts a member that has become live. A pack without a row was found after the rows were rolled back.
 pub(super) fn enter(
     context: &mut Context<'_>,
     (pack, extent): (Location, Extent),

@@ -24,10 +24,10 @@ pub const AHEAD_MAX: u64 = 10_000;
 /// A younger version still has its tombstone wherever it was removed, with two days left for the transfer.
 pub(super) const RECENT_MS: u64 = RETENTION_MS - 2 * 24 * 60 * 60 * 1000;
 
-/// Starts at the first key. A refill that has not ended stays one, also if its last versions are parked.
+/// Starts at the first key. A refill that has not ended stays one, also if its last versions are failed.
 pub(crate) fn begin(link: &mut Link) {
     let was_refill = link.pass.as_ref().is_some_and(|pass| pass.is_refill);
-    let is_refill = was_refill && (link.is_copying() || link.parked.count > 0);
+    let is_refill = was_refill && (link.is_copying() || link.failed.count > 0);
     let sends_skipped = link.is_sending_skipped();
     link.pass = Some(Pass { is_refill, sends_skipped, ..Pass::default() });
 }
@@ -54,15 +54,15 @@ pub(crate) fn begin_recent(link: &mut Link, keeps_restoring: bool) {
     }
 }
 
-/// Withdraws the mark until the destination has been offered everything once more.
+/// Withdraws the recovery point until the destination has been offered everything once more.
 pub(crate) fn begin_refill(link: &mut Link) {
     link.pass = Some(Pass { is_refill: true, ..Pass::default() });
 }
 
 /// Looks at the next page, and returns whether another one can follow at once.
-pub(crate) fn go_on(context: &mut Context<'_>, link: &mut Link) -> bool {
-    let may_go_on = !link.is_disabled && link.existing.count < AHEAD_MAX;
-    let pass = link.pass.clone().filter(|pass| !pass.has_ended && may_go_on);
+pub(crate) fn proceed(context: &mut Context<'_>, link: &mut Link) -> bool {
+    let may_continue = !link.is_disabled && link.existing.count < AHEAD_MAX;
+    let pass = link.pass.clone().filter(|pass| !pass.has_ended && may_continue);
     let Some(mut pass) = pass else { return false };
 
     let mut rules = unsent::rules(context.tables, link.bucket);

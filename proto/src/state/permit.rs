@@ -1,4 +1,4 @@
-//! Write permits: the shards' record of the writes that nodes are forwarding to an origin.
+//! Write permits: the shards' record of the writes that nodes are forwarding to a source bucket.
 //!
 //! The rows of a bucket may become the truth only when they show every write that a client could
 //! have seen. A permit outlives its node, so a cutover also learns of writes that nobody finished.
@@ -6,14 +6,14 @@
 use std::collections::BTreeSet;
 
 use crate::command::Target;
-use crate::command::custody::{PERMIT_MS, PermitChange, PermitMode};
+use crate::command::migration::{PERMIT_MS, PermitChange, PermitMode};
 use crate::id::{BucketId, RequestId};
 use crate::name::ObjectKey;
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::custody::WritePermit;
 use crate::row::key_rules::KeyRules;
-use crate::row::origin::AdoptionMode;
+use crate::row::migration::WritePermit;
+use crate::row::source_bucket::AdoptionMode;
 use crate::state::context::{ApplyResult, Context};
 use crate::state::guard::{self, Intent};
 use crate::state::key::Prefix;
@@ -83,7 +83,7 @@ fn check_disjoint(
     permit: &WritePermit,
     prefix: &[u8],
 ) -> Result<(), Rejection> {
-    // The origin may take several spellings for the same key.
+    // The source bucket may take several spellings for the same key.
     let wanted = BTreeSet::from_iter(permit.keys.iter().map(|key| KeyRules::ALL.normalize(key)));
     let others: Vec<WritePermit> = rows::all(context.tables, prefix);
     let current = others.iter().filter(|other| other.id != permit.id && context.now < other.due);

@@ -17,10 +17,10 @@ use crate::row::{AccessKey, Bucket, Upload, UploadPart, User};
 use crate::state::key::{self, Prefix};
 use crate::state::query::merge::{ListMerge, Listing};
 use crate::state::{
-    audit, backend, bucket, cluster_status, copy, damage, deleted_bucket, deviation, events,
-    inventory, key_ring, link, member, move_source, named_key, remote, restore, revision, role,
-    rows, share, sso, stored_operation, switchover, tier, tiering, tombstone, underway, unsent,
-    user, user_rules, version,
+    audit, backend, bucket, cluster_status, copy, damage, deleted_bucket, events, inventory,
+    key_ring, link, member, move_source, named_key, pending_write_back, remote, restore, revision,
+    role, rows, share, sso, stored_operation, switchover, tier, tiering, tombstone, underway,
+    unsent, user, user_rules, version,
 };
 use crate::tables::{Reader, scan};
 
@@ -135,7 +135,7 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
             Answer::PendingEvents(events::pending(reader, webhook, *limit))
         }
         Query::Remotes => Answer::Remotes(remote::all(reader)),
-        Query::MarkNotes => Answer::MarkNotes(remote::notes(reader)),
+        Query::RecoveryPointNotes => Answer::RecoveryPointNotes(remote::notes(reader)),
         Query::StoredOperations => Answer::StoredOperations(stored_operation::all(reader)),
         Query::Switchovers => Answer::Switchovers(switchover::all(reader)),
         Query::Links { bucket, .. } => Answer::Links(link::progress(reader, *bucket)),
@@ -165,24 +165,21 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
             Answer::Count(tombstone::count_erased_elsewhere(reader, *bucket))
         }
         Query::Taken { .. } => Answer::Taken(rows::all(reader, &key::all(Prefix::Taken))),
-        Query::OriginTotals { bucket, .. } => {
-            Answer::OriginTotals(deviation::totals(reader, *bucket))
+        Query::SourceTotals { bucket, .. } => {
+            Answer::SourceTotals(pending_write_back::totals(reader, *bucket))
         }
-        Query::Deviations { bucket, from, limit, .. } => {
-            Answer::Deviations(deviation::page(reader, (Prefix::Deviation, *bucket), from, *limit))
+        Query::PendingWriteBacks { bucket, from, limit, .. } => Answer::PendingWriteBacks(
+            pending_write_back::page(reader, (Prefix::PendingWriteBack, *bucket), from, *limit),
+        ),
+        Query::StaleObjects { bucket, until, limit, .. } => {
+            Answer::PendingWriteBacks(pending_write_back::due(reader, *bucket, *until, *limit))
         }
-        Query::Remnants { bucket, until, limit, .. } => {
-            Answer::Deviations(deviation::due(reader, *bucket, *until, *limit))
-        }
-        Query::WritePermits { bucket, limit, .. } => Answer::WritePermits(deviation::page(
-            reader,
-            (Prefix::WritePermit, *bucket),
-            "",
-            *limit,
-        )),
-        Query::Strays { bucket, from, limit, .. } => {
-            Answer::Strays(deviation::page(reader, (Prefix::Stray, *bucket), from, *limit))
-        }
+        Query::WritePermits { bucket, limit, .. } => Answer::WritePermits(
+            pending_write_back::page(reader, (Prefix::WritePermit, *bucket), "", *limit),
+        ),
+        Query::OutOfBandWrites { bucket, from, limit, .. } => Answer::OutOfBandWrites(
+            pending_write_back::page(reader, (Prefix::OutOfBandWrite, *bucket), from, *limit),
+        ),
         Query::Successors { garbage, .. } => Answer::Successors {
             is_tracked: move_source::is_tracked(reader),
             rows: move_source::successors(reader, garbage),

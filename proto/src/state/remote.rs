@@ -4,7 +4,7 @@ use crate::level::MIRROR_LEVEL;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::BucketExtras;
-use crate::row::replication::{MarkNote, Receipt, Remote, SILENCE_MIN_MS, USER_PREFIX};
+use crate::row::replication::{Receipt, RecoveryPointNote, Remote, SILENCE_MIN_MS, USER_PREFIX};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::{access_key, cluster_status, revision, rows, site, user};
@@ -15,8 +15,8 @@ pub fn all(reader: &dyn Reader) -> Vec<Remote> {
     rows::all(reader, &key::all(Prefix::Remote))
 }
 
-pub fn notes(reader: &dyn Reader) -> Vec<MarkNote> {
-    rows::all(reader, &key::all(Prefix::MarkNote))
+pub fn notes(reader: &dyn Reader) -> Vec<RecoveryPointNote> {
+    rows::all(reader, &key::all(Prefix::RecoveryPointNote))
 }
 
 pub(crate) fn put(context: &mut Context<'_>, remote: &Remote) -> ApplyResult {
@@ -75,13 +75,16 @@ pub(crate) fn mark_paused_as_restored(context: &mut Context<'_>) {
 /// The rows may lack what was acknowledged. Without their notes, senders learn of that with the next one.
 pub(crate) fn forget_notes(context: &mut Context<'_>) {
     for note in notes(context.tables) {
-        context.tables.delete(&key::mark_note(&note.sender, note.shard));
+        context.tables.delete(&key::recovery_point_note(&note.sender, note.shard));
     }
 }
 
-/// Takes the marks of a sender that shows a receipt which this cluster remembers. Another sender is told of
-/// the history here, and offers everything again before its marks count.
-pub(crate) fn note_marks(context: &mut Context<'_>, note: &MarkNote) -> ApplyResult {
+/// Takes the recovery points of a sender that shows a receipt which this cluster remembers. Another sender is told of
+/// the history here, and offers everything again before its recovery points count.
+pub(crate) fn note_recovery_points(
+    context: &mut Context<'_>,
+    note: &RecoveryPointNote,
+) -> ApplyResult {
     if note.sender.is_empty() || note.sender.contains('\0') {
         return Err(Rejection::Malformed);
     }
@@ -89,40 +92,40 @@ pub(crate) fn note_marks(context: &mut Context<'_>, note: &MarkNote) -> ApplyRes
         return Err(Rejection::NoSuchRemote);
     }
 
-    let row_key = key::mark_note(&note.sender, note.shard);
-    let former = rows::get::<MarkNote>(context.tables, &row_key);
-    let (lost_at, put_back_at) = match &former {
+    let row_key = key::recovery_point_note(&note.sender, note.shard);
+    let former = rows::get::<RecoveryPointNote>(context.tables, &row_key);
+    let (lost_at, rolled_back_at) = match &former {
         // The sender lacks versions that it wrote and sent here, although it may have all that it took.
         Some(row) if ![TimeMs(0), row.lost_at].contains(&note.lost_at) => {
-            (note.lost_at, context.now.max(row.put_back_at.plus_ms(1)))
+            (note.lost_at, context.now.max(row.rolled_back_at.plus_ms(1)))
         }
-        Some(row) => (row.lost_at, row.put_back_at),
+        Some(row) => (row.lost_at, row.rolled_back_at),
         None => (note.lost_at, TimeMs(0)),
     };
     let (silent_from, silent_until) =
         former.as_ref().map(|row| last_silence(context, row)).unwrap_or_default();
-    let note = MarkNote {
+    let note = RecoveryPointNote {
         noted_at: context.now,
         lost_at,
-        put_back_at,
+        rolled_back_at,
         silent_from,
         silent_until,
         ..note.clone()
     };
     let row = match former {
         Some(row) if row.receipt.history != note.receipt.history => {
-            MarkNote { lost_at, put_back_at, ..row }
+            RecoveryPointNote { lost_at, rolled_back_at, ..row }
         }
         Some(row) if row.receipt.round >= note.receipt.round => {
             let receipt = Receipt { round: row.receipt.round.saturating_add(1), ..row.receipt };
-            MarkNote { receipt, ..note }
+            RecoveryPointNote { receipt, ..note }
         }
         Some(_) | None => {
-            // A log that was put back comes to the same position again, but not at the same time.
+            // A log that was rolled back comes to the same position again, but not at the same time.
             let name = context.writer().id_after(None).to_bytes();
             let receipt = Receipt { history: xxhash_rust::xxh3::xxh3_64(&name).max(1), round: 0 };
-            let mut row = MarkNote { receipt, ..note };
-            row.marks.iter_mut().for_each(|mark| mark.until = None);
+            let mut row = RecoveryPointNote { receipt, ..note };
+            row.recovery_points.iter_mut().for_each(|recovery_point| recovery_point.until = None);
             row
         }
     };
@@ -130,7 +133,7 @@ pub(crate) fn note_marks(context: &mut Context<'_>, note: &MarkNote) -> ApplyRes
     Ok(Response::Noted { receipt: row.receipt })
 }
 
-/// A note may have been in progress when its site was removed, and must not bring back that site's marks.
+/// A note may have been in progress when its site was removed, and must not bring back that site's recovery points.
 fn has_lost_access(reader: &dyn Reader, sender: &str) -> bool {
     let user = user::by_name(reader, &format!("{USER_PREFIX}{sender}"));
 
@@ -139,7 +142,7 @@ fn has_lost_access(reader: &dyn Reader, sender: &str) -> bool {
 }
 
 /// The last interruption of a sender's notes, if the next note arrives now.
-fn last_silence(context: &Context<'_>, former: &MarkNote) -> (TimeMs, TimeMs) {
+fn last_silence(context: &Context<'_>, former: &RecoveryPointNote) -> (TimeMs, TimeMs) {
     let is_resuming = context.now.since_ms(former.noted_at) >= SILENCE_MIN_MS;
     if is_resuming && revision::is_enabled(context.tables) {
         (former.noted_at, context.now)

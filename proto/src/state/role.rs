@@ -258,9 +258,9 @@ fn rules_of_account(reader: &(impl Reader + ?Sized), session: &Session) -> Optio
     Some(user_rules::of(reader, user.id))
 }
 
-/// No secret is sealed twice alike, whereas two keys can have one time.
+/// No secret is encrypted twice alike, whereas two keys can have one time.
 fn digest_of(issuer: &AccessKey) -> u64 {
-    xxh3_64(&issuer.sealed_secret)
+    xxh3_64(&issuer.encrypted_secret)
 }
 
 /// Whether a key is a session that ended with all of its user or caller, or with its issuer.
@@ -320,7 +320,11 @@ mod tests {
     }
 
     fn issuer(user: UserId, nonce: u8) -> Operation {
-        Operation::CreateAccessKey { user, access_key: "AK".to_owned(), sealed_secret: vec![nonce] }
+        Operation::CreateAccessKey {
+            user,
+            access_key: "AK".to_owned(),
+            encrypted_secret: vec![nonce],
+        }
     }
 
     /// A cluster with the role `etl`, its user, and the long-term key `AK`.
@@ -338,7 +342,7 @@ mod tests {
         let key = AccessKey {
             access_key: access_key.to_owned(),
             user,
-            sealed_secret: vec![1],
+            encrypted_secret: vec![1],
             created: TimeMs(0),
             policies_changed: 0,
             session: Some(session),

@@ -4,11 +4,11 @@
 use crate::command::ConfigureBucket;
 use crate::id::{BackendId, BucketId};
 use crate::response::Response;
-use crate::row::origin::AdoptionMode;
+use crate::row::source_bucket::AdoptionMode;
 use crate::row::{BackendState, BucketPhase, ShardBackend, ShardBucket, Versioning};
 use crate::state::context::Context;
 use crate::state::key::Prefix;
-use crate::state::{deviation, epoch, key, link, rows};
+use crate::state::{epoch, key, link, pending_write_back, rows};
 use crate::tables::{Reader, scan};
 
 /// Stores a bucket's configuration, and reports whether this shard has nothing in the bucket.
@@ -35,7 +35,7 @@ pub(crate) fn configure_bucket(context: &mut Context<'_>, configure: &ConfigureB
             && row.adoption == Some(AdoptionMode::Owned);
         if is_cutover && row.versioning != Versioning::Off {
             let now = context.now;
-            deviation::count(context, configure.bucket, |all| all.cutover = Some(now));
+            pending_write_back::count(context, configure.bucket, |all| all.cutover = Some(now));
         }
 
         if row.phase == BucketPhase::Deleted {

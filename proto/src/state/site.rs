@@ -45,20 +45,20 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> ApplyRes
         SiteChange::Begin { .. } if !revision::is_enabled(context.tables) => {
             return Err(Rejection::Malformed);
         }
-        SiteChange::Begin { member, sealed_private_key, known, excluded, is_empty } => {
-            members::begin(context, member, sealed_private_key, known, *is_empty);
+        SiteChange::Begin { member, encrypted_private_key, known, excluded, is_empty } => {
+            members::begin(context, member, encrypted_private_key, known, *is_empty);
             for bucket in excluded {
                 buckets::exclude(context, bucket);
             }
         }
         _ if membership.is_err() => return Err(Rejection::NoSuchRemote),
-        SiteChange::Admit { member, sealed_secret } => {
-            members::admit(context, member, sealed_secret)?;
+        SiteChange::Admit { member, encrypted_secret } => {
+            members::admit(context, member, encrypted_secret)?;
         }
         SiteChange::Remove { name } => members::remove(context, name)?,
         SiteChange::Withdraw { name } => members::withdraw(context, name)?,
-        SiteChange::AcceptKey { access_key, sealed_secret } => {
-            members::accept_key(context, access_key, sealed_secret)?;
+        SiteChange::AcceptKey { access_key, encrypted_secret } => {
+            members::accept_key(context, access_key, encrypted_secret)?;
         }
         SiteChange::Connect { remote } => members::connect(context, remote)?,
         SiteChange::Advance { phase } => {
@@ -202,8 +202,8 @@ pub(crate) fn restate_settings(context: &mut Context<'_>, bucket: &Subject, chan
         | BucketChange::Archive(_)
         | BucketChange::CheckLifecycle { .. }
         | BucketChange::Events(_)
-        | BucketChange::HandOver(_)
-        | BucketChange::Origin { .. }
+        | BucketChange::BlockWrites(_)
+        | BucketChange::SourceBucket { .. }
         | BucketChange::Packing(_)
         | BucketChange::Replication(_)
         | BucketChange::SetFunction { .. }

@@ -88,7 +88,7 @@ fn begin(
     let held_until = match bucket {
         Some(id) => {
             let row = existing_bucket(context.tables, id).ok_or(Rejection::NoSuchBucket)?;
-            row.rules.handed_over_until
+            row.rules.switchover_until
         }
         None => former.and_then(|former| former.held_until),
     };
@@ -145,7 +145,7 @@ fn update_block(context: &mut Context<'_>, switchover: &Switchover) {
     };
 
     if let Some(mut row) = existing_bucket(context.tables, id) {
-        row.rules.handed_over_until = switchover.blocked_until();
+        row.rules.switchover_until = switchover.blocked_until();
         bucket::put_changed(context, row);
     }
 }

@@ -49,7 +49,7 @@ pub(crate) fn end(context: &mut Context<'_>, version: &Version) {
         update_totals(context, |all| {
             all.objects = all.objects.saturating_sub(1);
             all.size_bytes = all.size_bytes.saturating_sub(row.size_bytes);
-            all.parked = all.parked.saturating_sub(row.failures.is_parked.into());
+            all.suspended = all.suspended.saturating_sub(row.failures.is_suspended.into());
         });
     }
 }
@@ -61,8 +61,8 @@ pub(crate) fn set_failures(context: &mut Context<'_>, moves: &[FailedMove]) -> R
         let Some(row) = rows::get::<Transition>(context.tables, &row_key) else { continue };
 
         update_totals(context, |all| {
-            let others = all.parked.saturating_sub(row.failures.is_parked.into());
-            all.parked = others.saturating_add(failures.is_parked.into());
+            let others = all.suspended.saturating_sub(row.failures.is_suspended.into());
+            all.suspended = others.saturating_add(failures.is_suspended.into());
         });
         rows::put(context.tables, row_key, &Transition { failures: failures.clone(), ..row });
     }

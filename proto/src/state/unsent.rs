@@ -177,7 +177,7 @@ pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'
         let (is_whole, revision) = (row.is_whole || is_whole, row.revision.saturating_add(1));
         let reports_absence = reports_absence || row.reports_absence;
         let row = Unsent { is_whole, revision, reports_absence, restores, ..row };
-        // The mark does not wait for what a pass has found, and has to wait for this change.
+        // The recovery point does not wait for what a pass has found, and has to wait for this change.
         if (place.lane, lane) != (Lane::Existing, Lane::New) {
             return insert(context.tables, link, place.lane, &row);
         }
@@ -312,7 +312,7 @@ pub(crate) fn delays_lifecycle(
 
     let has_failed = places.iter().all(|place| {
         let link: Option<Link> = rows::get(reader, &key::link(bucket, place.link));
-        place.lane == Lane::Parked && link.is_some_and(|link| is_foreign(reader, &link.remote))
+        place.lane == Lane::Failed && link.is_some_and(|link| is_foreign(reader, &link.remote))
     });
     let encryption = version::by_id(reader, bucket, key, id)
         .and_then(|version| version.attributes.guards.encryption);
@@ -331,7 +331,7 @@ pub fn with_status(
         return entry;
     }
     let places = places(reader, bucket, key, entry.id());
-    match places.iter().any(|place| place.lane == Lane::Parked) {
+    match places.iter().any(|place| place.lane == Lane::Failed) {
         true => entry.with_replication(ReplicationStatus::Failed),
         false if places.is_empty() => entry,
         false => entry.with_replication(ReplicationStatus::Pending),

@@ -192,8 +192,8 @@ mod tests {
         let mut control = Control::new();
         let created = control.run(Operation::CreateUser { name: "ann".to_owned() });
         let Response::User(User { id: user, .. }) = created else { panic!("{created:?}") };
-        let (access_key, sealed_secret) = ("AK".to_owned(), vec![1]);
-        control.run(Operation::CreateAccessKey { user, access_key, sealed_secret });
+        let (access_key, encrypted_secret) = ("AK".to_owned(), vec![1]);
+        control.run(Operation::CreateAccessKey { user, access_key, encrypted_secret });
         assert_eq!(changed(&control), 0);
         let mut run = |change, expected| {
             let answer = control.run(Operation::ChangeUserRules(change));

@@ -72,7 +72,7 @@ pub(super) async fn refusal(
     let loaded = evaluation.load_object(ctx).await?;
     let object = match wanted.existing {
         Existing::Version(version) => version,
-        Existing::Unread | Existing::OriginTags(_) => loaded.as_ref(),
+        Existing::Unread | Existing::SourceTags(_) => loaded.as_ref(),
     };
     Ok(evaluation.decide(object).err())
 }
@@ -258,7 +258,7 @@ impl<'a> Evaluation<'a> {
         match wanted.existing {
             Existing::Version(None) => {}
             Existing::Version(Some(version)) => self.add_tags(&version.attributes.tags),
-            Existing::OriginTags(tags) => self.add_tags(tags),
+            Existing::SourceTags(tags) => self.add_tags(tags),
             Existing::Unread if bucket.rules.adoption.is_some() => {
                 self.add_tags(&adopted::tags(ctx, bucket, key, wanted.version).boxed().await?);
             }

@@ -70,7 +70,7 @@ pub async fn check_copy(
         return Ok(());
     }
 
-    let existing = Existing::OriginTags(source_tags);
+    let existing = Existing::SourceTags(source_tags);
     let read = Wanted { existing, ..reading_tags(call, source.1) };
     for (bucket, wanted) in [(source.0, read), (bucket, writing_tags(call))] {
         if is_denied(ctx, bucket, wanted).await? {

@@ -9,7 +9,7 @@ use vaultaire_proto::command::DeleteMode;
 use vaultaire_proto::level::IDENTITY_LEVEL;
 use vaultaire_proto::object::{self, Body, Version, VersionEntry};
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::state::deviation::deviates;
+use vaultaire_proto::state::pending_write_back::needs_write_back;
 
 use super::rules::{self, SignerPolicies};
 use super::{Existing, Wanted, check, evaluation};
@@ -169,8 +169,8 @@ async fn guard_by_rules(
     let selector = query::version(wanted.version)?;
     let version = rules::existing(ctx, bucket.id, key, selector).await?;
     let existing = match &version {
-        // Its tags are at the origin of the bucket.
-        Some(version) if !deviates(version) => Existing::Unread,
+        // Its tags are at the source bucket of the bucket.
+        Some(version) if !needs_write_back(version) => Existing::Unread,
         version => Existing::Version(version.as_ref()),
     };
     for needed in dependent {

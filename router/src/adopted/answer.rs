@@ -1,4 +1,4 @@
-//! Makes the answer to a client of an origin's. It is the same, but for the name of the bucket and for what is
+//! Makes the answer to a client of a source bucket's. It is the same, but for the name of the bucket and for what is
 //! about the connection, the request's id, or the cluster's key.
 
 use bytes::Bytes;
@@ -9,19 +9,19 @@ use http_body::Frame;
 use http_body_util::StreamBody;
 use quick_xml::escape::escape;
 use s3s::{Body, StdError};
-use vaultaire_storage::origin::{self, AnswerBody};
+use vaultaire_storage::source_bucket::{self, AnswerBody};
 
-use super::clients::Origin;
+use super::clients::SourceConnection;
 use crate::accesses::AccessKind;
 use crate::adopted::errors::shown;
 use crate::call::Call;
 use crate::operation::S3Operation;
 use crate::reply::Reply;
 
-pub fn reply(call: &Call, origin: &Origin, answer: Response<AnswerBody>) -> Reply {
+pub fn reply(call: &Call, source_bucket: &SourceConnection, answer: Response<AnswerBody>) -> Reply {
     let (head, mut body) = answer.into_parts();
     let mut headers = shown(&head.headers);
-    let replacements = replacements(call, origin);
+    let replacements = replacements(call, source_bucket);
     if !replacements.is_empty() {
         headers.remove(CONTENT_LENGTH);
         body = rewritten(body, replacements);
@@ -32,12 +32,12 @@ pub fn reply(call: &Call, origin: &Origin, answer: Response<AnswerBody>) -> Repl
     reply
 }
 
-/// The elements of the answer that name the origin, with their texts here.
-fn replacements(call: &Call, origin: &Origin) -> Vec<(&'static str, String)> {
-    let name = origin.bucket.as_str();
+/// The elements of the answer that name the source bucket, with their texts here.
+fn replacements(call: &Call, source_bucket: &SourceConnection) -> Vec<(&'static str, String)> {
+    let name = source_bucket.bucket.as_str();
     let element = match (call.operation, &call.key) {
         (S3Operation::CompleteMultipartUpload, Some(key)) => {
-            let place = call.address.url_of(&call.headers, &origin.bucket, key.as_str());
+            let place = call.address.url_of(&call.headers, &source_bucket.bucket, key.as_str());
             return vec![("Bucket", name.to_owned()), ("Location", escape(place).into_owned())];
         }
         (
@@ -52,7 +52,9 @@ fn replacements(call: &Call, origin: &Origin) -> Vec<(&'static str, String)> {
         ) => "Bucket",
         _ => return Vec::new(),
     };
-    Vec::from_iter((name != origin.client.origin().name).then(|| (element, name.to_owned())))
+    Vec::from_iter(
+        (name != source_bucket.client.source_bucket().name).then(|| (element, name.to_owned())),
+    )
 }
 
 fn rewritten(body: AnswerBody, replacements: Vec<(&'static str, String)>) -> AnswerBody {
@@ -78,7 +80,7 @@ pub fn with_document<F: Future<Output = Bytes> + Send + 'static>(
         if text.is_empty() || text.starts_with(b"<?") && text.ends_with(b"?>") {
             return Ok(Some((chunk, Some((body, change)))));
         }
-        let document = origin::whole(stream::iter([Ok(chunk)]).chain(body).boxed()).await?;
+        let document = source_bucket::whole(stream::iter([Ok(chunk)]).chain(body).boxed()).await?;
         Ok(Some((change(document).await, None)))
     }))
 }

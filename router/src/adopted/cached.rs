@@ -1,9 +1,9 @@
-//! Authorized GETs of an adopted bucket through the read cache. Only bytes are cached: the origin
+//! Authorized GETs of an adopted bucket through the read cache. Only bytes are cached: the source bucket
 //! answers every request.
 //!
-//! A miss is the client's GET. A hit is the same GET for the first byte only, so the origin still
+//! A miss is the client's GET. A hit is the same GET for the first byte only, so the source bucket still
 //! decides permissions, conditions and headers, and counts an access. A HEAD would not do: the
-//! origin's log and its own tiering would take a popular object for an unread one.
+//! source bucket's log and its own tiering would take a popular object for an unread one.
 
 pub mod known;
 mod confirmation;
@@ -23,14 +23,14 @@ use vaultaire_storage::cache::hold::Hold;
 use vaultaire_storage::cache::piece::Content;
 use vaultaire_storage::cache::{Fetch, ReadCache};
 use vaultaire_storage::error::{Error as StorageError, Source};
-use vaultaire_storage::origin::refusal::OriginError;
-use vaultaire_storage::origin::{self, AnswerBody, OriginRequest, VIA};
+use vaultaire_storage::source_bucket::refusal::SourceError;
+use vaultaire_storage::source_bucket::{self, AnswerBody, SourceRequest, VIA};
 
 use self::confirmation::UnconfirmedRanges;
 use self::description::{CUSTOMER_KEY_PREFIX, Description};
 use self::known::{Knowledge, KnownObjects, ObjectName};
 use self::verification::{ExpectedDigest, Verification};
-use super::clients::Origin;
+use super::clients::SourceConnection;
 use super::request;
 use crate::accesses::AccessKind;
 use crate::caching::Caching;
@@ -52,16 +52,16 @@ type Answer = Response<AnswerBody>;
 #[derive(Clone, Copy)]
 struct Hit;
 
-/// Sends a read to the origin. `version` takes the place of the one that the client has named.
+/// Sends a read to the source bucket. `version` takes the place of the one that the client has named.
 pub async fn send(
     ctx: &Context,
     call: &Call,
     bucket: BucketId,
-    origin: &Arc<Origin>,
+    source_bucket: &Arc<SourceConnection>,
     version: Option<&str>,
 ) -> Result<Answer, Error> {
     let Some(cache) = ctx.settings.cache.as_ref().filter(|_| may_use_cache(call)) else {
-        return origin.send(request::to_read(call, version)).await;
+        return source_bucket.send(request::to_read(call, version)).await;
     };
 
     let key = call.object_key()?.as_str();
@@ -70,18 +70,18 @@ pub async fn send(
         cache,
         known: &ctx.known_objects,
         call,
-        origin,
+        source_bucket,
         key,
         version,
-        name: ObjectName::new(bucket, origin.client.origin(), key, version),
+        name: ObjectName::new(bucket, source_bucket.client.source_bucket(), key, version),
         range: call.header("range").and_then(range::parse),
     };
     Box::pin(get.answer()).await
 }
 
-/// What the origin has sent for a client's read. The ledger and the planner price that, so a hit is a
-/// read of one byte, as it is in the origin's own log.
-pub(super) fn at_origin(read: AccessKind, answer: &Answer) -> AccessKind {
+/// What the source bucket has sent for a client's read. The ledger and the planner price that, so a hit is a
+/// read of one byte, as it is in the source bucket's own log.
+pub(super) fn at_source(read: AccessKind, answer: &Answer) -> AccessKind {
     match read {
         AccessKind::Get { size_bytes, .. } if answer.extensions().get::<Hit>().is_some() => {
             AccessKind::Get { size_bytes, sent_bytes: FIRST_BYTE.end }
@@ -112,7 +112,7 @@ struct CachedGet<'a> {
     cache: &'a Arc<ReadCache>,
     known: &'a Arc<KnownObjects>,
     call: &'a Call,
-    origin: &'a Arc<Origin>,
+    source_bucket: &'a Arc<SourceConnection>,
     key: &'a str,
     version: Option<&'a str>,
     name: ObjectName,
@@ -140,7 +140,7 @@ impl CachedGet<'_> {
             return self.forward().await;
         }
 
-        // The first of several concurrent misses asks the origin, and the others then join its response.
+        // The first of several concurrent misses asks the source bucket, and the others then join its response.
         let _turn = self.known.take_turn(self.name, self.call.header("range")).await;
         match self.try_cache().await? {
             Some(answer) => Ok(answer),
@@ -185,7 +185,7 @@ impl CachedGet<'_> {
     async fn revalidate(&self, candidate: Candidate) -> Result<Option<Answer>, Error> {
         let mut request = request::to_read(self.call, self.version);
         request.headers.insert(RANGE, range_header(&FIRST_BYTE));
-        let answer = match self.origin.send(request).await {
+        let answer = match self.source_bucket.send(request).await {
             // The object is empty now.
             Err(error) if error.status() == StatusCode::RANGE_NOT_SATISFIABLE => return Ok(None),
             outcome => outcome?,
@@ -205,7 +205,7 @@ impl CachedGet<'_> {
 
         // Reading the byte lets the connection be used again.
         let (mut head, first_byte) = answer.into_parts();
-        _ = origin::whole(first_byte).await;
+        _ = source_bucket::whole(first_byte).await;
 
         let read = ReadCache::read_held(Arc::clone(&candidate.hold), self.fetch(&now));
         let Ok(mut bytes) = read.await else { return Ok(None) };
@@ -223,7 +223,7 @@ impl CachedGet<'_> {
         Ok(Some(Response::from_parts(head, as_answer_body(bytes))))
     }
 
-    /// The origin's current headers, but for those that describe the range.
+    /// The source bucket's current headers, but for those that describe the range.
     fn headers_of_hit(&self, current: &HeaderMap, candidate: Candidate) -> HeaderMap {
         let Candidate { content, range, checksums, .. } = candidate;
         let mut headers = request::kept(current, |name| !name.starts_with(CHECKSUM_PREFIX));
@@ -239,7 +239,7 @@ impl CachedGet<'_> {
     }
 
     async fn forward(&self) -> Result<Answer, Error> {
-        let answer = self.origin.send(request::to_read(self.call, self.version)).await?;
+        let answer = self.source_bucket.send(request::to_read(self.call, self.version)).await?;
         if answer.status() == StatusCode::NOT_MODIFIED {
             return Ok(answer);
         }
@@ -276,7 +276,7 @@ impl CachedGet<'_> {
 
         let mut body = as_byte_stream(body);
         let earlier = unconfirmed.replace(&range, |replaced| self.cache.forget(content, replaced));
-        if !is_whole && self.origin.client.origin().url.starts_with("http://") {
+        if !is_whole && self.source_bucket.client.source_bucket().url.starts_with("http://") {
             body = unconfirmed.watch(range.clone(), earlier, body);
         }
 
@@ -303,7 +303,7 @@ impl CachedGet<'_> {
         Verification { expected, cache, known, name: self.name, content }
     }
 
-    /// An origin sends checksums only with a whole object, so the revalidation has none.
+    /// A source bucket sends checksums only with a whole object, so the revalidation has none.
     fn wants_checksums(&self) -> bool {
         self.range.is_none() && self.call.headers.contains_key(CHECKSUM_MODE)
     }
@@ -317,7 +317,7 @@ impl CachedGet<'_> {
         headers.insert(IF_MATCH, object.etag.clone());
 
         let refetch = Arc::new(Refetch {
-            origin: Arc::clone(self.origin),
+            source_bucket: Arc::clone(self.source_bucket),
             key: self.key.to_owned(),
             version: self.version.map(str::to_owned),
             headers,
@@ -330,7 +330,7 @@ impl CachedGet<'_> {
 
 /// Fetches the rest of a range after a file of the cache or a shared response has failed.
 struct Refetch {
-    origin: Arc<Origin>,
+    source_bucket: Arc<SourceConnection>,
     key: String,
     version: Option<String>,
     headers: HeaderMap,
@@ -343,8 +343,8 @@ impl Refetch {
         let mut headers = self.headers.clone();
         headers.insert(RANGE, range_header(&range));
         let query = Vec::from_iter(self.version.as_deref().map(|id| ("versionId", id)));
-        let request = OriginRequest { key: &self.key, query, headers, ..OriginRequest::default() };
-        let answer = self.origin.send(request).await.map_err(in_storage)?;
+        let request = SourceRequest { key: &self.key, query, headers, ..SourceRequest::default() };
+        let answer = self.source_bucket.send(request).await.map_err(in_storage)?;
 
         // Not every store evaluates `If-Match`.
         match Description::of(self.name, &answer) {
@@ -382,9 +382,9 @@ fn as_byte_stream(body: AnswerBody) -> ByteStream {
 }
 
 fn as_answer_body(bytes: ByteStream) -> AnswerBody {
-    let of_origin = |error: StorageError| match error {
-        StorageError::Body { source } => OriginError::Unreachable(source.to_string()),
-        other => OriginError::Unreachable(other.to_string()),
+    let of_source = |error: StorageError| match error {
+        StorageError::Body { source } => SourceError::Unreachable(source.to_string()),
+        other => SourceError::Unreachable(other.to_string()),
     };
-    bytes.map_err(of_origin).boxed()
+    bytes.map_err(of_source).boxed()
 }

@@ -1,4 +1,4 @@
-//! The clients for origins, which keep their connections, and what went wrong with each of late.
+//! The clients for source buckets, which keep their connections, and what went wrong with each of late.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -10,11 +10,11 @@ use tokio::sync::OnceCell;
 use tokio::time::Instant;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::key_rules::KeyRules;
-use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_proto::row::source_bucket::SourceBucket;
 use vaultaire_proto::{BucketId, BucketName};
-use vaultaire_storage::origin::refusal::OriginError;
-use vaultaire_storage::origin::{AnswerBody, OriginClient, OriginRequest};
 use vaultaire_storage::outbound::transport::Transport;
+use vaultaire_storage::source_bucket::refusal::SourceError;
+use vaultaire_storage::source_bucket::{AnswerBody, SourceClient, SourceRequest};
 
 use crate::access::rules;
 use crate::adopted::errors;
@@ -24,13 +24,13 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::limits;
 
-/// A node that gets no more requests does not learn that a fault was mended.
+/// A node that gets no more requests does not learn that a fault was repaired.
 const FAULT_TOLD_FOR: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Default)]
-pub struct Origins {
+pub struct SourceConnections {
     /// With the generation of the bucket that each was checked against.
-    known: Mutex<HashMap<BucketId, (u64, Arc<Origin>)>>,
+    known: Mutex<HashMap<BucketId, (u64, Arc<SourceConnection>)>>,
     /// Otherwise each of the first requests would make a client of its own, with its own limit of requests.
     turn: tokio::sync::Mutex<()>,
     /// Unset: the network.
@@ -38,45 +38,46 @@ pub struct Origins {
 }
 
 #[derive(Debug)]
-pub struct Origin {
+pub struct SourceConnection {
     pub bucket: BucketName,
-    pub client: OriginClient,
+    pub client: SourceClient,
     /// How its store normalizes keys, once that was probed.
     pub key_rules: OnceCell<KeyRules>,
     /// Why the last request has failed, unless that was its own fault.
     fault: Mutex<Option<(Instant, String)>>,
 }
 
-impl Origins {
-    pub async fn of(&self, ctx: &Context, bucket: &Bucket) -> Result<Arc<Origin>, Error> {
+impl SourceConnections {
+    pub async fn of(&self, ctx: &Context, bucket: &Bucket) -> Result<Arc<SourceConnection>, Error> {
         let is_current = |(generation, _): &(u64, _)| *generation >= bucket.generation;
-        if let Some((_, origin)) = self.find(bucket.id).filter(is_current) {
-            return Ok(origin);
+        if let Some((_, source_bucket)) = self.find(bucket.id).filter(is_current) {
+            return Ok(source_bucket);
         }
-        let row = rules::extras(ctx, bucket.id).await?.origin;
+        let row = rules::extras(ctx, bucket.id).await?.source_bucket;
         let row = row.ok_or_else(|| Error::new(Code::NoSuchBucket))?;
         let _turn = self.turn.lock().await;
-        let origin = match self.find(bucket.id) {
+        let source_bucket = match self.find(bucket.id) {
             Some(found) if is_current(&found) => return Ok(found.1),
-            Some((_, former)) if *former.client.origin() == row => former,
-            Some(_) | None => Arc::new(Origin::new(ctx, bucket, row).await?),
+            Some((_, former)) if *former.client.source_bucket() == row => former,
+            Some(_) | None => Arc::new(SourceConnection::new(ctx, bucket, row).await?),
         };
         let mut known = self.known.lock();
-        if known.len() >= limits::ORIGINS_CACHED_MAX {
+        if known.len() >= limits::SOURCES_CACHED_MAX {
             known.clear();
         }
-        known.insert(bucket.id, (bucket.generation, Arc::clone(&origin)));
-        Ok(origin)
+        known.insert(bucket.id, (bucket.generation, Arc::clone(&source_bucket)));
+        Ok(source_bucket)
     }
 
-    fn find(&self, bucket: BucketId) -> Option<(u64, Arc<Origin>)> {
+    fn find(&self, bucket: BucketId) -> Option<(u64, Arc<SourceConnection>)> {
         self.known.lock().get(&bucket).cloned()
     }
 
     /// A line for each bucket whose store has failed its last request.
     pub fn problems(&self) -> Vec<String> {
         let known = self.known.lock();
-        let faults = known.values().filter_map(|(_, origin)| origin.fault.lock().clone());
+        let faults =
+            known.values().filter_map(|(_, source_bucket)| source_bucket.fault.lock().clone());
         let recent = faults.filter(|(at, _)| at.elapsed() < FAULT_TOLD_FOR);
         let mut problems: Vec<String> = recent.map(|(_, problem)| problem).collect();
         problems.sort();
@@ -84,17 +85,18 @@ impl Origins {
     }
 }
 
-impl Origin {
-    async fn new(ctx: &Context, bucket: &Bucket, row: OriginBucket) -> Result<Self, Error> {
-        let (secret, cluster) = (ctx.secrets.unseal_origin(&row)?, ctx.catalog.cluster().cluster);
-        let client = match ctx.origins.transport.get().cloned() {
+impl SourceConnection {
+    async fn new(ctx: &Context, bucket: &Bucket, row: SourceBucket) -> Result<Self, Error> {
+        let (secret, cluster) =
+            (ctx.secrets.decrypt_source_secret_key(&row)?, ctx.catalog.cluster().cluster);
+        let client = match ctx.source_buckets.transport.get().cloned() {
             Some(transport) => {
-                OriginClient::over(transport, cluster, row, secret.as_ref().map(Secret::expose))
+                SourceClient::over(transport, cluster, row, secret.as_ref().map(Secret::expose))
             }
             None => {
                 // Parsing a CA bundle would hold up other requests.
                 let connect =
-                    move || OriginClient::new(cluster, row, secret.as_ref().map(Secret::expose));
+                    move || SourceClient::new(cluster, row, secret.as_ref().map(Secret::expose));
                 tokio::task::spawn_blocking(connect).await.unwrap_or_else(|error| Err(error.into()))
             }
         };
@@ -110,19 +112,19 @@ impl Origin {
         })
     }
 
-    pub async fn send(&self, request: OriginRequest<'_>) -> Result<Response<AnswerBody>, Error> {
+    pub async fn send(&self, request: SourceRequest<'_>) -> Result<Response<AnswerBody>, Error> {
         let key = request.key;
         let answer = self.client.send_once(request).await;
-        let (name, url) = (&self.bucket, &self.client.origin().url);
+        let (name, url) = (&self.bucket, &self.client.source_bucket().url);
         let fault = match &answer {
             Ok(_)
             | Err(
-                OriginError::Refused(_) | OriginError::Unsendable(_) | OriginError::Unsupported(_),
+                SourceError::Refused(_) | SourceError::Unsendable(_) | SourceError::Unsupported(_),
             ) => None,
-            Err(error @ OriginError::Unreachable(_)) => {
+            Err(error @ SourceError::Unreachable(_)) => {
                 Some(format!("bucket {name}: {url} {error}"))
             }
-            Err(error @ OriginError::Unfit { .. }) => Some(format!(
+            Err(error @ SourceError::Unfit { .. }) => Some(format!(
                 "bucket {name}: {url} {error}; if the key is at fault, set another with `vaultaire adopt {name} --access-key KEY --secret-key-file FILE`"
             )),
         };

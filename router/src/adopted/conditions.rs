@@ -5,11 +5,11 @@
 use http::header::{CONTENT_LENGTH, ETAG, IF_MATCH, IF_NONE_MATCH, LAST_MODIFIED};
 use http::{HeaderMap, HeaderName, Method, StatusCode};
 use vaultaire_proto::TimeMs;
-use vaultaire_proto::command::custody::PermitMode;
-use vaultaire_storage::origin::{OriginRequest, Payload, histories, listing};
+use vaultaire_proto::command::migration::PermitMode;
 use vaultaire_storage::provider::{Provider, Support};
+use vaultaire_storage::source_bucket::{Payload, SourceRequest, histories, listing};
 
-use super::clients::Origin;
+use super::clients::SourceConnection;
 use crate::adopted::errors;
 use crate::call::Call;
 use crate::error::Error;
@@ -64,14 +64,15 @@ impl<'a> Expected<'a> {
     }
 }
 
-pub async fn check_write(origin: &Origin, call: &Call) -> Result<(), Error> {
+pub async fn check_write(source_bucket: &SourceConnection, call: &Call) -> Result<(), Error> {
     match call.operation {
         S3Operation::DeleteObject => {
             let key = call.object_key()?.as_str();
-            check_deletion(origin, key, call.query.get("versionId"), Expected::of(call)).await
+            check_deletion(source_bucket, key, call.query.get("versionId"), Expected::of(call))
+                .await
         }
-        _ if needs_object(origin, call) => {
-            let found = head(origin, call.object_key()?.as_str(), None).await?;
+        _ if needs_object(source_bucket, call) => {
+            let found = head(source_bucket, call.object_key()?.as_str(), None).await?;
             found.map(drop).ok_or_else(|| Error::new(Code::NoSuchKey))
         }
         _ => Ok(()),
@@ -79,16 +80,16 @@ pub async fn check_write(origin: &Origin, call: &Call) -> Result<(), Error> {
 }
 
 pub async fn check_deletion(
-    origin: &Origin,
+    source_bucket: &SourceConnection,
     key: &str,
     version: Option<&str>,
     expected: Expected<'_>,
 ) -> Result<(), Error> {
-    if honors_for_deletion(origin) || !expected.has_condition() {
+    if honors_for_deletion(source_bucket) || !expected.has_condition() {
         return Ok(());
     }
 
-    match head(origin, key, version).await? {
+    match head(source_bucket, key, version).await? {
         Some(object) => expected.check(&object),
         None if expected.etag.is_some() && version.is_none() => Err(Error::new(Code::NoSuchKey)),
         None => Ok(()),
@@ -96,48 +97,50 @@ pub async fn check_deletion(
 }
 
 /// The mode that keeps the result of [`check_write`] true, for this request and for others.
-pub fn permit_mode(origin: &Origin, call: &Call) -> PermitMode {
+pub fn permit_mode(source_bucket: &SourceConnection, call: &Call) -> PermitMode {
     match call.operation {
-        S3Operation::DeleteObject => deletion_mode(origin, Expected::of(call).has_condition()),
+        S3Operation::DeleteObject => {
+            deletion_mode(source_bucket, Expected::of(call).has_condition())
+        }
         // In a versioned bucket, MinIO can put a concurrent plain upload below the conditional one.
-        _ if is_conditional_upload(origin, call) => PermitMode::Exclusive,
+        _ if is_conditional_upload(source_bucket, call) => PermitMode::Exclusive,
         _ => PermitMode::Shared,
     }
 }
 
-fn is_conditional_upload(origin: &Origin, call: &Call) -> bool {
+fn is_conditional_upload(source_bucket: &SourceConnection, call: &Call) -> bool {
     matches!(call.operation, S3Operation::PutObject | S3Operation::CompleteMultipartUpload)
-        && may_ignore(origin, call)
+        && may_ignore(source_bucket, call)
 }
 
 /// MinIO compares the ETag of an upload only if the object exists.
-fn needs_object(origin: &Origin, call: &Call) -> bool {
-    is_conditional_upload(origin, call) && call.headers.contains_key(IF_MATCH)
+fn needs_object(source_bucket: &SourceConnection, call: &Call) -> bool {
+    is_conditional_upload(source_bucket, call) && call.headers.contains_key(IF_MATCH)
 }
 
-pub fn deletion_mode(origin: &Origin, is_conditional: bool) -> PermitMode {
-    if is_conditional && !honors_for_deletion(origin) {
+pub fn deletion_mode(source_bucket: &SourceConnection, is_conditional: bool) -> PermitMode {
+    if is_conditional && !honors_for_deletion(source_bucket) {
         PermitMode::Exclusive
     } else {
         PermitMode::Shared
     }
 }
 
-pub fn honors_for_deletion(origin: &Origin) -> bool {
-    origin.client.capabilities().conditional_deletes == Support::Yes
+pub fn honors_for_deletion(source_bucket: &SourceConnection) -> bool {
+    source_bucket.client.capabilities().conditional_deletes == Support::Yes
 }
 
 /// Whether a write has a condition on its destination that the store may ignore.
-pub fn may_ignore(origin: &Origin, call: &Call) -> bool {
+pub fn may_ignore(source_bucket: &SourceConnection, call: &Call) -> bool {
     let is_conditional =
         call.headers.contains_key(IF_MATCH) || call.headers.contains_key(IF_NONE_MATCH);
-    is_conditional && origin.client.capabilities().provider != Provider::Amazon
+    is_conditional && source_bucket.client.capabilities().provider != Provider::Amazon
 }
 
-pub async fn check_destination(origin: &Origin, call: &Call) -> Result<(), Error> {
+pub async fn check_destination(source_bucket: &SourceConnection, call: &Call) -> Result<(), Error> {
     let excluded = Expected { etag: call.header("if-none-match"), ..Expected::default() };
 
-    match head(origin, call.object_key()?.as_str(), None).await? {
+    match head(source_bucket, call.object_key()?.as_str(), None).await? {
         None if call.headers.contains_key(IF_MATCH) => Err(Error::new(Code::NoSuchKey)),
         Some(object) if excluded.has_condition() && excluded.check(&object).is_ok() => {
             Err(Error::new(Code::PreconditionFailed))
@@ -148,11 +151,11 @@ pub async fn check_destination(origin: &Origin, call: &Call) -> Result<(), Error
 }
 
 async fn head(
-    origin: &Origin,
+    source_bucket: &SourceConnection,
     key: &str,
     version: Option<&str>,
 ) -> Result<Option<HeaderMap>, Error> {
-    let request = OriginRequest {
+    let request = SourceRequest {
         method: Method::HEAD,
         key,
         query: Vec::from_iter(version.map(|id| ("versionId", id))),
@@ -160,7 +163,7 @@ async fn head(
         payload: Payload::Empty,
     };
 
-    match origin.send(request).await {
+    match source_bucket.send(request).await {
         Ok(response) => Ok(Some(response.into_parts().0.headers)),
         // The version is a delete marker, which has no ETag that a condition could match.
         Err(error) if version.is_some() && error.status() == StatusCode::METHOD_NOT_ALLOWED => {
@@ -168,21 +171,26 @@ async fn head(
         }
         Err(error) if NO_OBJECT.contains(&error.status()) => Ok(None),
         Err(error) if error.status() == StatusCode::BAD_REQUEST => {
-            listed(origin, key, version).await.map(Some)
+            listed(source_bucket, key, version).await.map(Some)
         }
         Err(error) => Err(error),
     }
 }
 
 /// HEAD refuses to describe an SSE-C object without its key, but listings do.
-async fn listed(origin: &Origin, key: &str, version: Option<&str>) -> Result<HeaderMap, Error> {
+async fn listed(
+    source_bucket: &SourceConnection,
+    key: &str,
+    version: Option<&str>,
+) -> Result<HeaderMap, Error> {
     let found = match version {
         None => {
-            let current = listing::find(&origin.client, key).await.map_err(errors::error)?;
+            let current = listing::find(&source_bucket.client, key).await.map_err(errors::error)?;
             current.map(|object| (object.etag, object.size_bytes, object.modified))
         }
         Some(id) => {
-            let history = histories::of_key(&origin.client, key).await.map_err(errors::error)?;
+            let history =
+                histories::of_key(&source_bucket.client, key).await.map_err(errors::error)?;
             let named = history.into_iter().find(|one| one.id.as_deref().unwrap_or("null") == id);
             named.and_then(|object| Some((object.etag?, object.size_bytes, object.modified)))
         }

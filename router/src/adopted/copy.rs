@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use http::header::{CONTENT_LENGTH, ETAG, IF_MATCH};
 use http::{HeaderMap, HeaderValue, Method};
-use vaultaire_proto::command::custody::PermitMode;
+use vaultaire_proto::command::migration::PermitMode;
 use vaultaire_proto::level::REPLACE_METADATA_LEVEL;
 use vaultaire_proto::object::access::source_digest;
 use vaultaire_proto::row::Bucket;
@@ -68,7 +68,10 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     if let Some(source) =
         source.filter(|source| source.rules.is_forwarded() && bucket.rules.is_forwarded())
     {
-        let (from, to) = (ctx.origins.of(ctx, &source).await?, ctx.origins.of(ctx, &bucket).await?);
+        let (from, to) = (
+            ctx.source_buckets.of(ctx, &source).await?,
+            ctx.source_buckets.of(ctx, &bucket).await?,
+        );
         let may_overwrite = conditions::may_ignore(&to, &call);
         if may_overwrite {
             conditions::check_destination(&to, &call).await?;
@@ -85,7 +88,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
 
         // The store would copy whichever object is current by then, whatever its tags are. An edit is
         // still left to the store, because a GET and a PUT would undo a write between them.
-        let is_beside = from.client.origin().is_beside(to.client.origin());
+        let is_beside = from.client.source_bucket().is_beside(to.client.source_bucket());
         let depends_on_object = is_beside
             && (access::object::affects_decision(ctx, &source, wanted).await?
                 || new_object::needs_source_tags(ctx, &call, &bucket, (&source, &named)).await?);

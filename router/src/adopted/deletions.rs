@@ -1,4 +1,4 @@
-//! DeleteObjects at an origin. It gets only the keys that the sender may delete; the others are added to its
+//! DeleteObjects at a source bucket. It gets only the keys that the sender may delete; the others are added to its
 //! answer as errors.
 
 use std::sync::Arc;
@@ -7,10 +7,10 @@ use http::Method;
 use s3s::dto;
 use vaultaire_proto::ObjectKey;
 use vaultaire_proto::row::Bucket;
-use vaultaire_storage::origin;
-use vaultaire_storage::origin::documents::texts;
+use vaultaire_storage::source_bucket;
+use vaultaire_storage::source_bucket::documents::texts;
 
-use super::clients::Origin;
+use super::clients::SourceConnection;
 use super::conditions::{self, Expected};
 use super::permit::Permit;
 use super::{documents, forwarded, permissions};
@@ -31,7 +31,7 @@ pub async fn handle(
     ctx: &Arc<Context>,
     mut call: Call,
     bucket: &Bucket,
-    origin: &Origin,
+    source_bucket: &SourceConnection,
 ) -> Result<Reply, Error> {
     let dto::Delete { objects, quiet } = delete_objects::read_request(ctx, &mut call).await?;
     let mut permitted = Vec::new();
@@ -45,7 +45,7 @@ pub async fn handle(
 
     let written = Vec::from_iter(permitted.iter().map(|(key, _)| key.clone()));
     let mode = conditions::deletion_mode(
-        origin,
+        source_bucket,
         permitted.iter().any(|(_, object)| has_condition(object)),
     );
     let permit = Permit::acquire(ctx, &call, bucket, &written, mode)
@@ -55,7 +55,7 @@ pub async fn handle(
     let mut allowed = Vec::new();
     let mut keys = Vec::new();
     for (key, object) in permitted {
-        match check_conditions(origin, &key, &object).await {
+        match check_conditions(source_bucket, &key, &object).await {
             Ok(()) => {
                 keys.push(key);
                 allowed.push(object);
@@ -69,9 +69,13 @@ pub async fn handle(
     if !allowed.is_empty() {
         let document = reply::serialized(&dto::Delete { objects: allowed, quiet })?;
         let answer = permit
-            .protect(origin.send(documents::with_document(&call, Method::POST, document.into())))
+            .protect(source_bucket.send(documents::with_document(
+                &call,
+                Method::POST,
+                document.into(),
+            )))
             .await?;
-        let outcome = origin::whole(answer.into_body()).await.map_err(errors::error)?;
+        let outcome = source_bucket::whole(answer.into_body()).await.map_err(errors::error)?;
         xml.verbatim(lines(&String::from_utf8_lossy(&outcome)).ok_or_else(errors::unavailable)?);
         let failed = texts(&outcome, &["Error", "Key"]).map_err(errors::error)?;
         // A request can name several versions of a key, of which only some fail.
@@ -122,7 +126,7 @@ fn has_condition(object: &dto::ObjectIdentifier) -> bool {
 }
 
 async fn check_conditions(
-    origin: &Origin,
+    source_bucket: &SourceConnection,
     key: &ObjectKey,
     object: &dto::ObjectIdentifier,
 ) -> Result<(), Error> {
@@ -133,7 +137,8 @@ async fn check_conditions(
         http_date::of_timestamp(time).map(http_date::imf).unwrap_or_default()
     });
     let expected = Expected { etag, size: size.as_deref(), modified: modified.as_deref() };
-    conditions::check_deletion(origin, key.as_str(), object.version_id.as_deref(), expected).await
+    conditions::check_deletion(source_bucket, key.as_str(), object.version_id.as_deref(), expected)
+        .await
 }
 
 /// What stands inside the store's answer. None: that is another document, such as an error after a 200.

@@ -1,4 +1,4 @@
-//! Requests to an origin that carry a document. One on which a right depends is written anew from what was
+//! Requests to a source bucket that carry a document. One on which a right depends is written anew from what was
 //! checked, since the store's parser may read the client's in another way.
 
 use base64::Engine;
@@ -9,9 +9,9 @@ use http::{HeaderMap, HeaderValue, Method};
 use s3s::dto;
 use vaultaire_proto::object::ChecksumAlgorithm;
 use vaultaire_proto::object::guards::Retention;
-use vaultaire_storage::origin::{OriginRequest, Payload};
+use vaultaire_storage::source_bucket::{Payload, SourceRequest};
 
-use super::clients::Origin;
+use super::clients::SourceConnection;
 use super::{object_size, request};
 use crate::body::xml;
 use crate::call::{Call, Context};
@@ -25,14 +25,14 @@ use crate::{body_facts, checksum, http_date, object_lock, reply};
 pub async fn request<'a>(
     ctx: &Context,
     call: &'a mut Call,
-    origin: &Origin,
-) -> Result<OriginRequest<'a>, Error> {
+    source_bucket: &SourceConnection,
+) -> Result<SourceRequest<'a>, Error> {
     if body_facts::applies_to(call.operation) {
         body_facts::remove(&mut call.headers);
     }
 
     let (method, document) = match call.operation {
-        S3Operation::CompleteMultipartUpload => return completion(ctx, call, origin).await,
+        S3Operation::CompleteMultipartUpload => return completion(ctx, call, source_bucket).await,
         S3Operation::PutObjectRetention => (Method::PUT, retention(ctx, call).await?),
         S3Operation::PutObjectLegalHold => (Method::PUT, legal_hold(ctx, call).await?),
         S3Operation::PutObjectTagging => (Method::PUT, tagging(ctx, call).await?),
@@ -76,11 +76,11 @@ async fn tagging(ctx: &Context, call: &mut Call) -> Result<Bytes, Error> {
 async fn completion<'a>(
     ctx: &Context,
     call: &'a mut Call,
-    origin: &Origin,
-) -> Result<OriginRequest<'a>, Error> {
+    source_bucket: &SourceConnection,
+) -> Result<SourceRequest<'a>, Error> {
     let of_object = take_checksums(&mut call.headers);
     let document = xml::bytes(ctx, call).await?;
-    object_size::check(origin, call, &document).await?;
+    object_size::check(source_bucket, call, &document).await?;
 
     let mut request = with_document(call, Method::POST, document);
     request.headers.extend(of_object);
@@ -88,7 +88,7 @@ async fn completion<'a>(
 }
 
 /// The client's checksums of its document were verified here. MD5 is the one that all stores know.
-pub fn with_document(call: &Call, method: Method, document: Bytes) -> OriginRequest<'_> {
+pub fn with_document(call: &Call, method: Method, document: Bytes) -> SourceRequest<'_> {
     let mut request = request::of(call, method);
     take_checksums(&mut request.headers);
     let md5 = checksum::of_bytes(ChecksumAlgorithm::Md5, &document).map(|md5| BASE64.encode(md5));
@@ -96,7 +96,7 @@ pub fn with_document(call: &Call, method: Method, document: Bytes) -> OriginRequ
         request.headers.insert("content-md5", md5);
     }
     request.headers.insert(CONTENT_LENGTH, document.len().into());
-    OriginRequest { payload: Payload::Document(document), ..request }
+    SourceRequest { payload: Payload::Document(document), ..request }
 }
 
 fn take_checksums(headers: &mut HeaderMap) -> HeaderMap {

@@ -1,7 +1,7 @@
 //! Turns the errors of a source bucket into S3 errors.
 
 use http::{HeaderMap, StatusCode};
-use vaultaire_storage::origin::refusal::{OriginError, Refusal};
+use vaultaire_storage::source_bucket::refusal::{Refusal, SourceError};
 
 use crate::adopted::request;
 use crate::attributes;
@@ -49,18 +49,18 @@ pub fn shown(headers: &HeaderMap) -> HeaderMap {
     })
 }
 
-pub fn error(error: OriginError) -> Error {
+pub fn error(error: SourceError) -> Error {
     error_about("", error)
 }
 
 /// A key of the cluster that has expired is never a 403: the client's own permissions are fine.
-pub fn error_about(key: &str, error: OriginError) -> Error {
+pub fn error_about(key: &str, error: SourceError) -> Error {
     match error {
-        OriginError::Refused(refusal) => refused(key, *refusal),
-        OriginError::Unreachable(_) | OriginError::Unfit { .. } | OriginError::Unsupported(_) => {
+        SourceError::Refused(refusal) => refused(key, *refusal),
+        SourceError::Unreachable(_) | SourceError::Unfit { .. } | SourceError::Unsupported(_) => {
             unavailable()
         }
-        OriginError::Unsendable(_) => Error::with(
+        SourceError::Unsendable(_) => Error::with(
             Code::InvalidArgument,
             "A header of the request is not UTF-8, or the request is too long.",
         ),

@@ -1,6 +1,6 @@
-//! What follows a write that went to an origin. The cluster may have begun to own the bucket while it was under way,
-//! so the mode is read again. If there are rows by then, the write is acknowledged only once they show it.
-//! Its `permit` ends then, or expires if the outcome is unknown.
+//! What follows a write that went to a source bucket. The cluster may have begun to own the bucket while it was
+//! under way, so the mode is read again. If there are rows by then, the write is acknowledged only once they show
+//! it. Its `permit` ends then, or expires if the outcome is unknown.
 
 use std::sync::Arc;
 
@@ -9,20 +9,20 @@ use futures::{StreamExt, TryStreamExt, stream};
 use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, Response};
 use tokio::time::sleep;
-use vaultaire_proto::command::custody::Occasion;
+use vaultaire_proto::command::migration::Occasion;
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::key_rules::KeyRules;
-use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::row::source_bucket::AdoptionMode;
 use vaultaire_proto::{BucketId, ETag, ObjectKey};
-use vaultaire_storage::origin::AnswerBody;
-use vaultaire_storage::origin::documents::texts;
+use vaultaire_storage::source_bucket::AnswerBody;
+use vaultaire_storage::source_bucket::documents::texts;
 
 use super::answer;
 use super::permit::Permit;
 use crate::adopted::permissions;
 use crate::call::{Call, Context};
-use crate::custody::{self, OwnedBucket};
 use crate::error::Error;
+use crate::migration::{self, MigratingBucket};
 use crate::operation::S3Operation;
 use crate::{headers, limits, markup};
 
@@ -33,7 +33,7 @@ const ATTEMPTS_MAX: u32 = 16;
 
 type ForwardResult = Result<Response<AnswerBody>, Error>;
 
-/// Returns the origin's answer to a write of one key, if that counts.
+/// Returns the source bucket's answer to a write of one key, if that counts.
 pub async fn confirm(
     ctx: &Arc<Context>,
     call: &Call,
@@ -45,7 +45,7 @@ pub async fn confirm(
     let keys = [call.object_key()?.clone()];
     match (call.operation, outcome) {
         (Op::PutObject | Op::DeleteObject, Ok(answer)) => {
-            let etag = custody::etag_in(answer.headers());
+            let etag = migration::etag_in(answer.headers());
             let version = version_in(answer.headers());
             note(ctx, bucket, &keys, etag, version.as_deref()).await?;
             permit.release();
@@ -89,7 +89,7 @@ pub async fn confirm(
             | Op::PutObjectLegalHold,
             Ok(answer),
         ) => {
-            let is_forwarded = custody::bucket(ctx, bucket).await?.rules.is_forwarded();
+            let is_forwarded = migration::bucket(ctx, bucket).await?.rules.is_forwarded();
             permit.release();
             is_forwarded.then_some(answer).ok_or_else(permissions::changing)
         }
@@ -105,7 +105,7 @@ fn version_in(response: &HeaderMap) -> Option<String> {
 }
 
 /// Lets the rows follow keys that were written or deleted, if the bucket has rows. `etag` and `version` are
-/// those of the origin's response.
+/// those of the source bucket's response.
 pub async fn note(
     ctx: &Arc<Context>,
     bucket: BucketId,
@@ -113,8 +113,8 @@ pub async fn note(
     etag: Option<ETag>,
     version: Option<&str>,
 ) -> Result<(), Error> {
-    let row = custody::bucket(ctx, bucket).await?;
-    if !row.rules.adoption.is_some_and(AdoptionMode::tracks_origin)
+    let row = migration::bucket(ctx, bucket).await?;
+    if !row.rules.adoption.is_some_and(AdoptionMode::tracks_source)
         || planted::is(PlantedFault::ForwardedUnnoted)
     {
         return row.rules.is_forwarded().then_some(()).ok_or_else(permissions::changing);
@@ -122,7 +122,7 @@ pub async fn note(
 
     // The write may have begun before the bucket had these rules.
     let keys = Vec::from_iter(keys.iter().map(|key| row.rules.keys.normalize(key)));
-    let bucket = OwnedBucket::open(ctx, row).await?;
+    let bucket = MigratingBucket::open(ctx, row).await?;
     let notes = Vec::from_iter(keys.iter().map(|key| note_key(&bucket, key, etag, version)));
     let counted: Result<Vec<bool>, _> =
         stream::iter(notes).buffer_unordered(KEYS_AT_ONCE).try_collect().await;
@@ -135,13 +135,13 @@ pub async fn note(
 
 /// Returns whether the write counts. It does not if the key was changed here meanwhile.
 pub async fn note_key(
-    bucket: &OwnedBucket,
+    bucket: &MigratingBucket,
     key: &ObjectKey,
     etag: Option<ETag>,
     version: Option<&str>,
 ) -> Result<bool, Error> {
     if bucket.is_versioned() {
-        // A bucket with exact keys does not know which key the origin has written.
+        // A bucket with exact keys does not know which key the source bucket has written.
         let other = KeyRules::ALL.normalize(key);
         return Ok(Box::pin(bucket.follow_versions(key, version)).await?
             && (other == *key || Box::pin(bucket.follow_versions(&other, version)).await?));
@@ -157,11 +157,15 @@ pub async fn note_key(
             sleep(limits::BACKOFF_FIRST * attempt).await;
             continue;
         }
-        // The row of an object that is still at the origin follows the origin, even if its tags were changed here.
-        counts |= sighting.deviation.is_none()
+        // The row of an object that is still at the source bucket follows the source bucket, even if its tags were
+        // changed here.
+        counts |= sighting.pending_write_back.is_none()
             || sighting.head.as_ref().is_some_and(|head| head.is_original());
         // A deletion leaves nothing that a compare-and-set could see, so a new row needs a second look.
-        if sighting.deviation.is_some() || sighting.head.is_some() || sighting.found.is_none() {
+        if sighting.pending_write_back.is_some()
+            || sighting.head.is_some()
+            || sighting.found.is_none()
+        {
             break;
         }
     }

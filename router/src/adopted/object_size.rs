@@ -1,10 +1,10 @@
 //! Checks `x-amz-mp-object-size` of a forwarded CompleteMultipartUpload, because a store may ignore it.
 
 use vaultaire_proto::Rejection;
-use vaultaire_storage::origin::uploads;
 use vaultaire_storage::provider::Provider;
+use vaultaire_storage::source_bucket::uploads;
 
-use super::clients::Origin;
+use super::clients::SourceConnection;
 use crate::adopted::errors;
 use crate::body::part_list::PartList;
 use crate::body::xml;
@@ -13,15 +13,19 @@ use crate::checksum;
 use crate::error::Error;
 use crate::ops::complete_multipart_upload::object_size;
 
-pub async fn check(origin: &Origin, call: &Call, document: &[u8]) -> Result<(), Error> {
+pub async fn check(
+    source_bucket: &SourceConnection,
+    call: &Call,
+    document: &[u8],
+) -> Result<(), Error> {
     let Some(announced) = object_size(call)? else { return Ok(()) };
-    if origin.client.capabilities().provider == Provider::Amazon {
+    if source_bucket.client.capabilities().provider == Provider::Amazon {
         return Ok(());
     }
 
     let PartList(listed) = xml::parse(checksum::unnamed_in_xml(document).as_bytes())?;
     let id = call.query.get("uploadId").unwrap_or_default();
-    let stored = uploads::part_sizes(&origin.client, call.object_key()?.as_str(), id).await;
+    let stored = uploads::part_sizes(&source_bucket.client, call.object_key()?.as_str(), id).await;
     let stored = stored.map_err(errors::error)?;
 
     // The store answers for an unknown part, and for an upload that has ended.

@@ -1,7 +1,7 @@
 //! Reads the objects of a migrating bucket that are still in its source bucket.
 
 use vaultaire_proto::object::Version;
-use vaultaire_proto::state::deviation::deviates;
+use vaultaire_proto::state::pending_write_back::needs_write_back;
 
 use crate::access::{self, Wanted};
 use crate::call::{Call, Context};
@@ -17,13 +17,13 @@ pub async fn read_original(
     call: &mut Call,
     original: &Version,
 ) -> Result<Reply, Error> {
-    if deviates(original) && call.operation == S3Operation::GetObjectTagging {
+    if needs_write_back(original) && call.operation == S3Operation::GetObjectTagging {
         let bucket = access::bucket(ctx, call).await?;
         access::check(ctx, &bucket, Wanted::of(call).on_version(Some(original))).await?;
         return get_object_tagging::show(&bucket, original);
     }
     let mut reply = super::read(ctx, call, Some(original)).await?;
-    if deviates(original) {
+    if needs_write_back(original) {
         match original.attributes.tags.len() {
             0 => reply.headers_mut().remove(TAG_COUNT),
             count => reply.headers_mut().insert(TAG_COUNT, count.into()),

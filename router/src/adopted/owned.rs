@@ -1,5 +1,5 @@
 //! Serves an adopted bucket that the cluster owns. It is answered from rows like any other, and only reads of
-//! originals go to the origin.
+//! originals go to the source bucket.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,12 +8,12 @@ use http::StatusCode;
 use http::header::{IF_MATCH, IF_NONE_MATCH};
 use tokio::time::{Instant, sleep, timeout};
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::custody::Occasion;
+use vaultaire_proto::command::migration::Occasion;
 use vaultaire_proto::object::Version;
-use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::row::source_bucket::AdoptionMode;
 use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::{Consistency, ObjectKey};
-use vaultaire_storage::origin::OriginRequest;
+use vaultaire_storage::source_bucket::SourceRequest;
 
 use super::table::{self, Way};
 use super::{permissions, versions};
@@ -21,10 +21,10 @@ use crate::access::{self, Wanted};
 use crate::adopted::originals::read_original;
 use crate::adopted::permissions::changing;
 use crate::call::{Call, Context};
-use crate::custody::evidence::CopyCheck;
-use crate::custody::{self, OwnedBucket};
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::migration::evidence::CopyCheck;
+use crate::migration::{self, MigratingBucket};
 use crate::operation::S3Operation;
 use crate::ops::get_object;
 use crate::reply::Reply;
@@ -48,7 +48,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Resul
         return Box::pin(super::write(ctx, call)).await;
     }
 
-    match (is_for_origin(ctx, &call, &bucket).await?, writes) {
+    match (is_for_source(ctx, &call, &bucket).await?, writes) {
         (true, true) => super::write(ctx, call).await,
         (true, false) => super::read(ctx, &mut call, None).await,
         (false, true) => write(ctx, call, &bucket).await,
@@ -56,7 +56,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Resul
     }
 }
 
-/// Asks the origin before a request relies on a key having no object there.
+/// Asks the source bucket before a request relies on a key having no object there.
 async fn discover_unlisted(ctx: &Arc<Context>, call: &Call, bucket: &Bucket) -> Result<(), Error> {
     let Some(key) = &call.key else { return Ok(()) };
     let version = call.query.get("versionId");
@@ -85,17 +85,17 @@ async fn discover_unlisted(ctx: &Arc<Context>, call: &Call, bucket: &Bucket) -> 
     }
 }
 
-/// Afterwards the rows of an owned bucket know the key's unlisted object, if it has one.
+/// Afterwards the rows of a migrating bucket know the key's unlisted object, if it has one.
 pub async fn discover(
     ctx: &Arc<Context>,
     bucket: &Bucket,
     key: &ObjectKey,
     version: Option<&str>,
 ) -> Result<(), Error> {
-    if !bucket.rules.adoption.is_some_and(AdoptionMode::tracks_origin) {
+    if !bucket.rules.adoption.is_some_and(AdoptionMode::tracks_source) {
         return Ok(());
     }
-    OwnedBucket::open(ctx, bucket.clone()).await?.discover(key, version).await
+    MigratingBucket::open(ctx, bucket.clone()).await?.discover(key, version).await
 }
 
 /// Refuses to change the rows of an adopted bucket unless they are the truth, and stay so. The shard refuses a command
@@ -111,7 +111,7 @@ async fn wait_for_closing(ctx: &Context, bucket: &Bucket) -> Result<Bucket, Erro
     let deadline = commit::deadline();
     while Instant::now() < deadline {
         sleep(limits::BACKOFF_MAX).await;
-        let row = custody::bucket(ctx, bucket.id).await?;
+        let row = migration::bucket(ctx, bucket.id).await?;
         if row.rules.adoption != Some(AdoptionMode::Closing) {
             return Ok(row);
         }
@@ -120,7 +120,7 @@ async fn wait_for_closing(ctx: &Context, bucket: &Bucket) -> Result<Bucket, Erro
 }
 
 /// Whether it goes on with an upload that was begun before the bucket was owned.
-async fn is_for_origin(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<bool, Error> {
+async fn is_for_source(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<bool, Error> {
     let Some(key) = &call.key else { return Ok(false) };
     let Some(id) = call.query.get("uploadId").filter(|id| !id.trim().is_empty()) else {
         return Ok(false);
@@ -134,16 +134,16 @@ async fn is_for_origin(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<bo
 
     let extras =
         queries::bucket_extras(&*ctx.catalog, Consistency::Linearizable, bucket.id).await?;
-    let has_left_origin = custody::deviation(ctx, bucket, key).await?.is_some()
-        && !custody::head(ctx, bucket.id, key).await?.is_some_and(|head| head.is_original());
-    if custody::keeps_origin_unchanged(bucket, &extras) || has_left_origin {
+    let has_left_source = migration::pending_write_back(ctx, bucket, key).await?.is_some()
+        && !migration::head(ctx, bucket.id, key).await?.is_some_and(|head| head.is_original());
+    if migration::keeps_source_unchanged(bucket, &extras) || has_left_source {
         return Ok(false);
     }
     access::check(ctx, bucket, Wanted::of(call)).await?;
     permissions::check_other_readings(ctx, bucket, Wanted::of(call)).await?;
     let query = vec![("max-parts", "1"), ("uploadId", id)];
-    let request = OriginRequest { key: key.as_str(), query, ..OriginRequest::default() };
-    match ctx.origins.of(ctx, bucket).await?.send(request).await {
+    let request = SourceRequest { key: key.as_str(), query, ..SourceRequest::default() };
+    match ctx.source_buckets.of(ctx, bucket).await?.send(request).await {
         Err(error) if error.status().is_server_error() => Err(error),
         // The cluster's key may write parts without the right to list them.
         Err(error) => Ok(error.status() == StatusCode::FORBIDDEN),
@@ -173,7 +173,7 @@ async fn read(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Result<Repl
     } else if let Some(key) = &key {
         let mut attempts = 0;
         while let Some(original) =
-            custody::head(ctx, bucket.id, key).await?.filter(Version::is_original)
+            migration::head(ctx, bucket.id, key).await?.filter(Version::is_original)
         {
             if attempts == limits::RESOLVE_ATTEMPTS_MAX {
                 return Err(Error::slow_down("The object keeps changing; send the request again."));
@@ -194,7 +194,7 @@ async fn read(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Result<Repl
     };
     // The rows are removed once the bucket has gone home.
     match (key.is_none() || outcome.is_err())
-        && custody::bucket(ctx, bucket.id).await?.rules.is_forwarded()
+        && migration::bucket(ctx, bucket.id).await?.rules.is_forwarded()
     {
         true => Err(changing()),
         false => outcome,
@@ -215,11 +215,12 @@ async fn get_with_fallback(
         return Box::pin(versions::read_moved(ctx, call, bucket)).await.ok_or(failure);
     }
 
-    let owned = OwnedBucket::open(ctx, bucket.clone()).await?;
+    let owned = MigratingBucket::open(ctx, bucket.clone()).await?;
     let seen = owned.beside(call.object_key()?, None).await?;
-    let has_remnant = seen.deviation.is_some_and(|row| row.is_moved && row.remnant.is_some());
+    let has_stale_object =
+        seen.pending_write_back.is_some_and(|row| row.is_moved && row.stale_object.is_some());
     // A concurrent GET may have reverted the move already.
-    let Some(head) = seen.head.filter(|head| has_remnant || head.is_original()) else {
+    let Some(head) = seen.head.filter(|head| has_stale_object || head.is_original()) else {
         return Err(failure);
     };
 
@@ -235,7 +236,7 @@ async fn get_with_fallback(
 
     call.row = Some(bucket.clone());
     match read_original(ctx, call, &head).await {
-        Ok(reply) if custody::etag_in(reply.headers()) == Some(head.etag) => Ok(reply),
+        Ok(reply) if migration::etag_in(reply.headers()) == Some(head.etag) => Ok(reply),
         Ok(_) | Err(_) => Err(failure),
     }
 }
@@ -243,12 +244,12 @@ async fn get_with_fallback(
 /// Whether nothing in an answer speaks of another object than that of the row.
 fn shows(outcome: &Result<Reply, Error>, original: &Version) -> bool {
     match outcome {
-        Ok(reply) => custody::etag_in(reply.headers()).is_none_or(|etag| etag == original.etag),
+        Ok(reply) => migration::etag_in(reply.headers()).is_none_or(|etag| etag == original.etag),
         Err(error) => !error.is(Code::NoSuchKey) && !error.is(Code::PreconditionFailed),
     }
 }
 
-/// If the row has not changed, somebody has written at the origin. The client gets the newer object only
+/// If the row has not changed, somebody has written at the source bucket. The client gets the newer object only
 /// once the rows show it, or a later condition could still match the former one.
 async fn is_still_current(
     ctx: &Arc<Context>,
@@ -256,12 +257,12 @@ async fn is_still_current(
     key: &ObjectKey,
     original: &Version,
 ) -> Result<bool, Error> {
-    let head = custody::head(ctx, bucket.id, key).await?;
+    let head = migration::head(ctx, bucket.id, key).await?;
     if !head.is_some_and(|head| head.id == original.id && head.is_original()) {
         return Ok(false);
     }
 
-    let owned = OwnedBucket::open(ctx, bucket.clone()).await?;
+    let owned = MigratingBucket::open(ctx, bucket.clone()).await?;
     let seen = owned.look(key).await?;
     let is_same_row = seen.head.as_ref().is_some_and(|head| head.id == original.id);
     Ok(is_same_row && owned.tell(&seen, Occasion::Doubt).await?)

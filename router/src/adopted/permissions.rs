@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use tokio::time::Instant;
 use vaultaire_proto::ObjectKey;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::row::origin::AdoptionMode;
-use vaultaire_storage::origin::ownership_marker;
+use vaultaire_proto::row::source_bucket::AdoptionMode;
+use vaultaire_storage::source_bucket::ownership_marker;
 
 use crate::access::{self, Wanted};
 use crate::call::{Call, Context};
@@ -81,9 +81,9 @@ pub fn check_not_ownership_marker(key: &ObjectKey) -> Result<(), Error> {
     }
 }
 
-/// The origin of an owned bucket still gets restores, and the rest of uploads that were begun there.
+/// The source bucket of a migrating bucket still gets restores, and the rest of uploads that were begun there.
 fn check_shared(call: &Call, bucket: &Bucket) -> Result<(), Error> {
-    let goes_on = call.query.has("uploadId") || call.operation == S3Operation::RestoreObject;
+    let continues = call.query.has("uploadId") || call.operation == S3Operation::RestoreObject;
     match bucket.rules.adoption {
         Some(AdoptionMode::ReadOnly) => Err(Error::with(
             Code::AccessDenied,
@@ -93,7 +93,7 @@ fn check_shared(call: &Call, bucket: &Bucket) -> Result<(), Error> {
                 bucket.name
             ),
         )),
-        Some(mode) if goes_on || !mode.is_owned() => Ok(()),
+        Some(mode) if continues || !mode.is_owned() => Ok(()),
         Some(_) | None => Err(changing()),
     }
 }

@@ -1,11 +1,11 @@
-//! The permit that a node holds while it forwards a write to an origin.
+//! The permit that a node holds while it forwards a write to a source bucket.
 //!
 //! A reader can see such a write before the rows show it, and a condition that the rows decide would
 //! then miss it. So the write is recorded in a shard before it can take effect, and a cutover waits
-//! for all permits. This is the node's side; the controller's is `custody::cutover` in the migration crate.
+//! for all permits. This is the node's side; the controller's is `migration::cutover` in the migration crate.
 //!
 //! The mode of a permit also keeps conflicting writes from a key, while a node checks a condition
-//! that the origin would ignore.
+//! that the source bucket would ignore.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -17,11 +17,11 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::custody::{PERMIT_MS, PermitChange, PermitMode};
+use vaultaire_proto::command::migration::{PERMIT_MS, PermitChange, PermitMode};
 use vaultaire_proto::level::RETRY_SCOPE_LEVEL;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::key_rules::KeyRules;
-use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::row::source_bucket::AdoptionMode;
 use vaultaire_proto::{
     BucketId, Consistency, GroupId, ObjectKey, Operation, Rejection, RequestId, Response,
 };
@@ -32,11 +32,11 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::request_id::{self, ScopedRequestId};
-use crate::{commit, custody, limits};
+use crate::{commit, limits, migration};
 
 const RENEWED_EVERY: Duration = Duration::from_millis(PERMIT_MS / 4);
 
-/// The rest of the permit's time is left for a request that is on its way to the origin.
+/// The rest of the permit's time is left for a request that is on its way to the source bucket.
 const VALID_FOR: Duration = Duration::from_millis(PERMIT_MS * 3 / 4);
 
 /// It is renewed while it lives. If it is dropped without `release`, it expires, and a migration then
@@ -67,11 +67,11 @@ impl Permit {
         keys: &[ObjectKey],
         mode: PermitMode,
     ) -> Result<Option<Self>, Error> {
-        // An owned bucket forwards only the end of an earlier upload, which no reader gets before its row.
+        // A migrating bucket forwards only the end of an earlier upload, which no reader gets before its row.
         if keys.is_empty() || !bucket.rules.is_forwarded() {
             return Ok(Some(Self::default()));
         }
-        if !custody::is_fenced(&*ctx.catalog).await? {
+        if !migration::is_fenced(&*ctx.catalog).await? {
             return Ok(Some(Self::default()));
         }
 
@@ -112,8 +112,8 @@ impl Permit {
         !self.released.is_empty()
     }
 
-    /// Cancels a request to the origin once the permit of a checked write may have expired, as after a pause of this
-    /// process. Another write may then have changed the object that the node has checked.
+    /// Cancels a request to the source bucket once the permit of a checked write may have expired, as after a pause
+    /// of this process. Another write may then have changed the object that the node has checked.
     pub async fn protect<T>(
         &self,
         request: impl Future<Output = Result<T, Error>>,
@@ -129,7 +129,7 @@ impl Permit {
         .await
     }
 
-    /// Call it once the rows show the write, or the origin has refused it. The client does not wait.
+    /// Call it once the rows show the write, or the source bucket has refused it. The client does not wait.
     pub fn release(self) {
         for released in self.released {
             _ = released.send(());
@@ -157,7 +157,7 @@ impl PermitRecord {
                 PermitChange::Grant { generation: bucket.generation, keys: keys.to_vec(), mode };
             match self.commit_when_free(call, grant).await? {
                 Response::Rejected(Rejection::StaleConfig) => {
-                    bucket = custody::bucket(&self.ctx, bucket.id).await?;
+                    bucket = migration::bucket(&self.ctx, bucket.id).await?;
                 }
                 Response::Rejected(rejection) => return Err(rejection.into()),
                 _ => return Ok(true),
@@ -225,7 +225,7 @@ pub async fn wait_for_cutover(ctx: &Context, mut bucket: Bucket) -> Result<Bucke
     let deadline = commit::deadline();
     while bucket.rules.adoption == Some(AdoptionMode::Indexing) {
         let extras = queries::bucket_extras(&*ctx.catalog, Consistency::Linearizable, bucket.id);
-        if extras.await?.custody.audit.is_some_and(|audit| !audit.holds_writes) {
+        if extras.await?.migration.audit.is_some_and(|audit| !audit.holds_writes) {
             break;
         }
         if Instant::now() >= deadline {
@@ -233,7 +233,7 @@ pub async fn wait_for_cutover(ctx: &Context, mut bucket: Bucket) -> Result<Bucke
         }
 
         sleep(limits::BACKOFF_MAX).await;
-        bucket = custody::bucket(ctx, bucket.id).await?;
+        bucket = migration::bucket(ctx, bucket.id).await?;
     }
     Ok(bucket)
 }

@@ -1,4 +1,4 @@
-//! Reads from an origin under a policy on object tags. Tags and content take separate requests, so
+//! Reads from a source bucket under a policy on object tags. Tags and content take separate requests, so
 //! the object is identified before its tags are read, and a response about another one is discarded.
 
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use http::header::{DATE, ETAG, LAST_MODIFIED};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
 use vaultaire_proto::object::Version;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::state::deviation::deviates;
-use vaultaire_storage::origin::{AnswerBody, OriginRequest, VIA};
+use vaultaire_proto::state::pending_write_back::needs_write_back;
+use vaultaire_storage::source_bucket::{AnswerBody, SourceRequest, VIA};
 
-use super::clients::Origin;
+use super::clients::SourceConnection;
 use super::{cached, request};
 use crate::access::{self, Existing, Wanted};
 use crate::call::{Call, Context};
@@ -46,18 +46,19 @@ pub async fn read(
     ctx: &Context,
     call: &Call,
     bucket: &Bucket,
-    origin: &Arc<Origin>,
+    source_bucket: &Arc<SourceConnection>,
     row: Option<&Version>,
 ) -> Result<Response<AnswerBody>, Error> {
     let wanted = Wanted::of(call);
     if call.operation == S3Operation::ListParts
         || !access::object::affects_decision(ctx, bucket, wanted).await?
     {
-        return cached::send(ctx, call, bucket.id, origin, row.and_then(Version::source_id)).await;
+        return cached::send(ctx, call, bucket.id, source_bucket, row.and_then(Version::source_id))
+            .await;
     }
 
     for _ in 0..limits::RESOLVE_ATTEMPTS_MAX {
-        if let Some(answer) = Box::pin(attempt(ctx, call, bucket, origin, row)).await? {
+        if let Some(answer) = Box::pin(attempt(ctx, call, bucket, source_bucket, row)).await? {
             return Ok(answer);
         }
     }
@@ -71,20 +72,21 @@ async fn attempt(
     ctx: &Context,
     call: &Call,
     bucket: &Bucket,
-    origin: &Arc<Origin>,
+    source_bucket: &Arc<SourceConnection>,
     row: Option<&Version>,
 ) -> Result<Option<Response<AnswerBody>>, Error> {
     let wanted = Wanted::of(call);
     let version = row.and_then(Version::source_id).or(wanted.version);
-    let before = head(call, origin, version).await?;
+    let before = head(call, source_bucket, version).await?;
     if before.as_ref().is_some_and(stamp_can_recur) {
         tokio::time::sleep(TIMESTAMP_RESOLUTION).await;
     }
 
-    let tags = match row.filter(|row| deviates(row)) {
+    let tags = match row.filter(|row| needs_write_back(row)) {
         Some(row) => row.attributes.tags.clone(),
         None => {
-            let (tags, headers) = super::origin_tags(origin, call.object_key()?, version).await?;
+            let (tags, headers) =
+                super::source_tags(source_bucket, call.object_key()?, version).await?;
             let versions = version_id(&headers).zip(before.as_ref().and_then(version_id));
             if versions.is_some_and(|(tagged, seen)| tagged != seen) {
                 return Ok(None);
@@ -92,16 +94,16 @@ async fn attempt(
             tags
         }
     };
-    access::check(ctx, bucket, Wanted { existing: Existing::OriginTags(&tags), ..wanted }).await?;
+    access::check(ctx, bucket, Wanted { existing: Existing::SourceTags(&tags), ..wanted }).await?;
 
-    let outcome = cached::send(ctx, call, bucket.id, origin, version).await;
+    let outcome = cached::send(ctx, call, bucket.id, source_bucket, version).await;
     let has_stamp = matches!(call.operation, S3Operation::GetObject | S3Operation::HeadObject);
     let after = match &outcome {
         Ok(_) if before.is_none() => return Ok(None),
         Ok(answer) if has_stamp && answer.status().is_success() => {
             Some(ObjectStamp::of(answer.headers()))
         }
-        Ok(_) | Err(_) => head(call, origin, version).await?.as_ref().map(ObjectStamp::of),
+        Ok(_) | Err(_) => head(call, source_bucket, version).await?.as_ref().map(ObjectStamp::of),
     };
     if after == before.as_ref().map(ObjectStamp::of) { outcome.map(Some) } else { Ok(None) }
 }
@@ -109,21 +111,21 @@ async fn attempt(
 /// None: there is no such object, or it is a delete marker.
 async fn head(
     call: &Call,
-    origin: &Origin,
+    source_bucket: &SourceConnection,
     version: Option<&str>,
 ) -> Result<Option<HeaderMap>, Error> {
     let is_needed =
         |name: &str| name == VIA || name.starts_with("x-amz-server-side-encryption-customer-");
-    let request = OriginRequest {
+    let request = SourceRequest {
         method: Method::HEAD,
         key: call.object_key()?.as_str(),
         query: Vec::from_iter(version.map(|id| ("versionId", id))),
         headers: request::kept(&call.headers, is_needed),
-        ..OriginRequest::default()
+        ..SourceRequest::default()
     };
 
     let absent = [StatusCode::NOT_FOUND, StatusCode::METHOD_NOT_ALLOWED];
-    match origin.send(request).await {
+    match source_bucket.send(request).await {
         Ok(answer) => Ok(Some(answer.into_parts().0.headers)),
         Err(error) if absent.contains(&error.status()) => Ok(None),
         Err(error) => Err(error),

@@ -1,9 +1,9 @@
-//! Makes the request to an origin of those parts of a client's that are listed here. A header or a parameter
+//! Makes the request to a source bucket of those parts of a client's that are listed here. A header or a parameter
 //! that a store adds later may need a right that nobody checks yet.
 
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
 use http::{HeaderMap, HeaderValue, Method};
-use vaultaire_storage::origin::{OriginRequest, Payload, VIA};
+use vaultaire_storage::source_bucket::{Payload, SourceRequest, VIA};
 
 use crate::attributes;
 use crate::call::Call;
@@ -89,7 +89,7 @@ const HEADER_KINDS: [&str; 4] =
     ["x-amz-checksum-", "x-amz-copy-source-", "x-amz-meta-", "x-amz-server-side-encryption"];
 
 /// The same operation, without a body.
-pub fn of(call: &Call, method: Method) -> OriginRequest<'_> {
+pub fn of(call: &Call, method: Method) -> SourceRequest<'_> {
     let counts =
         |name: &str| PARAMETERS.contains(&name) && !table::is_ignored(call.operation, name);
     let mut headers = kept(&call.headers, |name| {
@@ -107,7 +107,7 @@ pub fn of(call: &Call, method: Method) -> OriginRequest<'_> {
     if [Method::PUT, Method::POST].contains(&method) {
         headers.insert(CONTENT_LENGTH, 0.into());
     }
-    OriginRequest {
+    SourceRequest {
         method,
         key: call.key.as_ref().map_or("", |key| key.as_str()),
         query: call.query.iter().filter(|(name, _)| counts(name)).collect(),
@@ -116,9 +116,9 @@ pub fn of(call: &Call, method: Method) -> OriginRequest<'_> {
     }
 }
 
-/// The request for a read. ACLs are not read at the origin, which only confirms that the object exists.
+/// The request for a read. ACLs are not read at the source bucket, which only confirms that the object exists.
 /// `version` takes the place of the one that the client has named.
-pub fn to_read<'a>(call: &'a Call, version: Option<&'a str>) -> OriginRequest<'a> {
+pub fn to_read<'a>(call: &'a Call, version: Option<&'a str>) -> SourceRequest<'a> {
     let is_head = matches!(call.operation, S3Operation::HeadObject | S3Operation::GetObjectAcl);
     let mut request = of(call, if is_head { Method::HEAD } else { Method::GET });
     request.query.retain(|(name, _)| *name != "acl");

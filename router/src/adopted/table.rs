@@ -1,5 +1,5 @@
 //! What becomes of each operation in an adopted bucket. Who may use it is decided here, and all about its
-//! objects at the origin. No setting of the origin is ever written.
+//! objects at the source bucket. No setting of the source bucket is ever written.
 
 use crate::error::Error;
 use crate::error::code::Code;
@@ -9,9 +9,9 @@ use crate::operation::S3Operation;
 pub enum Way {
     /// It is answered as for any other bucket.
     Here,
-    /// The origin gets a GET or a HEAD.
+    /// The source bucket gets a GET or a HEAD.
     Read,
-    /// It goes to the origin if the bucket is shared.
+    /// It goes to the source bucket if the bucket is shared.
     Write,
     /// A write whose source may be adopted too, or alone.
     Copy,

@@ -1,4 +1,4 @@
-//! Streams the body of a PUT or of a part to an origin. The last bytes wait until the client's signature has
+//! Streams the body of a PUT or of a part to a source bucket. The last bytes wait until the client's signature has
 //! been verified to its end, so that no store ever has the whole of a body that is refused here. Checksums go
 //! along, in the header or the trailer in which they came, and are also verified here: a store may ignore an algorithm.
 
@@ -11,13 +11,13 @@ use http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
 use http::{HeaderMap, HeaderValue, Method, Response};
 use s3s::Body;
 use tokio::time::Instant;
-use vaultaire_proto::command::custody::PermitMode;
+use vaultaire_proto::command::migration::PermitMode;
 use vaultaire_proto::object::ChecksumAlgorithm;
 use vaultaire_proto::row::Bucket;
-use vaultaire_storage::origin::{AnswerBody, OriginRequest, Payload};
 use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
+use vaultaire_storage::source_bucket::{AnswerBody, Payload, SourceRequest};
 
-use super::clients::Origin;
+use super::clients::SourceConnection;
 use super::permit::Permit;
 use super::{permissions, request};
 use crate::accesses::AccessKind;
@@ -46,7 +46,7 @@ pub async fn send(
     ctx: &Arc<Context>,
     call: &mut Call,
     bucket: &Bucket,
-    origin: &Origin,
+    source_bucket: &SourceConnection,
     permit: &mut Permit,
 ) -> Result<Response<AnswerBody>, Error> {
     let size_bytes = store::size(call)?.ok_or_else(|| Error::new(Code::MissingContentLength))?;
@@ -58,10 +58,10 @@ pub async fn send(
     let (body, (tx, rx)) = (call.take_body(), mpsc::channel(PIECES_WAITING_MAX));
     let payload = if trailer.is_some() { Payload::Trailed } else { Payload::Plain };
     let mut request =
-        OriginRequest { payload: payload(rx.boxed()), ..request::of(call, Method::PUT) };
+        SourceRequest { payload: payload(rx.boxed()), ..request::of(call, Method::PUT) };
     framing.announce(&mut request.headers);
     let pump = pump(ctx, call, bucket, body, framing, tx, permit);
-    let answer = origin.send(request);
+    let answer = source_bucket.send(request);
     let answer = match size_bytes {
         // Its headers are the whole request.
         0 => {

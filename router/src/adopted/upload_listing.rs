@@ -4,10 +4,10 @@
 use futures::{StreamExt, stream};
 use http::Response;
 use http::header::CONTENT_LENGTH;
-use vaultaire_storage::origin::{self, AnswerBody, uploads};
 use vaultaire_storage::provider::Provider;
+use vaultaire_storage::source_bucket::{self, AnswerBody, uploads};
 
-use super::clients::Origin;
+use super::clients::SourceConnection;
 use crate::adopted::errors;
 use crate::call::Call;
 use crate::error::Error;
@@ -15,20 +15,21 @@ use crate::error::code::Code;
 
 pub async fn confirm(
     call: &Call,
-    origin: &Origin,
+    source_bucket: &SourceConnection,
     listing: Response<AnswerBody>,
 ) -> Result<Response<AnswerBody>, Error> {
     // A proxy can hide that the store is MinIO.
     let may_be_minio =
-        matches!(origin.client.capabilities().provider, Provider::Minio | Provider::Unknown);
+        matches!(source_bucket.client.capabilities().provider, Provider::Minio | Provider::Unknown);
     let has_prefix = call.query.get("prefix").is_some_and(|prefix| !prefix.is_empty());
     if has_prefix || !may_be_minio {
         return Ok(listing);
     }
 
     let (mut head, body) = listing.into_parts();
-    let document = origin::whole(body).await.map_err(errors::error)?;
-    let own = uploads::without_foreign(&origin.client, &document).await.map_err(errors::error)?;
+    let document = source_bucket::whole(body).await.map_err(errors::error)?;
+    let own =
+        uploads::without_foreign(&source_bucket.client, &document).await.map_err(errors::error)?;
     let own = own.ok_or_else(|| {
         let why =
             "The source's server has too many open uploads. Repeat the request with a prefix.";

@@ -1,20 +1,20 @@
 //! Serves the originals of a versioned bucket that the cluster owns. The rows decide which version a request
-//! means, and the origin is asked for exactly that one.
+//! means, and the source bucket is asked for exactly that one.
 
 use std::sync::Arc;
 
 use http::HeaderMap;
 use vaultaire_proto::ObjectKey;
-use vaultaire_proto::command::custody::Occasion;
+use vaultaire_proto::command::migration::Occasion;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::{Bucket, Versioning};
 
 use crate::access::{self, Wanted};
 use crate::adopted::originals;
 use crate::call::{Call, Context};
-use crate::custody::{self, OwnedBucket};
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::migration::{self, MigratingBucket};
 use crate::operation::S3Operation;
 use crate::reply::Reply;
 use crate::{headers, object_lock, ops, query};
@@ -28,7 +28,7 @@ pub async fn selected(
 ) -> Result<Option<VersionEntry>, Error> {
     let version = version.filter(|_| bucket.versioning != Versioning::Off);
     let Ok(selector) = query::version(version) else { return Ok(None) };
-    custody::entry(ctx, bucket.id, key, selector).await
+    migration::entry(ctx, bucket.id, key, selector).await
 }
 
 /// The version that a request names, if it is an original.
@@ -57,21 +57,21 @@ pub async fn read(
 
     let outcome = originals::read_original(ctx, call, original).await;
     let is_changed = match &outcome {
-        Ok(reply) => custody::etag_in(reply.headers()).is_some_and(|etag| etag != original.etag),
+        Ok(reply) => migration::etag_in(reply.headers()).is_some_and(|etag| etag != original.etag),
         Err(error) => error.is(Code::NoSuchKey) || error.is(Code::NoSuchVersion),
     };
     if !is_changed {
         return outcome;
     }
 
-    let owned = OwnedBucket::open(ctx, bucket).await?;
+    let owned = MigratingBucket::open(ctx, bucket).await?;
     owned.sight(call.object_key()?, Occasion::Doubt).await?;
     let message = "This version was changed directly in the source bucket; an operator can resolve \
         that with `vaultaire adopt resolve`.";
     Err(Error::with(Code::ServiceUnavailable, message))
 }
 
-/// Reads the version that a request names at the origin, after its copy here has failed.
+/// Reads the version that a request names at the source bucket, after its copy here has failed.
 pub async fn read_moved(ctx: &Context, call: &mut Call, bucket: &Bucket) -> Option<Reply> {
     let key = call.key.as_ref()?;
     let entry = selected(ctx, bucket, key, call.query.get("versionId")).await.ok()??;
@@ -79,10 +79,10 @@ pub async fn read_moved(ctx: &Context, call: &mut Call, bucket: &Bucket) -> Opti
 
     call.row = Some(bucket.clone());
     let reply = originals::read_original(ctx, call, &moved).await.ok()?;
-    (custody::etag_in(reply.headers()) == Some(moved.etag)).then_some(reply)
+    (migration::etag_in(reply.headers()) == Some(moved.etag)).then_some(reply)
 }
 
-/// Corrects the origin's response by what the row knows better.
+/// Corrects the source bucket's response by what the row knows better.
 pub fn describe(call: &Call, bucket: &Bucket, original: &Version, response: &mut HeaderMap) {
     headers::describe_id(response, original, bucket.versioning);
 
@@ -95,7 +95,7 @@ pub fn describe(call: &Call, bucket: &Bucket, original: &Version, response: &mut
     }
 }
 
-/// Makes a restore name its version, because the origin may have another current one.
+/// Makes a restore name its version, because the source bucket may have another current one.
 pub fn pin(call: &mut Call, original: &Version) {
     let Some(id) = original.source_id() else { return };
     let others = call.query.iter().filter(|(name, _)| *name != "versionId");

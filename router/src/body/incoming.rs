@@ -137,7 +137,7 @@ impl http_body::Body for GuardedBody {
                     Box::pin(tokio::time::sleep(limits::IN_FLIGHT_PATIENCE))
                 });
                 ready!(budget_timeout.as_mut().poll(cx));
-                return Poll::Ready(Some(Err(this.give_up(memory_exhausted()))));
+                return Poll::Ready(Some(Err(this.abandon(memory_exhausted()))));
             }
         }
         this.budget_timeout = None;
@@ -166,10 +166,10 @@ impl GuardedBody {
             .idle_timeout
             .get_or_insert_with(|| Box::pin(tokio::time::sleep(limits::BODY_IDLE_TIMEOUT)));
         ready!(idle_timeout.as_mut().poll(cx));
-        Poll::Ready(Some(Err(self.give_up(Error::new(Code::RequestTimeout)))))
+        Poll::Ready(Some(Err(self.abandon(Error::new(Code::RequestTimeout)))))
     }
 
-    fn give_up(&self, cause: Error) -> StdError {
+    fn abandon(&self, cause: Error) -> StdError {
         *self.unread.cause.lock() = Some(cause.clone());
         boxed(cause)
     }

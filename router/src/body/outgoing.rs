@@ -20,7 +20,7 @@ use s3s::Body;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 use vaultaire_proto::BackendKey;
-use vaultaire_proto::object::{Blob, Location, Sealing};
+use vaultaire_proto::object::{Blob, BlobEncryption, Location};
 use vaultaire_storage::backend::{
     Backend, ByteStream, SMALL_TRANSFER_BYTES_MAX, collect, one_chunk_stream,
 };
@@ -29,7 +29,7 @@ use vaultaire_storage::cache::{Fetch, ReadCache};
 use vaultaire_storage::error::{Class, Error as StorageError};
 use vaultaire_storage::pipeline::blocks;
 use vaultaire_storage::pipeline::decode::Decoder;
-use vaultaire_storage::pipeline::seal::MasterKey;
+use vaultaire_storage::pipeline::encrypt::MasterKey;
 use vaultaire_storage::pipeline::verify::Damage;
 
 use crate::body::incoming::acquire_share;
@@ -537,16 +537,16 @@ async fn key_of(
     customer_key: Option<&MasterKey>,
     blob: &Blob,
 ) -> Result<Option<MasterKey>, StorageError> {
-    match &blob.sealing {
+    match &blob.blob_encryption {
         None => Ok(None),
-        Some(Sealing { ring_key: 0, .. }) => match customer_key {
+        Some(BlobEncryption { ring_key: 0, .. }) => match customer_key {
             Some(key) => Ok(Some(key.clone())),
             None => Err(corrupt(
                 blob,
                 "it is encrypted with a customer-provided key, and none was sent",
             )),
         },
-        Some(sealing) => Box::pin(ctx.keys.get(sealing.ring_key)).await.map(Some),
+        Some(blob_encryption) => Box::pin(ctx.keys.get(blob_encryption.ring_key)).await.map(Some),
     }
 }
 

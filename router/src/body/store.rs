@@ -9,7 +9,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use vaultaire_proto::level::ENVELOPE_LEVEL;
 use vaultaire_proto::object::{
-    Blob, Checksum, ChecksumAlgorithm, ChecksumScope, Compression, Location, Sealing,
+    Blob, BlobEncryption, Checksum, ChecksumAlgorithm, ChecksumScope, Compression, Location,
 };
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BackendId, ObjectKey};
@@ -20,8 +20,8 @@ use vaultaire_storage::label;
 use vaultaire_storage::pipeline::blocks::{BLOCK_BYTES_MIN, BlockHasher};
 use vaultaire_storage::pipeline::checksum::Sums;
 use vaultaire_storage::pipeline::compress::{self, CompressedSlot};
+use vaultaire_storage::pipeline::encrypt::{self, MasterKey};
 use vaultaire_storage::pipeline::hash::{SumsSlot, hashed};
-use vaultaire_storage::pipeline::seal::{self, MasterKey};
 
 use crate::body::trailers::Trailers;
 use crate::body::{replicate, verify};
@@ -158,7 +158,7 @@ impl BlobSource {
     }
 
     /// The same bytes, stored encrypted if there is a key.
-    pub fn sealed_with(self, key: Option<MasterKey>) -> Self {
+    pub fn encrypted_with(self, key: Option<MasterKey>) -> Self {
         Self { key, ..self }
     }
 }
@@ -296,34 +296,35 @@ async fn try_write(
     let (stream, slot) = hashed(bounded, checksum::algorithms(Some(algorithm)), check);
     // The length of what is compressed would tell something of what a client keeps from us.
     let is_clients_key = master.as_ref().is_some_and(|master| master.number == 0);
-    let arrives_sealed = attributes.envelope.is_some_and(|given| given.is_encrypted);
-    let (stream, compressed) = match bucket.rules.compresses && !is_clients_key && !arrives_sealed {
-        true => Box::pin(compress::compressed(stream)).await,
-        false => (stream, None),
-    };
-    let unsealed_bytes =
+    let arrives_encrypted = attributes.envelope.is_some_and(|given| given.is_encrypted);
+    let (stream, compressed) =
+        match bucket.rules.compresses && !is_clients_key && !arrives_encrypted {
+            true => Box::pin(compress::compressed(stream)).await,
+            false => (stream, None),
+        };
+    let decrypted_bytes =
         compressed.as_ref().map_or(size_bytes, |slot| Some(slot.get()?.size_bytes));
-    let master = master.map(|master| (master, seal::random()));
+    let master = master.map(|master| (master, encrypt::random()));
 
     let envelope = attributes.envelope.filter(|_| ctx.catalog.supports(ENVELOPE_LEVEL));
     let envelope = envelope.map(|given| Envelope {
         is_compressed: compressed.is_some(),
-        is_encrypted: master.is_some() || arrives_sealed,
+        is_encrypted: master.is_some() || arrives_encrypted,
         ..given
     });
     let attributes = BlobAttributes { envelope, ..attributes.clone() };
     let (stream, blocks) = hash_blocks(stream, &attributes, size_bytes);
     let attributes = &match &master {
-        Some((master, salt)) => label::seal(&attributes, master, salt),
+        Some((master, salt)) => label::encrypt(&attributes, master, salt),
         None => attributes,
     };
 
-    let (stream, sealed_slot, stored_bytes) = match &master {
+    let (stream, encrypted_slot, stored_bytes) = match &master {
         Some((master, salt)) => {
-            let (stream, sealed_slot) = seal::sealed(stream, master, salt);
-            (stream, Some(sealed_slot), unsealed_bytes.map(seal::sealed_size))
+            let (stream, encrypted_slot) = encrypt::encrypted(stream, master, salt);
+            (stream, Some(encrypted_slot), decrypted_bytes.map(encrypt::encrypted_size))
         }
-        None => (stream, None, unsealed_bytes),
+        None => (stream, None, decrypted_bytes),
     };
     let ids: Vec<BackendId> = backends.iter().map(|backend| backend.id()).collect();
     let storing = Box::pin(replicate::put(&backends, &key, attributes, stored_bytes, stream));
@@ -362,7 +363,7 @@ async fn try_write(
     }
 
     let sums = slot.get().ok_or_else(|| unexpected("checksums of a finished body"))?;
-    let blob = describe(&sums, compressed, master.zip(sealed_slot));
+    let blob = describe(&sums, compressed, master.zip(encrypted_slot));
     let (Some(blob), Some(md5), Some(value)) =
         (blob, sums.md5, checksum::value_of(algorithm, &sums))
     else {
@@ -404,19 +405,19 @@ fn hash_blocks(
 fn describe(
     content: &Sums,
     compressed: Option<CompressedSlot>,
-    sealed: Option<((MasterKey, [u8; 32]), SumsSlot)>,
+    encrypted: Option<((MasterKey, [u8; 32]), SumsSlot)>,
 ) -> Option<Blob> {
     let (mut size_bytes, mut crc64nvme) = (content.size_bytes, content.crc64nvme?);
-    let (mut compression, mut sealing) = (None, None);
+    let (mut compression, mut blob_encryption) = (None, None);
     if let Some(slot) = compressed {
         let out = slot.get()?;
         compression =
             Some(Compression { size_bytes, crc64nvme, frame_sizes: out.frames.for_row() });
         (size_bytes, crc64nvme) = (out.size_bytes, out.crc64nvme);
     }
-    if let Some(((master, salt), slot)) = sealed {
+    if let Some(((master, salt), slot)) = encrypted {
         let out = slot.get()?;
-        sealing = Some(Sealing {
+        blob_encryption = Some(BlobEncryption {
             size_bytes,
             crc64nvme,
             ring_key: master.number,
@@ -425,7 +426,7 @@ fn describe(
         });
         (size_bytes, crc64nvme) = (out.size_bytes, out.crc64nvme?);
     }
-    Some(Blob { size_bytes, crc64nvme, sealing, compression, ..Blob::default() })
+    Some(Blob { size_bytes, crc64nvme, blob_encryption, compression, ..Blob::default() })
 }
 
 /// The attributes of a new object whose stored bytes a backend copies from `blob`.
@@ -434,7 +435,7 @@ pub async fn describe_clone(
     (bucket, key): (&Bucket, &ObjectKey),
     (blob, envelope): (&Blob, Envelope),
 ) -> Result<BlobAttributes, Error> {
-    // Without an envelope, the blob's key can seal only the name of the source.
+    // Without an envelope, the blob's key can encrypt only the name of the source.
     if !ctx.catalog.supports(ENVELOPE_LEVEL) {
         return Ok(BlobAttributes::default());
     }
@@ -446,10 +447,10 @@ pub async fn describe_clone(
         envelope: Some(envelope),
         ..BlobAttributes::default()
     };
-    let Some(sealing) = &blob.sealing else { return Ok(attributes) };
+    let Some(blob_encryption) = &blob.blob_encryption else { return Ok(attributes) };
 
-    let master = ctx.keys.get(sealing.ring_key).await?;
-    Ok(label::seal(&attributes, &master, &sealing.salt))
+    let master = ctx.keys.get(blob_encryption.ring_key).await?;
+    Ok(label::encrypt(&attributes, &master, &blob_encryption.salt))
 }
 
 /// The locations of a blob that each of these backends has stored.

@@ -8,7 +8,7 @@ use http::HeaderMap;
 use sha2::Sha256;
 use vaultaire_proto::object::guards::KeyProof;
 use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
-use vaultaire_storage::pipeline::seal::{self, MasterKey};
+use vaultaire_storage::pipeline::encrypt::{self, MasterKey};
 
 use crate::access::facts;
 use crate::call::{Call, Context};
@@ -86,7 +86,7 @@ pub fn key(ctx: &Context, call: &Call, names: &Names) -> Result<Option<MasterKey
 
 /// A proof of a key for a new object.
 pub fn proof(key: &MasterKey) -> KeyProof {
-    let salt = seal::random()[..16].to_vec();
+    let salt = encrypt::random()[..16].to_vec();
     let digest = hmac(key, &salt).finalize().into_bytes()[..16].to_vec();
     KeyProof { salt, digest }
 }

@@ -4,7 +4,7 @@
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use vaultaire_proto::level::KMS_DETAILS_LEVEL;
-use vaultaire_storage::pipeline::seal::MasterKey;
+use vaultaire_storage::pipeline::encrypt::MasterKey;
 
 use crate::body::store::UncommittedBlob;
 use crate::call::Context;
@@ -15,14 +15,14 @@ const PURPOSE: &[u8] = b"vaultaire etag";
 /// Replaces the MD5 of an encrypted blob by a digest that only the key can compute. `part_label` is empty
 /// for a whole object.
 pub fn conceal(ctx: &Context, written: &mut UncommittedBlob, key: &MasterKey, part_label: &str) {
-    let Some(sealing) = &written.blob.sealing else { return };
+    let Some(blob_encryption) = &written.blob.blob_encryption else { return };
 
     let mut hmac = Hmac::<Sha256>::new_from_slice(key.expose()).expect("any length is a key");
     hmac.update(PURPOSE);
     hmac.update(&written.md5);
     if part_label.is_empty() {
         // Otherwise a caller could upload a guess under the same named key, and compare the ETags.
-        hmac.update(&sealing.salt);
+        hmac.update(&blob_encryption.salt);
     } else {
         // All attempts to upload a part must give one ETag, since any of them may be the last.
         hmac.update(part_label.as_bytes());
@@ -41,11 +41,11 @@ pub fn conceal(ctx: &Context, written: &mut UncommittedBlob, key: &MasterKey, pa
 /// Gives an encrypted blob another ETag, and keeps its MD5 for uploads to other stores. Does nothing
 /// while a node cannot store that.
 pub fn assign(ctx: &Context, written: &mut UncommittedBlob, etag: [u8; 16]) {
-    if let Some(sealing) = &mut written.blob.sealing
+    if let Some(blob_encryption) = &mut written.blob.blob_encryption
         && etag != written.md5
         && ctx.catalog.supports(KMS_DETAILS_LEVEL)
     {
-        sealing.content_md5 = Some(written.md5);
+        blob_encryption.content_md5 = Some(written.md5);
         written.md5 = etag;
     }
 }

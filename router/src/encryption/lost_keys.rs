@@ -44,8 +44,8 @@ pub async fn is_undecryptable(
         Body::Manifest { .. } | Body::Original { .. } => None,
     });
 
-    match first.filter(|blob| !blob.has_customer_key()).and_then(|blob| blob.sealing) {
-        Some(sealing) => ctx.keys.is_lost(sealing.ring_key).await,
+    match first.filter(|blob| !blob.has_customer_key()).and_then(|blob| blob.blob_encryption) {
+        Some(blob_encryption) => ctx.keys.is_lost(blob_encryption.ring_key).await,
         None => Ok(false),
     }
 }

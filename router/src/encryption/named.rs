@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::named_key::NamedKey;
 use vaultaire_proto::{Catalog, Consistency};
-use vaultaire_storage::pipeline::seal::MasterKey;
+use vaultaire_storage::pipeline::encrypt::MasterKey;
 
 use crate::auth::Secrets;
 use crate::error::Error;

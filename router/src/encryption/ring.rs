@@ -11,7 +11,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::named_key;
 use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_storage::error::Error as StorageError;
-use vaultaire_storage::pipeline::seal::MasterKey;
+use vaultaire_storage::pipeline::encrypt::MasterKey;
 
 use super::named::NamedKeys;
 use crate::auth::Secrets;
@@ -147,7 +147,7 @@ impl KeyRing {
             if self.known.lock().keys.contains_key(&row.number) {
                 continue;
             }
-            if let Some(bytes) = self.secrets.unseal_ring_key(row) {
+            if let Some(bytes) = self.secrets.decrypt_ring_key(row) {
                 let key = MasterKey::new(row.number, bytes);
                 self.known.lock().keys.insert(row.number, key);
             }
@@ -193,7 +193,7 @@ mod tests {
     async fn a_new_key_waits_for_its_export() {
         let catalog = Arc::new(LocalCatalog::new(1, Arc::new(RealClock)));
         let ring = KeyRing::new(catalog.clone(), Arc::new(InvertedSecrets));
-        let add = |number| Operation::AddRingKey { number, sealed_key: vec![!7; 32] };
+        let add = |number| Operation::AddRingKey { number, encrypted_key: vec![!7; 32] };
         let export = |number| Operation::NoteKeyExport { number };
         for (operation, current) in
             [(add(1), 1), (add(2), 2), (export(2), 2), (add(3), 2), (export(3), 3)]

@@ -31,7 +31,7 @@ async fn world() -> World {
         let key = NamedKey {
             name: name.to_owned(),
             number,
-            sealed_key: vec![7; 32],
+            encrypted_key: vec![7; 32],
             manager: None,
             created: TimeMs(0),
             is_deleted: false,
@@ -90,7 +90,11 @@ async fn no_source_drops_encryption_retention_or_class() {
 
             let case = format!("{source:?} in {name}");
             let Attributes { guards, storage_class, .. } = version.into_attributes();
-            assert_eq!(blob.sealing.map(|sealing| sealing.ring_key), number, "{case}");
+            assert_eq!(
+                blob.blob_encryption.map(|blob_encryption| blob_encryption.ring_key),
+                number,
+                "{case}"
+            );
             assert_eq!(guards.encryption, number.map(encryption_of), "{case}");
             assert_eq!(guards.retention.map(|retention| retention.mode), mode, "{case}");
             assert_eq!(storage_class, class, "{case}");

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use s3s::dto;
 use vaultaire_proto::object::{
-    Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, Sealing, Version,
+    Attributes, Blob, BlobEncryption, Body, Checksum, ChecksumAlgorithm, ChecksumScope, Version,
 };
 use vaultaire_proto::response::PutOutcome;
 use vaultaire_proto::row::{Bucket, Versioning, named_key};
@@ -152,7 +152,7 @@ async fn write(
             .as_ref()
             .map_or(ChecksumAlgorithm::Crc64Nvme, |sum| sum.algorithm),
     };
-    if can_stay_sealed(&source.version, version.key_number())
+    if can_stay_encrypted(&source.version, version.key_number())
         && let Some(mut written) = inside_backend(ctx, call, version, source, algorithm).await?
     {
         version.note_copy(ctx, &mut written);
@@ -165,16 +165,16 @@ async fn write(
 
 /// Whether the stored bytes can be copied as they are. Their encryption does not depend on the
 /// object's name. Any key of the ring is as good as another, and a named one only as itself.
-fn can_stay_sealed(source: &Version, wanted: Option<u32>) -> bool {
+fn can_stay_encrypted(source: &Version, wanted: Option<u32>) -> bool {
     let Body::Whole(blob) = &source.body else { return false };
-    match (&blob.sealing, wanted) {
+    match (&blob.blob_encryption, wanted) {
         (None, None) => true,
         (None, Some(_)) => false,
-        (Some(sealing), wanted) => {
+        (Some(blob_encryption), wanted) => {
             let of_ring = 1..named_key::NUMBER_MIN;
-            match of_ring.contains(&sealing.ring_key) {
+            match of_ring.contains(&blob_encryption.ring_key) {
                 true => wanted.is_none_or(|wanted| of_ring.contains(&wanted)),
-                false => sealing.ring_key != 0 && wanted == Some(sealing.ring_key),
+                false => blob_encryption.ring_key != 0 && wanted == Some(blob_encryption.ring_key),
             }
         }
     }
@@ -228,8 +228,11 @@ async fn inside_backend(
     }
     let copies = store::copies(&backends, &lease);
     let md5 = blob.content_md5().unwrap_or(source.version.etag.md5);
-    let sealing = blob.sealing.clone().map(|sealing| Sealing { content_md5: None, ..sealing });
-    let blob = Blob { copies, sealing, ..blob.clone() };
+    let blob_encryption = blob
+        .blob_encryption
+        .clone()
+        .map(|blob_encryption| BlobEncryption { content_md5: None, ..blob_encryption });
+    let blob = Blob { copies, blob_encryption, ..blob.clone() };
     Ok(Some(UncommittedBlob { blob, lease, md5, checksum: sum }))
 }
 

@@ -14,7 +14,7 @@ use crate::error::Error;
 use crate::error::map::unexpected;
 use crate::object_lock::bypasses_governance;
 use crate::reply::{self, Reply};
-use crate::{access, alias, condition, custody, headers, local, query};
+use crate::{access, alias, condition, headers, local, migration, query};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -57,7 +57,8 @@ pub async fn delete(
 ) -> Result<DeleteOutcome, Error> {
     alias::check(ctx, command.bucket, command.key.as_str(), command.wanted.version).await?;
     if deletion.version.is_some() && command.bucket.rules.adoption.is_some() {
-        Box::pin(custody::locks::load(ctx, command.bucket, command.key, deletion.version)).await?;
+        Box::pin(migration::locks::load(ctx, command.bucket, command.key, deletion.version))
+            .await?;
     }
 
     let owner = command.bucket.owner;

@@ -28,18 +28,18 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     let request = read_request(ctx, &mut call).await?;
 
     // SDKs retry a refused request, but not the keys that have failed within one.
-    regions::check_not_handed_over(ctx, &bucket, &call)?;
+    regions::check_no_switchover(ctx, &bucket, &call)?;
 
     let quiet = request.quiet.unwrap_or(false);
     // Shards that had no leader for a whole timeout. Their other keys do not wait again.
-    let given_up = &Mutex::new(BTreeSet::new());
+    let abandoned = &Mutex::new(BTreeSet::new());
     let deletions: Vec<_> = request
         .objects
         .into_iter()
         .map(|object| {
             let (bucket, call) = (&bucket, &call);
             async move {
-                let outcome = delete(ctx, call, (bucket, given_up), &object).await;
+                let outcome = delete(ctx, call, (bucket, abandoned), &object).await;
                 (object, outcome)
             }
         })
@@ -77,7 +77,7 @@ pub async fn read_request(ctx: &Context, call: &mut Call) -> Result<dto::Delete,
 async fn delete(
     ctx: &Arc<Context>,
     call: &Call,
-    (bucket, given_up): (&Bucket, &Mutex<BTreeSet<GroupId>>),
+    (bucket, abandoned): (&Bucket, &Mutex<BTreeSet<GroupId>>),
     object: &dto::ObjectIdentifier,
 ) -> Result<dto::DeletedObject, Error> {
     let sent = gate::object_key(&object.key)?;
@@ -100,11 +100,11 @@ async fn delete(
     let deletion = Deletion { version, condition, bypasses_governance };
     let command = ObjectCommand { wanted, ..ObjectCommand::of(call, bucket, &key) };
     let shard = ctx.shard(bucket, &key);
-    let waits = !given_up.lock().contains(&shard);
+    let waits = !abandoned.lock().contains(&shard);
     let until = if waits { commit::deadline() } else { Instant::now() };
     let outcome = delete_object::delete(ctx, until, command, deletion).await;
     if Instant::now() >= until {
-        given_up.lock().insert(shard);
+        abandoned.lock().insert(shard);
     }
     let deleted = outcome?;
     let id = delete_object::version_text(&deleted, wanted.version);

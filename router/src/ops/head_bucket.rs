@@ -11,7 +11,7 @@ use crate::{access, regions};
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let mut answer = reply::empty(StatusCode::OK);
-    regions::describe_mark(ctx, &bucket, answer.headers_mut()).await?;
+    regions::describe_recovery_point(ctx, &bucket, answer.headers_mut()).await?;
     reply::set_header(&mut answer, "x-amz-bucket-region", bucket.region);
     reply::set_header(&mut answer, "x-amz-access-point-alias", "false");
     Ok(answer)

@@ -19,7 +19,7 @@ use crate::markup::Markup;
 use crate::object_lock::{self, mode_name};
 use crate::operation::S3Operation;
 use crate::reply::{self, Reply};
-use crate::{custody, http_date, query};
+use crate::{http_date, migration, query};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -68,7 +68,7 @@ async fn set(ctx: &Context, call: &Call, bucket: &Bucket, guard: Guard) -> Resul
     let bypasses_governance =
         object_lock::bypasses_governance(ctx, bucket, Wanted::of(call)).await?;
     if bucket.rules.adoption.is_some() {
-        Box::pin(custody::locks::load(ctx, bucket, call.object_key()?, version)).await?;
+        Box::pin(migration::locks::load(ctx, bucket, call.object_key()?, version)).await?;
     }
 
     let command = ObjectCommand::of(call, bucket, call.object_key()?);

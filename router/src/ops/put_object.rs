@@ -162,7 +162,7 @@ pub fn describe_copy(
         version: String::new(),
         size_bytes,
         content_type: attributes.headers.content_type.clone(),
-        sealed_name: None,
+        encrypted_name: None,
         envelope: None,
     }
 }

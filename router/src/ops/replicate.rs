@@ -61,7 +61,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
             let prices = destination.inspect(&storage_classes, needs_lock).await?;
             notes::greet(ctx, sender, Some(&destination.bucket), prices).await?
         }
-        RegionRequest::Site { sealed } => sites::answer(ctx, call, &sealed).await?,
+        RegionRequest::Site { encrypted } => sites::answer(ctx, call, &encrypted).await?,
         RegionRequest::Offer { to, replicas } => {
             versions::offer(&open(to).await?, replicas).await?
         }

@@ -16,7 +16,7 @@ use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::role::{Role, SESSION_PREFIX, Session, TrustedTokens};
 use vaultaire_proto::site::problem::QUARANTINE_GROUP;
 use vaultaire_proto::{CatalogError, Consistency, Operation as Command, TimeMs, UserId};
-use vaultaire_storage::pipeline::seal;
+use vaultaire_storage::pipeline::encrypt;
 
 use self::answer::Answer;
 use self::parameters::Parameters;
@@ -248,7 +248,7 @@ async fn issue(
     let is_recorded = has_caller && queries::knows(&*ctx.catalog, IDENTITY_LEVEL).await?;
     let (web_issuer, web_subject) = web_identity.filter(|_| is_recorded).unwrap_or_default();
 
-    let random = |digits: usize| hex::encode(seal::random()).split_at(digits).0.to_owned();
+    let random = |digits: usize| hex::encode(encrypt::random()).split_at(digits).0.to_owned();
     let access_key = format!("{SESSION_PREFIX}{}", random(18).to_ascii_uppercase());
     let (secret, now) = (Secret::new(random(40)), ctx.clock.wall());
     let expires = now.plus_ms(u64::from(duration_s) * 1000);
@@ -269,12 +269,12 @@ async fn issue(
         let name = rules::user_name(ctx, user).await?;
         answer.assumed_role(&Principal::new(user, name, Some(&session)));
     }
-    let sealed_secret = ctx.secrets.seal(&access_key, &secret);
+    let encrypted_secret = ctx.secrets.encrypt(&access_key, &secret);
     let session = Some(session);
     let key = AccessKey {
         access_key,
         user,
-        sealed_secret,
+        encrypted_secret,
         created: now,
         session,
         ..AccessKey::default()

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use vaultaire_proto::row::{CopyPolicy, Spread};
+use vaultaire_proto::row::{CopyPolicy, FailureDomain};
 use vaultaire_proto::{BackendId, NodeId};
 use vaultaire_storage::space::Space;
 
@@ -69,7 +69,7 @@ impl Balance {
         &mut self,
         movable: &[BackendId],
         held: &[BackendId],
-        spread: Spread,
+        failure_domain: FailureDomain,
         size_bytes: u64,
     ) -> Option<(BackendId, BackendId)> {
         let with_load =
@@ -78,9 +78,9 @@ impl Balance {
         sources.retain(|(load, _)| *load > self.source_load_min);
         sources.sort_by(|one, other| other.0.total_cmp(&one.0));
 
-        sources
-            .into_iter()
-            .find_map(|(_, from)| Some((from, self.move_from(from, held, spread, size_bytes)?)))
+        sources.into_iter().find_map(|(_, from)| {
+            Some((from, self.move_from(from, held, failure_domain, size_bytes)?))
+        })
     }
 
     /// Chooses the new backend for a blob's copy on `from`, and counts the move. The copies stay as far
@@ -89,12 +89,12 @@ impl Balance {
         &mut self,
         from: BackendId,
         held: &[BackendId],
-        spread: Spread,
+        failure_domain: FailureDomain,
         size_bytes: u64,
     ) -> Option<BackendId> {
         let before: Vec<Candidate> =
             held.iter().map(|id| self.candidate(*id)).collect::<Option<_>>()?;
-        let policy = CopyPolicy { count: u32::try_from(held.len()).ok()?, spread };
+        let policy = CopyPolicy { count: u32::try_from(held.len()).ok()?, failure_domain };
         let is_as_safe = |new: &&Candidate| {
             let others = before.iter().filter(|one| one.backend != from);
             let after: Vec<Candidate> = others.chain([*new]).copied().collect();

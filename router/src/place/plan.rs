@@ -190,8 +190,12 @@ fn rebalance(blob: &Blob, copies: CopyPolicy, balances: &mut [Balance]) -> Optio
     balances.iter_mut().find_map(|balance| {
         let movable =
             Vec::from_iter(blob.copies.iter().filter(frees_space).map(|copy| copy.backend));
-        let (from, to) =
-            balance.plan(&movable, &backends_of(&blob.copies), copies.spread, blob.size_bytes)?;
+        let (from, to) = balance.plan(
+            &movable,
+            &backends_of(&blob.copies),
+            copies.failure_domain,
+            blob.size_bytes,
+        )?;
         Some(Change::new(Some(to), copy_on(blob, from)))
     })
 }

@@ -3,7 +3,7 @@
 //! Domains nest: a zone has nodes, a node has devices, and a device has directories. Two directories of
 //! one device are the last resort for a copy. They survive a corrupt file, but not a failed disk.
 
-use vaultaire_proto::row::{CopyPolicy, Spread};
+use vaultaire_proto::row::{CopyPolicy, FailureDomain};
 
 use super::{Candidate, wanted_of};
 
@@ -11,12 +11,12 @@ use super::{Candidate, wanted_of};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
     /// The one that a bucket names.
-    Of(Spread),
+    Of(FailureDomain),
     Device,
     Directory,
 }
 
-pub const NODE: Level = Level::Of(Spread::Node);
+pub const NODE: Level = Level::Of(FailureDomain::Node);
 
 /// In how many failure domains of each kind copies are, up to the number of copies that the bucket
 /// wants.
@@ -58,7 +58,7 @@ pub fn offered(members: &[Candidate], copies: CopyPolicy) -> Safety {
     let count = |level| domains(members, level, wanted_of(copies));
 
     Safety {
-        domains: count(Level::Of(copies.spread)),
+        domains: count(Level::Of(copies.failure_domain)),
         nodes: count(NODE),
         devices: count(Level::Device),
         copies: count(Level::Directory).max(members.len().min(1)),
@@ -96,7 +96,9 @@ fn is_together(one: &Candidate, other: &Candidate, level: Level) -> bool {
     };
 
     match level {
-        Level::Of(spread) => home.domain(spread) == other_home.domain(spread),
+        Level::Of(failure_domain) => {
+            home.domain(failure_domain) == other_home.domain(failure_domain)
+        }
         Level::Device => home.node == other_home.node && one.disk.device == other.disk.device,
         Level::Directory => {
             home.node == other_home.node && one.disk.directory == other.disk.directory
@@ -107,11 +109,15 @@ fn is_together(one: &Candidate, other: &Candidate, level: Level) -> bool {
 /// Chooses the `needed` copies in the order given, but those first that are in a wider failure
 /// domain of their own. A second disk of a node does not stand in for a node that is needed, nor a
 /// second directory for a disk.
-pub fn spread_out(ordered: &[Candidate], spread: Spread, needed: Safety) -> Vec<Candidate> {
+pub fn spread_out(
+    ordered: &[Candidate],
+    failure_domain: FailureDomain,
+    needed: Safety,
+) -> Vec<Candidate> {
     let mut chosen: Vec<Candidate> = Vec::new();
 
     for (level, required) in [
-        (Level::Of(spread), 0),
+        (Level::Of(failure_domain), 0),
         (NODE, needed.nodes),
         (Level::Device, needed.devices),
         (Level::Directory, needed.copies),

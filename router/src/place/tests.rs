@@ -10,7 +10,7 @@ use super::safety::safety_of;
 use super::upkeep::{HeldCopies, UpkeepStep, next};
 use super::*;
 
-const TWO: CopyPolicy = CopyPolicy { count: 2, spread: Spread::Node };
+const TWO: CopyPolicy = CopyPolicy { count: 2, failure_domain: FailureDomain::Node };
 
 fn copy(backend: u32) -> Location {
     let key = BlobKey {
@@ -198,7 +198,7 @@ fn spread_over(zones: &[u32]) -> Vec<Candidate> {
     all.map(|disk| Candidate { local: disk.backend.0 == 1, ..disk }).collect()
 }
 
-const ZONES: CopyPolicy = CopyPolicy { count: 2, spread: Spread::Zone };
+const ZONES: CopyPolicy = CopyPolicy { count: 2, failure_domain: FailureDomain::Zone };
 
 #[test]
 fn copies_go_to_different_zones_where_there_are_some() {
@@ -213,7 +213,7 @@ fn copies_go_to_different_zones_where_there_are_some() {
     let three = CopyPolicy { count: 3, ..ZONES };
     let chosen = choose(&all, three, |_| Health::Well, 0).unwrap();
     assert_eq!(chosen, ids(&[1, 4, 2]), "more copies than zones");
-    let regions = CopyPolicy { spread: Spread::Region, ..ZONES };
+    let regions = CopyPolicy { failure_domain: FailureDomain::Region, ..ZONES };
     assert_eq!(choose(&all, regions, |_| Health::Well, 0).unwrap(), ids(&[1, 2]));
 }
 
@@ -374,11 +374,11 @@ proptest! {
     fn upkeep_comes_to_an_end(
         zones in prop::collection::vec(0_u32..3, 1..7),
         kept in prop::collection::btree_set(1_u32..7, 1..6),
-        count in 1_u32..5, spread in 0..2, seed: usize,
+        count in 1_u32..5, failure_domain in 0..2, seed: usize,
     ) {
         let all = spread_over(&zones);
-        let spread = [Spread::Node, Spread::Zone][usize::try_from(spread).unwrap()];
-        let copies = CopyPolicy { count, spread };
+        let failure_domain = [FailureDomain::Node, FailureDomain::Zone][usize::try_from(failure_domain).unwrap()];
+        let copies = CopyPolicy { count, failure_domain };
         let mut kept: Vec<BackendId> =
             kept.into_iter().map(BackendId).filter(|id| id.0 as usize <= zones.len()).collect();
         prop_assume!(!kept.is_empty());
@@ -442,7 +442,7 @@ proptest! {
         unwell in prop::collection::vec(0_u32..30, 0..3),
         (count, zones, mut lost) in (1_u32..5, any::<bool>(), 0_usize..2), seed: usize,
     ) {
-        let copies = CopyPolicy { count, spread: if zones { Spread::Zone } else { Spread::Node } };
+        let copies = CopyPolicy { count, failure_domain: if zones { FailureDomain::Zone } else { FailureDomain::Node } };
         let mut held: Vec<Candidate> = held.iter().map(|index| *index.get(&all)).collect();
         held.sort_by_key(|one| one.backend);
         held.dedup();

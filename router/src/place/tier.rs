@@ -76,7 +76,7 @@ pub fn choose(
 
     let well = others.into_iter().filter(|one| health(one.backend) == Health::Well);
     let ordered: Vec<Candidate> = kept.into_iter().chain(preferred(well, seed)).collect();
-    let chosen = spread_out(&ordered, copies.spread, needed);
+    let chosen = spread_out(&ordered, copies.failure_domain, needed);
     if !offered(&chosen, copies).covers(needed) {
         let wanted = needed.copies;
         return Err(TierError::Away { tier: tier(), wanted, answering: chosen.len() });

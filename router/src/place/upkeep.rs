@@ -190,7 +190,7 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
 
     /// The step for a cluster whose unreachable disks will all return.
     fn with_all_disks(&self) -> UpkeepStep {
-        let step = self.fill().or_else(|| self.spread()).or_else(|| self.overflow());
+        let step = self.fill().or_else(|| self.failure_domain()).or_else(|| self.overflow());
         match step {
             None => self.drop_surplus(true).unwrap_or(UpkeepStep::Keep),
             // Copies on drained backends can go in the meantime, if nothing is lost by it.
@@ -230,8 +230,8 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
     }
 
     /// Moves one of two copies that share a failure domain, if another domain has none.
-    fn spread(&self) -> Option<UpkeepStep> {
-        let levels = [Level::Of(self.copies.spread), NODE, Level::Device];
+    fn failure_domain(&self) -> Option<UpkeepStep> {
+        let levels = [Level::Of(self.copies.failure_domain), NODE, Level::Device];
         levels.into_iter().find_map(|level| self.spread_at(level))
     }
 
@@ -317,7 +317,7 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
                 && is_apart(one, others, level)
         };
         let rank = |one: &Candidate| {
-            let crowds = !is_apart(one, others, Level::Of(self.copies.spread));
+            let crowds = !is_apart(one, others, Level::Of(self.copies.failure_domain));
             ((self.health)(one.backend), one.pool, crowds)
         };
         shuffled(among.filter(fits).collect(), self.seed).into_iter().min_by_key(rank)

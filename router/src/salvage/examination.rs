@@ -5,7 +5,7 @@ use vaultaire_proto::{BackendKey, TimeMs};
 use vaultaire_storage::backend::{Backend, BlobAttributes, collect};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::label;
-use vaultaire_storage::pipeline::seal::{self, Header, MasterKey};
+use vaultaire_storage::pipeline::encrypt::{self, Header, MasterKey};
 
 use crate::encryption::ring::KeyRing;
 
@@ -82,7 +82,7 @@ impl Examination {
         self.attributes = described.attributes;
 
         // This also shows whether the blob can be read at all.
-        let start = (stored_bytes > seal::HEADER_BYTES).then_some(0..seal::HEADER_BYTES);
+        let start = (stored_bytes > encrypt::HEADER_BYTES).then_some(0..encrypt::HEADER_BYTES);
         let header = Header::read(&collect(backend.get(key, start).await?.stream).await?);
 
         // A client may store the encrypted blob of another cluster as a plain object.
@@ -110,8 +110,10 @@ impl Examination {
             ));
         }
 
-        if let Some(sealed) = self.attributes.sealed_name.take().filter(|name| !name.is_empty()) {
-            let names = label::open(&sealed, &master, &header.salt);
+        if let Some(encrypted) =
+            self.attributes.encrypted_name.take().filter(|name| !name.is_empty())
+        {
+            let names = label::open(&encrypted, &master, &header.salt);
             let names = names.ok_or(Obstacle::Undecided("its encrypted name is corrupt"))?;
             self.attributes = BlobAttributes { envelope: self.attributes.envelope, ..names };
         }

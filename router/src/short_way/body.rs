@@ -16,7 +16,7 @@ use crate::error::map::boxed;
 use crate::traffic;
 
 /// `size_bytes` is the body's exact length, and not zero. With another hash, an error takes the place of its
-/// last bytes: an origin that it is passed on to must never get all of it.
+/// last bytes: a source bucket that it is passed on to must never get all of it.
 pub fn checked(body: Body, size_bytes: u64, signed: [u8; 64]) -> Body {
     let (mut hash, mut left_bytes) = (Context::new(&SHA256), size_bytes);
     Body::http_body(StreamBody::new(body.map(move |chunk| {

@@ -12,7 +12,7 @@ use s3s::Body;
 use vaultaire_proto::local_catalog::LocalCatalog;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::named_key::NamedKey;
-use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_proto::row::source_bucket::SourceBucket;
 use vaultaire_proto::row::{AccessKey, BackendState, RingKey};
 use vaultaire_proto::settle::settle_backend;
 use vaultaire_proto::{
@@ -62,32 +62,32 @@ impl Clock for HeldClock {
     }
 }
 
-/// Unseals secrets by inverting every bit.
+/// Decrypts secrets by inverting every bit.
 #[derive(Debug)]
 pub struct InvertedSecrets;
 
 #[async_trait::async_trait]
 impl Secrets for InvertedSecrets {
-    fn seal(&self, _: &str, secret: &Secret) -> Vec<u8> {
+    fn encrypt(&self, _: &str, secret: &Secret) -> Vec<u8> {
         secret.expose().bytes().map(|byte| !byte).collect()
     }
 
     async fn open_named_key(&self, row: &NamedKey) -> Result<[u8; 32], Error> {
-        let bytes: Vec<u8> = row.sealed_key.iter().map(|byte| !byte).collect();
+        let bytes: Vec<u8> = row.encrypted_key.iter().map(|byte| !byte).collect();
         bytes.try_into().map_err(|_| Error::new(Code::ServiceUnavailable))
     }
 
-    fn unseal(&self, row: &AccessKey) -> Option<Secret> {
-        let bytes = row.sealed_secret.iter().map(|byte| !byte).collect();
+    fn decrypt(&self, row: &AccessKey) -> Option<Secret> {
+        let bytes = row.encrypted_secret.iter().map(|byte| !byte).collect();
         String::from_utf8(bytes).ok().map(Secret::new)
     }
 
-    fn unseal_origin(&self, _: &OriginBucket) -> Result<Option<Secret>, Error> {
+    fn decrypt_source_secret_key(&self, _: &SourceBucket) -> Result<Option<Secret>, Error> {
         Ok(Some(Secret::new("secret".to_owned())))
     }
 
-    fn unseal_ring_key(&self, row: &RingKey) -> Option<[u8; 32]> {
-        let bytes: Vec<u8> = row.sealed_key.iter().map(|byte| !byte).collect();
+    fn decrypt_ring_key(&self, row: &RingKey) -> Option<[u8; 32]> {
+        let bytes: Vec<u8> = row.encrypted_key.iter().map(|byte| !byte).collect();
         bytes.try_into().ok()
     }
 }
@@ -171,7 +171,7 @@ impl World {
 
     /// Adds the first key that objects are encrypted with.
     pub async fn add_ring_key(&self) {
-        let add = Operation::AddRingKey { number: 1, sealed_key: vec![!9; 32] };
+        let add = Operation::AddRingKey { number: 1, encrypted_key: vec![!9; 32] };
         assert_eq!(self.control(add).await, Response::Done);
     }
 
@@ -262,11 +262,11 @@ pub async fn user(catalog: &LocalCatalog, name: &str) -> Keys {
     };
     let keys =
         Keys { access: format!("AK{}", name.to_uppercase()), secret: format!("secret of {name}") };
-    let sealed_secret = keys.secret.bytes().map(|byte| !byte).collect();
+    let encrypted_secret = keys.secret.bytes().map(|byte| !byte).collect();
     let create = Operation::CreateAccessKey {
         user: user.id,
         access_key: keys.access.clone(),
-        sealed_secret,
+        encrypted_secret,
     };
     assert!(matches!(commit(catalog, create).await, Response::AccessKey(_)));
     keys

@@ -242,7 +242,7 @@ async fn find_out(world: &World, faulty: &FaultyBackend) {
 }
 
 #[tokio::test]
-async fn a_write_that_hangs_is_given_up_once_the_disk_is_known_to_take_none() {
+async fn a_write_that_hangs_is_abandoned_once_the_disk_is_known_to_take_none() {
     let (world, faulty) = hanging_world().await;
     let put = world.put("/photos/l").body("x").into_future();
     let (response, ()) = tokio::join!(put, find_out(&world, &faulty));

@@ -117,7 +117,7 @@ async fn world() -> (World, UserId) {
     let key = AccessKey {
         access_key: KEYS[1].to_owned(),
         user,
-        sealed_secret: world.bob.secret.bytes().map(|byte| !byte).collect(),
+        encrypted_secret: world.bob.secret.bytes().map(|byte| !byte).collect(),
         limits: KeyLimits { expires: None, policy: policy(Holder::User, &[read]) },
         ..AccessKey::default()
     };

@@ -27,7 +27,7 @@ async fn world() -> World {
     let webhook = Webhook {
         name: "hook".to_owned(),
         url: "https://example.com".to_owned(),
-        sealed_token: Vec::new(),
+        encrypted_token: Vec::new(),
         database: None,
         created: TimeMs(0),
         authority: String::new(),
@@ -114,5 +114,5 @@ async fn reports_tell_what_happened_and_who_did_it() {
         ]
     );
     assert_eq!(events[0].size_bytes, 3);
-    assert!(events[0].origin.user.is_some() && !events[0].origin.request.is_empty());
+    assert!(events[0].initiator.user.is_some() && !events[0].initiator.request.is_empty());
 }

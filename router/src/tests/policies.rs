@@ -62,7 +62,7 @@ async fn another_user_may_do_what_the_policy_allows_and_no_more() {
 }
 
 #[tokio::test]
-async fn a_denial_binds_the_owner_who_can_always_mend_the_policy() {
+async fn a_denial_binds_the_owner_who_can_always_repair_the_policy() {
     let world = World::with_bucket("photos").await;
     let mut denials = vec![statement("Deny", "*", "s3:*", "photos/*")];
     denials.push(statement("Deny", "*", "s3:*", "photos"));
@@ -220,8 +220,9 @@ async fn a_policy_can_demand_encryption() {
         "Condition": {"Null": {"s3:x-amz-server-side-encryption": "true"}}}"#;
     set(&world, &[demand.to_owned()]).await.expect(204);
     world.put("/photos/k").body("x").await.refused(403, "AccessDenied");
-    let sealed = world.put("/photos/k").header("x-amz-server-side-encryption", "AES256").body("x");
-    sealed.await.expect(200);
+    let encrypted =
+        world.put("/photos/k").header("x-amz-server-side-encryption", "AES256").body("x");
+    encrypted.await.expect(200);
 }
 
 /// What a header gives to an object needs the right to give it, however the object is written.

@@ -144,7 +144,7 @@ async fn a_sender_is_told_what_was_taken_last_from_the_sources_that_it_names() {
             shards: 1,
             receipt: Receipt::default(),
             sent_at: TimeMs(2000),
-            marks: Vec::new(),
+            recovery_points: Vec::new(),
             lost_at: TimeMs(0),
             sources: vec![source],
         };

@@ -65,7 +65,7 @@ const ENDPOINT_PAGE_MAX: usize = 1000;
 /// The largest object that S3 copies in one request. Larger ones are copied through this process.
 const SERVER_COPY_BYTES_MAX: u64 = 5 * 1024 * 1024 * 1024;
 
-/// Which backend a bucket should be, in a cluster without a survivor.
+/// Which backend a bucket should be, in a cluster without a recovered node.
 #[derive(Clone, Debug)]
 pub struct Opening {
     pub id: BackendId,
@@ -80,15 +80,15 @@ pub struct Opening {
 
 impl Opening {
     /// The same, in a generation that one node began alone.
-    pub fn of_survivor(self, survivor: Option<NodeId>) -> Claim {
+    pub fn of_recovered_node(self, recovered_node: Option<NodeId>) -> Claim {
         let Self { id, name, cluster, generation, expect } = self;
-        Claim { id, name, cluster, generation, survivor, expect }
+        Claim { id, name, cluster, generation, recovered_node, expect }
     }
 }
 
 impl From<Opening> for Claim {
     fn from(opening: Opening) -> Self {
-        opening.of_survivor(None)
+        opening.of_recovered_node(None)
     }
 }
 
@@ -166,7 +166,7 @@ impl Cloud {
                 name: name.to_owned(),
                 cluster: String::new(),
                 generation: ANY_GENERATION,
-                survivor: None,
+                recovered_node: None,
                 expect: ExpectedIdentity::Ours,
             };
             let cloud = Self::new(unknown, config.kind(), settings, clients, Budget::of_backend())?;

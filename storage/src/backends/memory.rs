@@ -72,13 +72,13 @@ impl Memory {
 
     /// The same backend, opened by a generation of the cluster.
     pub fn for_generation(&self, generation: u32) -> Self {
-        self.for_survivor(generation, None)
+        self.for_recovered_node(generation, None)
     }
 
-    /// The same for a generation that one node began alone. Another survivor of that generation may have
+    /// The same for a generation that one node began alone. Another recovered node of that generation may have
     /// been first.
-    pub fn for_survivor(&self, generation: u32, survivor: Option<NodeId>) -> Self {
-        let (state, tenant) = (Arc::clone(&self.state), (generation, survivor));
+    pub fn for_recovered_node(&self, generation: u32, recovered_node: Option<NodeId>) -> Self {
+        let (state, tenant) = (Arc::clone(&self.state), (generation, recovered_node));
         {
             let mut state = state.lock();
             if state.tenant.0 < generation {

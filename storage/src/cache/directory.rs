@@ -26,7 +26,7 @@ use tokio::time::timeout;
 use super::DirectorySettings;
 use super::index::{Entry, Index};
 use super::piece::Piece;
-use crate::pipeline::seal;
+use crate::pipeline::encrypt;
 use crate::space::Space;
 
 /// Nothing outside this folder of the configured path is written or deleted.
@@ -88,7 +88,7 @@ impl Drop for PieceFile {
 
 impl Directory {
     pub fn open(settings: &DirectorySettings) -> Self {
-        let key = UnboundKey::new(&AES_256_GCM, &seal::random()).expect("the key has 32 bytes");
+        let key = UnboundKey::new(&AES_256_GCM, &encrypt::random()).expect("the key has 32 bytes");
         let files = Arc::new(Files {
             path: settings.path.clone(),
             key: LessSafeKey::new(key),

@@ -121,7 +121,7 @@ pub fn attributes(key: &BackendKey) -> BlobAttributes {
         version: "01".to_owned(),
         size_bytes: None,
         content_type: Some("text/plain".to_owned()),
-        sealed_name: None,
+        encrypted_name: None,
         envelope: None,
     }
 }

@@ -59,7 +59,7 @@ async fn read(stream: &mut TcpStream, bytes: usize, pause: Duration) {
 }
 
 #[tokio::test]
-async fn an_upload_that_moves_is_never_given_up() {
+async fn an_upload_that_moves_is_never_abandoned() {
     let addr = endpoint(|mut stream| async move {
         read(&mut stream, BODY_BYTES, READ_PAUSE).await;
         stream.write_all(ANSWER).await.unwrap();
@@ -73,7 +73,7 @@ async fn an_upload_that_moves_is_never_given_up() {
 }
 
 #[tokio::test]
-async fn an_upload_that_stopped_is_given_up() {
+async fn an_upload_that_stopped_is_abandoned() {
     let addr = endpoint(|mut stream| async move {
         read(&mut stream, READ_BYTES, Duration::ZERO).await;
         std::future::pending::<()>().await;
@@ -105,7 +105,7 @@ async fn an_answer_that_moves_is_read_to_its_end() {
 }
 
 #[tokio::test]
-async fn an_answer_that_stopped_is_given_up() {
+async fn an_answer_that_stopped_is_abandoned() {
     let addr = endpoint(|stream| answer_slowly(stream, Duration::ZERO, 1)).await;
     let error = send(addr, Vec::new()).await.unwrap_err();
     assert!(matches!(error, Failure::TimedOut(IDLE)), "{error:?}");

@@ -39,7 +39,7 @@ const CHECKSUM_BYTES: usize = 4;
 
 /// Whether ranges of this blob are served without verification.
 pub fn are_missing(blob: &Blob) -> bool {
-    let is_plain = blob.sealing.is_none() && blob.compression.is_none();
+    let is_plain = blob.blob_encryption.is_none() && blob.compression.is_none();
     is_plain && blob.size_bytes > BLOCK_BYTES_MIN && blob.block_checksums.is_empty()
 }
 

@@ -2,7 +2,7 @@
 //! types: zstd gives up on a frame of noise in a tenth of a millisecond.
 //!
 //! The same content must always give the same bytes. Repair makes a lost blob again from another region's
-//! plain bytes, and seals it under the same key.
+//! plain bytes, and encrypts it under the same key.
 
 use std::cell::RefCell;
 use std::sync::{Arc, OnceLock};

@@ -14,9 +14,9 @@ use quick_cache::sync::Cache;
 use vaultaire_proto::object::{Blob, Location};
 
 use super::blocks::{self, BlockVerifier};
+use super::encrypt::{self, MasterKey, Opener};
 use super::expand::{DAMAGED_FRAME, Expander};
 use super::frames::{self, FRAME_BYTES, FrameSizes};
-use super::seal::{self, MasterKey, Opener};
 use super::verify::Damage;
 
 /// The tables of 1 TiB of content, in 16 MiB.
@@ -43,7 +43,7 @@ impl Default for FrameTables {
 }
 
 pub struct Decoder {
-    unsealer: Unsealer,
+    decryptor: FrameDecryptor,
     stage: Stage,
 }
 
@@ -75,42 +75,48 @@ impl Decoder {
         tables: &FrameTables,
     ) -> Self {
         if blob.compression.is_none() {
-            return Self { unsealer: Unsealer::new(blob, key, range), stage: Stage::Uncompressed };
+            return Self {
+                decryptor: FrameDecryptor::new(blob, key, range),
+                stage: Stage::Uncompressed,
+            };
         }
         if range == (0..blob.content_bytes()) {
-            return Self::of_frames(Unsealer::new(blob, key, 0..blob.unsealed_bytes()), &range);
+            return Self::of_frames(
+                FrameDecryptor::new(blob, key, 0..blob.decrypted_bytes()),
+                &range,
+            );
         }
         let cached = || tables.0.get(blob.copies.first()?);
         if let Some(sizes) = FrameSizes::of_row(blob).map(Arc::new).or_else(cached) {
-            return Self::of_frames(Unsealer::new(blob, key, sizes.covering(&range)), &range);
+            return Self::of_frames(FrameDecryptor::new(blob, key, sizes.covering(&range)), &range);
         }
-        let unsealer = Unsealer::new(blob, key, frames::table_range(blob));
+        let decryptor = FrameDecryptor::new(blob, key, frames::table_range(blob));
         let (blob, key, tables) = (blob.clone(), key.cloned(), tables.clone());
         let read = TableRead { bytes: Vec::new(), blob, key, range, tables };
-        Self { unsealer, stage: Stage::Table(Box::new(read)) }
+        Self { decryptor, stage: Stage::Table(Box::new(read)) }
     }
 
-    fn of_frames(unsealer: Unsealer, range: &Range<u64>) -> Self {
+    fn of_frames(decryptor: FrameDecryptor, range: &Range<u64>) -> Self {
         let before = range.start - range.start % FRAME_BYTES as u64;
         let range = range.start - before..range.end - before;
-        Self { unsealer, stage: Stage::Frames { expander: Expander::default(), range } }
+        Self { decryptor, stage: Stage::Frames { expander: Expander::default(), range } }
     }
 
     /// The stored bytes that it waits for. After a table, they do not follow the former ones.
     pub fn wanted(&self) -> Range<u64> {
-        self.unsealer.wanted.clone()
+        self.decryptor.wanted.clone()
     }
 
     /// Takes the first of the wanted bytes, once [`Self::take`] has nothing left.
     pub fn push(&mut self, stored: Bytes) -> Result<(), Damage> {
-        self.unsealer.push(stored)?;
-        let pieces = std::iter::from_fn(|| self.unsealer.take());
+        self.decryptor.push(stored)?;
+        let pieces = std::iter::from_fn(|| self.decryptor.take());
         match &mut self.stage {
             Stage::Uncompressed => {}
             Stage::Frames { expander, .. } => pieces.for_each(|piece| expander.push(&piece)),
             Stage::Table(read) => {
                 pieces.for_each(|piece| read.bytes.extend_from_slice(&piece));
-                if self.unsealer.wanted.is_empty() {
+                if self.decryptor.wanted.is_empty() {
                     *self = read.finish()?;
                 }
             }
@@ -122,9 +128,10 @@ impl Decoder {
     /// whole blob whose checksum is wrong.
     pub fn take(&mut self) -> Result<Option<Bytes>, Damage> {
         let Stage::Frames { expander, range } = &mut self.stage else {
-            return Ok(self.unsealer.take());
+            return Ok(self.decryptor.take());
         };
-        let (has_all, is_last) = (self.unsealer.wanted.is_empty(), range.end <= FRAME_BYTES as u64);
+        let (has_all, is_last) =
+            (self.decryptor.wanted.is_empty(), range.end <= FRAME_BYTES as u64);
         if range.is_empty() || is_last && !has_all {
             return Ok(None);
         }
@@ -151,16 +158,16 @@ impl TableRead {
         let Self { bytes, blob, key, range, tables } = self;
         let sizes =
             FrameSizes::of_table(blob, bytes).ok_or(Damage("its frame table is corrupt"))?;
-        let unsealer = Unsealer::new(blob, key.as_ref(), sizes.covering(range));
+        let decryptor = FrameDecryptor::new(blob, key.as_ref(), sizes.covering(range));
         if let Some(copy) = blob.copies.first() {
             tables.0.insert(*copy, Arc::new(sizes));
         }
-        Ok(Decoder::of_frames(unsealer, range))
+        Ok(Decoder::of_frames(decryptor, range))
     }
 }
 
 /// Gives a range of a blob as it was before any encryption.
-struct Unsealer {
+struct FrameDecryptor {
     wanted: Range<u64>,
     check: Check,
     ready: [Bytes; 2],
@@ -175,16 +182,20 @@ enum Check {
         crc: Box<Digest>,
         expected: u64,
     },
-    Sealed(Box<Opener>),
+    Encrypted(Box<Opener>),
 }
 
-impl Unsealer {
+impl FrameDecryptor {
     fn new(blob: &Blob, key: Option<&MasterKey>, range: Range<u64>) -> Self {
         let has_blocks = blob.compression.is_none() && !blocks::are_missing(blob);
-        let (wanted, check) = match key.zip(blob.sealing.as_ref()) {
-            Some((key, sealing)) => {
-                let opener = Opener::new(key, &sealing.salt, sealing.size_bytes, &range);
-                (seal::stored_range(sealing.size_bytes, &range), Check::Sealed(Box::new(opener)))
+        let (wanted, check) = match key.zip(blob.blob_encryption.as_ref()) {
+            Some((key, blob_encryption)) => {
+                let opener =
+                    Opener::new(key, &blob_encryption.salt, blob_encryption.size_bytes, &range);
+                (
+                    encrypt::stored_range(blob_encryption.size_bytes, &range),
+                    Check::Encrypted(Box::new(opener)),
+                )
             }
             None if range == (0..blob.size_bytes) && !has_blocks => {
                 let crc = Box::new(Digest::new(CrcAlgorithm::Crc64Nvme));
@@ -214,7 +225,7 @@ impl Unsealer {
                 }
                 [stored, Bytes::new()]
             }
-            Check::Sealed(opener) => opener.push(stored)?,
+            Check::Encrypted(opener) => opener.push(stored)?,
         };
         Ok(())
     }

@@ -84,7 +84,7 @@ impl FrameSizes {
 
 /// Where the table is, before encryption. The row tells that, so a damaged table cannot ask for memory.
 pub(super) fn table_range(blob: &Blob) -> Range<u64> {
-    let end = blob.unsealed_bytes();
+    let end = blob.decrypted_bytes();
     end.saturating_sub(table_bytes(blob.content_bytes()))..end
 }
 

@@ -19,7 +19,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
-use vaultaire_proto::region::{FarMark, RegionAnswer, RegionRequest};
+use vaultaire_proto::region::{RegionAnswer, RegionRequest, RemoteRecoveryPoint};
 use vaultaire_proto::row::replication::{Receipt, Remote};
 use vaultaire_proto::{BucketName, ClusterId, TimeMs};
 
@@ -227,7 +227,7 @@ impl ForeignStore {
     /// Some stores also change the date of an existing bucket: see `keys_older_than_bucket`.
     async fn bucket_id(
         &self,
-        FarMark { bucket, id: former, .. }: FarMark,
+        RemoteRecoveryPoint { bucket, id: former, .. }: RemoteRecoveryPoint,
     ) -> Result<u64, RegionError> {
         let now = Instant::now();
         if let Some((id, _)) =
@@ -281,14 +281,15 @@ impl Region for ForeignStore {
                 Ok(self.greeting())
             }
             RegionRequest::Note(note) => {
-                let ids = stream::iter(note.marks).map(|mark| self.bucket_id(mark));
+                let ids = stream::iter(note.recovery_points)
+                    .map(|recovery_point| self.bucket_id(recovery_point));
                 let buckets = ids.buffered(LOOKS_AT_ONCE).try_collect().await?;
                 let history = u64::from_be_bytes(digest(self.identity.0)).max(1);
                 let receipt = Receipt { history, round: 0 };
                 Ok(RegionAnswer::Noted {
                     cluster: self.identity,
                     receipt,
-                    is_mending: false,
+                    is_repairing: false,
                     buckets,
                     taken: Vec::new(),
                 })

@@ -162,7 +162,7 @@ impl Cluster {
                 size_bytes: 4096,
                 crc64nvme: rand::random(),
                 copies: vec![copy],
-                sealing: None,
+                blob_encryption: None,
                 compression: None,
                 block_checksums: Vec::new(),
             },

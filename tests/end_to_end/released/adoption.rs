@@ -11,7 +11,7 @@ use crate::objects::{read, write};
 
 const MARKER: &str = ".vaultaire/origin.json";
 
-/// What the store has of the owned bucket. Three of these objects wait for their deletion.
+/// What the store has of the migrating bucket. Three of these objects wait for their deletion.
 const AT_THE_STORE: [&str; 6] = [MARKER, "deleted", "moved", "original", "parts", "replaced"];
 
 #[tokio::test(flavor = "multi_thread")]

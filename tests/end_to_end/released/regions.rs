@@ -8,7 +8,7 @@ use super::sites::{REGIONS, Site};
 use crate::objects::{read, write};
 
 const BUCKET: &str = "photos";
-const PARKED: &str = "parked";
+const FAILED: &str = "parked";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn waiting_versions_arrive_and_new_ones_follow() {
@@ -18,7 +18,7 @@ async fn waiting_versions_arrive_and_new_ones_follow() {
         assert_eq!(link(&other, BUCKET)["waiting"], 1);
         assert!(!other.keys(BUCKET).await.contains(&"waiting/small".to_owned()));
         // The release could not send the SSE-C version. It must stay away until the records are compared.
-        other.run_cli(&["bucket", "quota", PARKED, "--size", "1"]);
+        other.run_cli(&["bucket", "quota", FAILED, "--size", "1"]);
         drop(other);
 
         let main = sites.start("main");
@@ -29,19 +29,19 @@ async fn waiting_versions_arrive_and_new_ones_follow() {
         other.rejoin("main");
         wait_until_sent(&main);
         wait_until_sent(&other);
-        assert_eq!(link(&main, PARKED)["parked"], 1);
+        assert_eq!(link(&main, FAILED)["parked"], 1);
 
         let mut found = shown::everything(&main.client).await;
         found.extend(shown::everything(&other.client).await);
         assert_same(&found, &sites.record);
 
         // Releases that can send SSE-C objects were recorded with a bucket that blocks them.
-        let unblock = other.client.delete_bucket_encryption().bucket(PARKED).send().await;
+        let unblock = other.client.delete_bucket_encryption().bucket(FAILED).send().await;
         unblock.expect("the bucket accepts SSE-C");
-        other.run_cli(&["bucket", "quota", PARKED, "--none"]);
-        main.run_cli(&["replication", "retry", PARKED]);
-        main.run_cli(&["replication", "wait", PARKED, "--timeout", "2m"]);
-        let replica = shown::get_object(&other.client, PARKED, "sse-c/object").send().await;
+        other.run_cli(&["bucket", "quota", FAILED, "--none"]);
+        main.run_cli(&["replication", "retry", FAILED]);
+        main.run_cli(&["replication", "wait", FAILED, "--timeout", "2m"]);
+        let replica = shown::get_object(&other.client, FAILED, "sse-c/object").send().await;
         let replica = replica.expect("the SSE-C replica").body.collect().await.expect("its data");
         assert_eq!(replica.to_vec().len(), 300);
 

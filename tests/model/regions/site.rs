@@ -105,7 +105,7 @@ pub struct Site {
     pub head: Option<VersionId>,
     /// These two with the region that they are about.
     pub unsent: Vec<(usize, Lane, Unsent)>,
-    pub marks: Vec<(usize, TimeMs)>,
+    pub recovery_points: Vec<(usize, TimeMs)>,
     /// The regions for which a pass has more versions to look at.
     pub passes: Vec<usize>,
     pub crossed: u64,
@@ -218,7 +218,7 @@ impl Site {
             ListItem::Entry(listed) => Some(listed.entry),
             ListItem::Prefix(_) => None,
         });
-        let (links, mut waiting, mut marks) =
+        let (links, mut waiting, mut recovery_points) =
             (link::progress(&tables, None), Vec::new(), Vec::new());
         let mut passes = Vec::new();
         for progress in &links.links {
@@ -228,7 +228,7 @@ impl Site {
                 waiting.extend(rows.into_iter().map(|row| (to, lane, row)));
             }
             passes.extend(progress.link.is_passing().then_some(to));
-            marks.extend(links.mark(progress).map(|until| (to, until)));
+            recovery_points.extend(links.recovery_point(progress).map(|until| (to, until)));
         }
         let bucket: Option<ShardBucket> = rows::get(&tables, &key::shard_bucket(BUCKET));
         Self {
@@ -236,7 +236,7 @@ impl Site {
             versions: versions.collect(),
             head: version::head(&tables, BUCKET, &target().key).map(|head| head.id),
             unsent: waiting,
-            marks,
+            recovery_points,
             passes,
             place,
             crossed: bucket.and_then(|row| row.shared).map_or(0, |shared| shared.crossed),
@@ -425,7 +425,7 @@ impl Site {
             size_bytes: 1,
             crc64nvme: 0,
             copies: vec![copy.expect("a world has few blobs")],
-            sealing: None,
+            blob_encryption: None,
             compression: None,
             block_checksums: Vec::new(),
         }
@@ -489,7 +489,7 @@ fn rule(to: usize) -> ReplicationRule {
     }
 }
 
-/// The remote was heard after all else, so only the rows hold the mark back.
+/// The remote was heard after all else, so only the rows hold the recovery point back.
 fn sent(
     to: usize,
     (losses, destination_id): (u64, BucketId),
@@ -500,8 +500,8 @@ fn sent(
         cluster: cluster(to),
         receipt,
         at: TimeMs(u64::MAX),
-        is_mending: false,
-        put_back_at: TimeMs(0),
+        is_repairing: false,
+        rolled_back_at: TimeMs(0),
     });
     let contact = Contact { remote: to.to_string(), heard, ..Contact::default() };
     let (link, problem) = (rule(to).link(), String::new());

@@ -52,7 +52,7 @@ impl Load {
     /// Ends all work. The outcome of requests in progress stays unknown.
     pub async fn end(mut self) -> Arc<Clients> {
         self.calm.cancel();
-        self.clients.give_up(&mut self.working).await;
+        self.clients.abandon(&mut self.working).await;
         self.clients
     }
 }

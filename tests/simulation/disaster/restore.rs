@@ -14,7 +14,7 @@ use vaultaire_proto::{GroupId, NodeId, Operation, Response};
 
 use super::Site;
 use super::load::Load;
-use super::succession::{go_on, proposer, reconcile};
+use super::succession::{proposer, reconcile, recover_quorum};
 use crate::audit;
 use crate::backup::Backup;
 use crate::bootstrap::{BACKENDS, COLD, TIERS};
@@ -66,7 +66,7 @@ async fn restore(site: &mut Site) -> Result<(), String> {
     world.go_back();
     let alone = dice.pick(&Vec::from_iter(site.nodes.values().cloned())).clone();
     alone.replace(backup.restore().map_err(|error| error.to_string())?);
-    let ready = go_on(&alone).await?;
+    let ready = recover_quorum(&alone).await?;
 
     let contents =
         BTreeSet::from_iter(audit::contents(&world).await.into_iter().map(|(_, crc)| crc));

@@ -1,4 +1,4 @@
-//! All nodes are put back to one moment, and the objects are not: they lie in a store of their own. No
+//! All nodes are rolled back to one moment, and the objects are not: they lie in a store of their own. No
 //! row knows what was written since. It may be somebody's only copy of an acknowledged object, so nobody
 //! may delete it before an operator says so.
 
@@ -35,7 +35,7 @@ pub async fn strike(site: &mut Site) -> Option<Duration> {
     sleep(marks::PAUSE * 2).await;
     let known = known(site).await?;
 
-    let there = site.put_back(copies, &dice).await;
+    let there = site.rollback(copies, &dice).await;
     if !site.settle().await?.is_empty() {
         world.fail("a node stops although all have the same log".to_owned());
         return None;

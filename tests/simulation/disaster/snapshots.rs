@@ -1,4 +1,4 @@
-//! All nodes are put back from copies of their data, each of another moment: what a hypervisor's
+//! All nodes are rolled back from copies of their data, each of another moment: what a hypervisor's
 //! nightly snapshots make. Objects are not in the copies, and backups keep what was replaced since.
 //!
 //! The log goes on where a majority of the copies ends. A node may have applied more than that. It has
@@ -49,7 +49,7 @@ pub async fn strike(site: &mut Site) -> Option<Duration> {
     let copies = copy(site, &dice).await;
     let clients = load.end().await;
 
-    let there = site.put_back(copies, &dice).await;
+    let there = site.rollback(copies, &dice).await;
     // Clients do not wait until it is clear which nodes may go on.
     let load = Load::begin_anew(site, &clients.history);
     sleep(site.plan.chaos).await;
@@ -119,7 +119,7 @@ async fn copy(site: &Site, dice: &Dice) -> BTreeMap<NodeId, NodeData> {
     copies
 }
 
-/// Whether a key may have this value after nodes were put back to states that are no older than a
+/// Whether a key may have this value after nodes were rolled back to states that are no older than a
 /// moment of the history.
 fn is_kept(history: &History, key: &ObjectKey, found: Option<Value>, moment: u64) -> bool {
     let events = history.events().remove(key).unwrap_or_default();

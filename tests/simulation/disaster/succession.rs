@@ -30,7 +30,7 @@ const ATTEMPTS_MAX: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Starts a stopped node, which must neither wait for the others nor found a cluster.
-pub async fn go_on(node: &Arc<Node>) -> Result<Arc<RunningNode>, String> {
+pub async fn recover_quorum(node: &Arc<Node>) -> Result<Arc<RunningNode>, String> {
     node.succeed(GENERATION);
     node.start(Origin::Joined { cluster: CLUSTER, fresh: false });
     let began = Instant::now();

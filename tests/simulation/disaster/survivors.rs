@@ -11,7 +11,7 @@ use vaultaire_proto::NodeId;
 
 use super::Site;
 use super::load::Load;
-use super::succession::{go_on, let_unknown_go, wanted};
+use super::succession::{let_unknown_go, recover_quorum, wanted};
 use crate::audit;
 use crate::history::History;
 use crate::node::{Node, Nodes, ProcessEnd, RunningNode};
@@ -50,7 +50,7 @@ async fn go_apart(site: &mut Site) -> Result<(), String> {
     let mut survivors: Vec<(&Arc<Node>, Arc<RunningNode>)> = Vec::new();
     for node in pair {
         node.excuse(Some(SUPERSEDED));
-        match go_on(node).await {
+        match recover_quorum(node).await {
             Ok(ready) => survivors.push((node, ready)),
             // The other one has gone on before it.
             Err(_) if !node.is_running() => {}

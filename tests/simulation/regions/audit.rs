@@ -1,4 +1,4 @@
-//! What must hold between two regions: of their marks at any time, and of their versions in the end.
+//! What must hold between two regions: of their recovery points at any time, and of their versions in the end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,15 +25,15 @@ const LAST_WRITES_MS: u64 = 200;
 const CONVERGES_WITHIN: Duration = Duration::from_secs(90);
 
 /// No read of the rows waits, so each look sees both regions at one moment.
-pub async fn watch_marks(world: Arc<World>) {
+pub async fn watch_recovery_points(world: Arc<World>) {
     while !world.has_failed() {
         sleep(WATCH_PAUSE).await;
         let lists = [versions(&world.sites[0]).await, versions(&world.sites[1]).await];
         for (from, to) in [(0, 1), (1, 0)] {
-            let mut until = received_mark(&world.sites[to]).await;
-            // A sender cannot know at once that the other region was put back.
+            let mut until = received_recovery_point(&world.sites[to]).await;
+            // A sender cannot know at once that the other region was rolled back.
             if world.sites[to].life().number == 1 {
-                until = until.max(sent_mark(&world.sites[from]).await);
+                until = until.max(sent_recovery_point(&world.sites[from]).await);
             }
             let there: BTreeSet<_> =
                 lists[to].iter().map(|one| (&one.key, one.entry.id())).collect();
@@ -100,7 +100,7 @@ async fn has_sent_all(world: &World, from: usize, until: TimeMs) -> bool {
     let is_empty = |link: &Link| LANES.into_iter().all(|lane| link.backlog(lane).count == 0);
     let shards = links(&world.sites[from]).await;
     shards.iter().flat_map(|links| &links.links).all(|progress| is_empty(&progress.link))
-        && received_mark(&world.sites[1 - from]).await >= Some(until)
+        && received_recovery_point(&world.sites[1 - from]).await >= Some(until)
 }
 
 /// A version as clients see it.
@@ -159,12 +159,16 @@ async fn links(site: &Site) -> Vec<Links> {
     all
 }
 
-async fn sent_mark(sender: &Site) -> Option<TimeMs> {
+async fn sent_recovery_point(sender: &Site) -> Option<TimeMs> {
     let shards = links(sender).await;
-    shards.iter().flat_map(|links| links.links.iter().map(|progress| links.mark(progress))).min()?
+    shards
+        .iter()
+        .flat_map(|links| links.links.iter().map(|progress| links.recovery_point(progress)))
+        .min()?
 }
 
-async fn received_mark(receiver: &Site) -> Option<TimeMs> {
-    let notes = queries::mark_notes(&*receiver.life().rows, FRESH).await.expect(NEVER_FAILS);
-    replication::marks(&notes).first()?.1.until
+async fn received_recovery_point(receiver: &Site) -> Option<TimeMs> {
+    let notes =
+        queries::recovery_point_notes(&*receiver.life().rows, FRESH).await.expect(NEVER_FAILS);
+    replication::recovery_points(&notes).first()?.1.until
 }

@@ -63,7 +63,7 @@ struct Machine {
     dice: Dice,
 }
 
-/// A region from its start until it is put back.
+/// A region from its start until it is rolled back.
 pub struct Life {
     /// Counts from 1.
     pub number: u64,
@@ -136,8 +136,8 @@ impl Site {
         *self.copy.lock() = (life.rows.local.copy(), life.written.lock().clone());
     }
 
-    /// Rows that were put back do not know which marks were told, so the clock must not be behind those.
-    pub fn put_back(&self) {
+    /// Rows that were rolled back do not know which marks were told, so the clock must not be behind those.
+    pub fn rollback(&self) {
         self.pass_all_times();
         let (rows, written) = &*self.copy.lock();
         let next = self.machine.start(self.life().number + 1, rows.copy(), written.clone());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_data::region_clients::RegionClients;
 use vaultaire_proto::region::{RegionAnswer, RegionCall, RegionRequest};
 use vaultaire_proto::row::replication::Remote;
@@ -58,14 +58,14 @@ impl Network {
         self: &Arc<Self>,
         from: usize,
         catalog: Arc<dyn Catalog>,
-        sealer: Arc<Sealer>,
+        cipher: Arc<SecretCipher>,
     ) -> RegionClients {
         let network = Arc::clone(self);
         let cluster = catalog.cluster().cluster;
 
         let connect = move |remote: &Remote| {
             let to = (0..NAMES.len()).find(|at| url(*at) == remote.url);
-            let secret = sealer.unseal_remote_secret(&remote.name, &remote.sealed_secret)?;
+            let secret = cipher.decrypt_remote_secret(&remote.name, &remote.encrypted_secret)?;
 
             Ok(Arc::new(Client {
                 network: Arc::clone(&network),

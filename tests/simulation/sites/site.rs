@@ -5,7 +5,7 @@ mod process;
 use std::sync::Arc;
 
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
+use vaultaire_cluster::data_dir::secrets::{Secret, SecretCipher};
 use vaultaire_proto::level::COMMAND_LEVEL;
 use vaultaire_proto::local_catalog::LocalCatalog;
 use vaultaire_proto::{Catalog, ClusterId, GroupId, NodeId, Operation, Response};
@@ -37,7 +37,7 @@ struct Machine {
     network: Arc<Network>,
     clock: Arc<WallClock>,
     registry: Arc<Registry>,
-    sealer: Arc<Sealer>,
+    cipher: Arc<SecretCipher>,
     dice: Dice,
     starts: u32,
 }
@@ -54,7 +54,7 @@ impl Site {
             network: Arc::clone(network),
             clock: Arc::clone(clock),
             registry: front::registry(),
-            sealer: Arc::new(Sealer::between_sites(&Secret::new(NAMES[at]))),
+            cipher: Arc::new(SecretCipher::between_sites(&Secret::new(NAMES[at]))),
             dice,
             starts: 0,
         };
@@ -71,8 +71,8 @@ impl Site {
         let Response::User(user) = created else { panic!("{created:?}") };
 
         let access_key = OWNER.to_owned();
-        let sealed_secret = self.machine.sealer.seal(OWNER, &Secret::new(SECRET));
-        let create = Operation::CreateAccessKey { user: user.id, access_key, sealed_secret };
+        let encrypted_secret = self.machine.cipher.encrypt_secret_key(OWNER, &Secret::new(SECRET));
+        let create = Operation::CreateAccessKey { user: user.id, access_key, encrypted_secret };
         control(proposer, create).await;
     }
 
@@ -103,7 +103,7 @@ impl Site {
         // Each start has a higher number than all generations before it.
         let generation = self.machine.starts + 1;
         for group in (0..=SHARDS).map(GroupId) {
-            let begin = Operation::BeginGeneration { generation, survivor: NODE };
+            let begin = Operation::BeginGeneration { generation, recovered_node: NODE };
             let begun = proposer.commit_accepted("a restore", group, begin).await;
             begun.expect("the generation is new");
         }

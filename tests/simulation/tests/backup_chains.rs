@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::raft::purge;
 use vaultaire_cluster::raft::startup::Origin;
@@ -48,7 +48,7 @@ struct Run {
     world: Arc<World>,
     nodes: Nodes,
     backend: Arc<dyn Backend>,
-    sealer: Arc<Sealer>,
+    cipher: Arc<SecretCipher>,
     plan: Plan,
 }
 
@@ -79,13 +79,14 @@ impl Run {
     async fn new(seed: u64) -> Self {
         let (world, nodes) = calm(seed).await;
         let backend = Arc::new(Memory::new(BackendId(99), "backups".to_owned()));
-        let sealer = Arc::new(Sealer::of_text(Path::new(""), &"5e".repeat(32)).expect("a key"));
+        let cipher =
+            Arc::new(SecretCipher::of_text(Path::new(""), &"5e".repeat(32)).expect("a key"));
         let plan = Plan {
             is_encrypted: seed.is_multiple_of(2),
             changes_every: Some(WORKS),
             ..Plan::default()
         };
-        Self { seed, world, nodes, backend, sealer, plan }
+        Self { seed, world, nodes, backend, cipher, plan }
     }
 
     async fn work(&self) {
@@ -96,7 +97,7 @@ impl Run {
         }
 
         sleep(WORKS).await;
-        clients.give_up(&mut working).await;
+        clients.abandon(&mut working).await;
     }
 
     /// Returns the data that the nodes had.
@@ -149,7 +150,7 @@ impl Run {
 
     async fn try_back_up(&self, node: &Node, wants_full: bool) -> Result<Option<Vec<u64>>, Error> {
         let Some(ready) = node.ready() else { return Ok(None) };
-        let source = BackupSource::new(&proposer(node, &ready), &ready.groups, &self.sealer, None);
+        let source = BackupSource::new(&proposer(node, &ready), &ready.groups, &self.cipher, None);
         let mut chain = Chain::open(&source, &self.backend, &self.plan).await?;
 
         if wants_full || chain.full.is_none() {
@@ -181,9 +182,9 @@ impl Run {
         let engine = rows::Disk::new(rows::Groups::new(), self.world.witness(NodeId(0))).open();
         let place = Executor::Here(Arc::new(|| Duration::ZERO));
         let store = Store::over(Arc::new(engine), Path::new("tables"), place).expect("a store");
-        let tables = rebuild::install(file, &store, Some(&self.sealer)).expect("a full backup");
+        let tables = rebuild::install(file, &store, Some(&self.cipher)).expect("a full backup");
 
-        let replay = Replay::new(&tables, newest.header.as_ref(), Some(&self.sealer), Scope::All);
+        let replay = Replay::new(&tables, newest.header.as_ref(), Some(&self.cipher), Scope::All);
         let outcome = replay.expect("tables").run(&sources).await.expect("a replay");
         let points = history::of_tables(&tables).expect("tables");
 

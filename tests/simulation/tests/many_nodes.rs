@@ -59,7 +59,7 @@ async fn serve_through_a_crash(count: usize) {
         sleep(POLL_INTERVAL).await;
     }
     sleep(PHASE).await;
-    clients.give_up(&mut working).await;
+    clients.abandon(&mut working).await;
 
     for node in nodes.values() {
         for replica in node

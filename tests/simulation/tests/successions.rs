@@ -85,8 +85,8 @@ impl Division {
         self.world.network.change(|conditions| conditions.cut = cut);
     }
 
-    async fn go_on(&self) -> Arc<RunningNode> {
-        succession::go_on(&self.alone).await.unwrap_or_else(|why| self.fail(&why))
+    async fn proceed(&self) -> Arc<RunningNode> {
+        succession::recover_quorum(&self.alone).await.unwrap_or_else(|why| self.fail(&why))
     }
 
     async fn wanted(&self, node: &RunningNode) -> BTreeSet<Place> {
@@ -149,12 +149,12 @@ impl Division {
     async fn go_apart(&mut self, ready: &RunningNode, known: &BTreeSet<Place>, stakes: &Stakes) {
         sleep(WORKS * 2).await;
         self.calm.cancel();
-        self.clients.give_up(&mut self.working).await;
+        self.clients.abandon(&mut self.working).await;
         self.assert_there(known, "deleted while deletions wait").await;
         let before = audit::listed(&self.world).await;
         self.keep_for_backups(ready, Duration::ZERO).await;
-        let let_go = succession::let_unknown_go(&self.alone, ready).await;
-        let_go.unwrap_or_else(|why| self.fail(&why));
+        let discard = succession::let_unknown_go(&self.alone, ready).await;
+        discard.unwrap_or_else(|why| self.fail(&why));
         sleep(WORKS * 2).await;
         // Some of what a survivor knows was gone before.
         let wanted = &self.wanted(ready).await & &before;
@@ -180,10 +180,10 @@ async fn survive(seed: u64, stakes: &Stakes) {
     // The others acknowledge and replace what this node never hears of.
     sleep(division.world.dice.ms(0, CUT_OFF_MS_MAX)).await;
     division.alone.end(ProcessEnd::Kill);
-    let survivor = division.go_on().await;
+    let recovered_node = division.proceed().await;
     let there = audit::listed(&division.world).await;
-    let known = &division.wanted(&survivor).await & &there;
-    division.go_apart(&survivor, &known, stakes).await;
+    let known = &division.wanted(&recovered_node).await & &there;
+    division.go_apart(&recovered_node, &known, stakes).await;
     let alone = &known - &division.wanted_by_others().await;
     stakes.known_to_one.fetch_add(alone.len(), Ordering::SeqCst);
 }
@@ -202,7 +202,7 @@ async fn restore(seed: u64, stakes: &Stakes) {
         false => division.cut_off(),
     }
     division.alone.replace(restored);
-    let ready = division.go_on().await;
+    let ready = division.proceed().await;
     if began.elapsed() > KEPT_FOR_BACKUPS {
         // Nothing is promised for so old a backup. The disks were too slow.
         return;

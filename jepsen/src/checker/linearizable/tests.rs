@@ -132,7 +132,7 @@ fn the_search_agrees_with_the_definition() {
 }
 
 #[test]
-fn a_search_that_is_given_up_is_no_pass() {
+fn a_search_that_is_abandoned_is_no_pass() {
     let ops = sample::history(1, Shape { ops: 200, ..SMALL }).ops;
     assert_eq!(check(&ops, 3), Verdict::Unknown(Reason::TooManyConfigurations));
     let open: Vec<Op> = (1..200).map(|number| op(1, 9, put(number))).collect();

@@ -26,7 +26,7 @@ pub(super) async fn lose_disk(
     bucket.put_all(OBJECTS..2 * OBJECTS).await?;
     let mut violations = bucket.lost(0..2 * OBJECTS, "while a disk is missing").await;
 
-    site.give_up_disk(&first).await?;
+    site.abandon_disk(&first).await?;
     site.wait_until_copied().await?;
 
     // Other faults expect the node's disk at its usual path.

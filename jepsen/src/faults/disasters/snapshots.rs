@@ -1,4 +1,4 @@
-//! The data directories of all nodes are put back from older copies, as from snapshots of their
+//! The data directories of all nodes are rolled back from older copies, as from snapshots of their
 //! machines. The disks with objects stay as they are.
 
 use std::ops::Range;
@@ -32,7 +32,7 @@ const LATER: Range<usize> = 1000..1200;
 
 /// Each copy is of another moment, and objects are written in between. A node that has more than the
 /// others agree on must say so and stop, and a new one takes its place.
-pub async fn put_back(Scene { cluster, bucket, .. }: Scene<'_>) -> Result<Vec<Violation>, Error> {
+pub async fn rollback(Scene { cluster, bucket, .. }: Scene<'_>) -> Result<Vec<Violation>, Error> {
     let site = cluster.site.clone();
     for (node, first) in (0..site.storage_nodes).zip((0..).step_by(OBJECTS)) {
         bucket.put_all(first..first + OBJECTS).await?;
@@ -75,7 +75,7 @@ pub async fn rewind(Scene { cluster, bucket, .. }: Scene<'_>) -> Result<Vec<Viol
     put_copies_back(cluster).await?;
     cluster.start_all(None).await?;
     sleep(SWEPT).await;
-    site.take_back(&bucket.url()).await?;
+    site.salvage(&bucket.url()).await?;
     let_unknown_go(&site, &bucket).await?;
     Ok(bucket.lost(0..OBJECTS, "acknowledged after the snapshots, and taken back").await)
 }

@@ -57,7 +57,7 @@ pub async fn restore(Scene { cluster, bucket, node }: Scene<'_>) -> Result<Vec<V
     join_all_to(cluster, node).await?;
     site.reconcile().await?;
     let mut violations = bucket.lost(0..OBJECTS, "moved after the backup").await;
-    site.take_back(&bucket.url()).await?;
+    site.salvage(&bucket.url()).await?;
     site.let_unknown_go().await?;
     violations.extend(bucket.lost(OBJECTS..2 * OBJECTS, "written after the backup").await);
     Ok(violations)

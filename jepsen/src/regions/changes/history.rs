@@ -98,7 +98,7 @@ pub enum Class {
     Temporary,
     /// The same, with retention and legal holds.
     Locked,
-    /// Overwritten, after which the former version is erased. An undelete could uncover a version
+    /// Overwritten, after which the noncurrent version is erased. An undelete could uncover a version
     /// that only some regions have erased, so these keys are never deleted.
     Erased,
 }

@@ -20,7 +20,7 @@ pub(super) fn check(facts: &Facts<'_>) -> Vec<Violation> {
     violations
 }
 
-/// How many acknowledged writes went with a region that was put back.
+/// How many acknowledged writes went with a region that was rolled back.
 pub(super) fn forgotten(facts: &Facts<'_>) -> usize {
     let is_forgotten = |write: &Operation, version| {
         facts.may_be_undone(write.region, write.span, u64::MAX)
@@ -35,7 +35,7 @@ fn find<'a>(ending: &'a Ending, key: &str, version: &str) -> Option<&'a Kept> {
 }
 
 /// What any region has shown must be in all, unless that region may have forgotten it. This covers all
-/// that a region wrote until its last mark: `marks` demands that another one showed it.
+/// that a region wrote until its last recovery point: `recovery_points` demands that another one showed it.
 fn lost(facts: &Facts<'_>) -> Vec<Violation> {
     let mut judged = BTreeSet::new();
     let mut violations = Vec::new();

@@ -5,7 +5,7 @@ use crate::checker::ViolationKind::{
     Diverged, Lost, Order, Phantom, Refused, Stale, Tags, Unreadable, Versions, WrongBytes,
 };
 use crate::operation::{Body, Bytes};
-use crate::regions::history::{Change, Current, Kept, Listed, Mark, Stack, folder};
+use crate::regions::history::{Change, Current, Kept, Listed, RecoveryPoint, Stack, folder};
 
 const KEY: &str = "0/key";
 
@@ -67,20 +67,29 @@ impl Story {
         self.call(0, Request::Tag { version: "v1".to_owned(), tag: tag.to_owned() }, outcome)
     }
 
-    fn look(mut self, region: usize, mark: Option<Mark>, new: &[u64], gone: &[u64]) -> Self {
+    fn look(
+        mut self,
+        region: usize,
+        recovery_point: Option<RecoveryPoint>,
+        new: &[u64],
+        gone: &[u64],
+    ) -> Self {
         let span = self.span();
-        let marks = mark.into_iter().map(|mark| Mark { read_ns: span.began_ns, ..mark }).collect();
+        let recovery_points = recovery_point
+            .into_iter()
+            .map(|recovery_point| RecoveryPoint { read_ns: span.began_ns, ..recovery_point })
+            .collect();
         let new = new.iter().map(|number| kept(*number).listed).collect();
         let gone = gone.iter().map(|number| format!("v{number}")).collect();
         let folders = BTreeMap::from([(folder(KEY).to_owned(), Change { new, gone })]);
-        self.0.push(Event::Look(Look { region, span, marks, folders }));
+        self.0.push(Event::Look(Look { region, span, recovery_points, folders }));
         self
     }
 
     /// Puts a region back to before so many events.
-    fn put_back(mut self, region: usize, events: u64) -> Self {
+    fn rollback(mut self, region: usize, events: u64) -> Self {
         let at_ns = self.span().began_ns;
-        self.0.push(Event::PutBack(PutBack { region, copied_ns: at_ns - 10 * events, at_ns }));
+        self.0.push(Event::Rollback(Rollback { region, copied_ns: at_ns - 10 * events, at_ns }));
         self
     }
 
@@ -115,8 +124,8 @@ fn story() -> Story {
     Story::default().write(0, 1)
 }
 
-fn mark(teller: Teller, until_ms: i64, except: usize) -> Option<Mark> {
-    Some(Mark { teller, from: Some(0), until_ms, except, read_ns: 0 })
+fn recovery_point(teller: Teller, until_ms: i64, except: usize) -> Option<RecoveryPoint> {
+    Some(RecoveryPoint { teller, from: Some(0), until_ms, except, read_ns: 0 })
 }
 
 fn unknown() -> Outcome {
@@ -140,14 +149,14 @@ fn a_write_is_newer_than_all_that_its_region_had_shown() {
 }
 
 #[test]
-fn a_region_goes_back_only_as_far_as_it_was_put_back() {
+fn a_region_goes_back_only_as_far_as_it_was_rollback() {
     let read = story().write(0, 2).get(1, 2);
     assert_eq!(read.clone().get(1, 1).ends_with(&[2, 1]), [Stale]);
     let nothing = Outcome::Read(Current::Nothing);
     assert_eq!(read.clone().call(1, Request::Get, nothing).ends_with(&[2, 1]), [Stale]);
-    assert_eq!(read.clone().put_back(1, 1).get(1, 1).ends_with(&[2, 1]), []);
-    assert_eq!(read.clone().put_back(1, 0).get(1, 1).ends_with(&[2, 1]), [Stale]);
-    assert_eq!(read.get(1, 1).put_back(1, 2).ends_with(&[2, 1]), [Stale]);
+    assert_eq!(read.clone().rollback(1, 1).get(1, 1).ends_with(&[2, 1]), []);
+    assert_eq!(read.clone().rollback(1, 0).get(1, 1).ends_with(&[2, 1]), [Stale]);
+    assert_eq!(read.get(1, 1).rollback(1, 2).ends_with(&[2, 1]), [Stale]);
 }
 
 #[test]
@@ -162,20 +171,20 @@ fn the_first_version_of_the_list_is_the_current_one() {
 }
 
 #[test]
-fn only_what_no_other_region_had_goes_with_a_region_that_is_put_back() {
+fn only_what_no_other_region_had_goes_with_a_region_that_is_rollback() {
     let second = story().write(0, 2);
     assert_eq!(second.clone().ends_with(&[1]), [Lost]);
-    assert_eq!(second.clone().put_back(0, 1).ends_with(&[1]), []);
-    assert_eq!(second.clone().put_back(0, 0).ends_with(&[1]), [Lost]);
-    assert_eq!(second.clone().put_back(1, 1).ends_with(&[1]), [Lost]);
-    assert_eq!(second.look(1, None, &[2], &[]).put_back(0, 2).ends_with(&[1]), [Lost]);
+    assert_eq!(second.clone().rollback(0, 1).ends_with(&[1]), []);
+    assert_eq!(second.clone().rollback(0, 0).ends_with(&[1]), [Lost]);
+    assert_eq!(second.clone().rollback(1, 1).ends_with(&[1]), [Lost]);
+    assert_eq!(second.look(1, None, &[2], &[]).rollback(0, 2).ends_with(&[1]), [Lost]);
 }
 
 #[test]
 fn no_version_leaves_a_list_even_for_a_while() {
     let listed = story().look(1, None, &[1], &[]);
     assert_eq!(listed.clone().look(1, None, &[], &[1]).ends_with(&[1]), [Lost]);
-    assert_eq!(listed.put_back(1, 1).look(1, None, &[], &[1]).ends_with(&[1]), []);
+    assert_eq!(listed.rollback(1, 1).look(1, None, &[], &[1]).ends_with(&[1]), []);
 }
 
 #[test]
@@ -227,34 +236,36 @@ fn a_version_has_its_last_tag_or_one_that_got_no_answer() {
 fn only_what_was_forgotten_may_be_refused() {
     let missing = || Outcome::Refused { status: 404, code: "NoSuchVersion".to_owned() };
     assert_eq!(story().tag("a", missing()).ends_with(&[1]), [Refused]);
-    assert_eq!(story().put_back(0, 0).tag("a", missing()).ends_with(&[1]), [Refused]);
-    assert_eq!(story().put_back(0, 1).tag("a", missing()).ends_with(&[1]), []);
+    assert_eq!(story().rollback(0, 0).tag("a", missing()).ends_with(&[1]), [Refused]);
+    assert_eq!(story().rollback(0, 1).tag("a", missing()).ends_with(&[1]), []);
 }
 
 #[test]
-fn a_mark_covers_its_very_millisecond_but_for_its_exceptions() {
-    let with = |mark| story().write(0, 2).look(1, mark, &[1], &[]).ends_with(&[2, 1]);
-    assert_eq!(with(mark(Teller::Header, 1, 0)), []);
-    assert_eq!(with(mark(Teller::Header, 2, 0)), [ViolationKind::Mark]);
-    assert_eq!(with(mark(Teller::Header, 2, 1)), []);
-    let dated_back = story().look(1, mark(Teller::Header, 2, 0), &[1], &[]).write(0, 2);
-    assert_eq!(dated_back.ends_with(&[2, 1]), [ViolationKind::Mark]);
+fn a_recovery_point_covers_its_very_millisecond_but_for_its_exceptions() {
+    let with =
+        |recovery_point| story().write(0, 2).look(1, recovery_point, &[1], &[]).ends_with(&[2, 1]);
+    assert_eq!(with(recovery_point(Teller::Header, 1, 0)), []);
+    assert_eq!(with(recovery_point(Teller::Header, 2, 0)), [ViolationKind::RecoveryPoint]);
+    assert_eq!(with(recovery_point(Teller::Header, 2, 1)), []);
+    let dated_back = story().look(1, recovery_point(Teller::Header, 2, 0), &[1], &[]).write(0, 2);
+    assert_eq!(dated_back.ends_with(&[2, 1]), [ViolationKind::RecoveryPoint]);
 }
 
 #[test]
 fn a_region_vouches_for_what_it_will_forget_and_not_for_what_it_has_forgotten() {
-    let (second, mark) =
-        (story().write(0, 2).look(0, None, &[2], &[]), mark(Teller::Receiver, 9, 0));
-    let before = second.clone().look(1, mark, &[1], &[]).put_back(0, 3);
-    assert_eq!(before.ends_with(&[1]), [ViolationKind::Mark]);
-    assert_eq!(second.put_back(0, 2).look(1, mark, &[1], &[]).ends_with(&[1]), []);
+    let (second, recovery_point) =
+        (story().write(0, 2).look(0, None, &[2], &[]), recovery_point(Teller::Receiver, 9, 0));
+    let before = second.clone().look(1, recovery_point, &[1], &[]).rollback(0, 3);
+    assert_eq!(before.ends_with(&[1]), [ViolationKind::RecoveryPoint]);
+    assert_eq!(second.rollback(0, 2).look(1, recovery_point, &[1], &[]).ends_with(&[1]), []);
 }
 
 #[test]
-fn a_senders_mark_may_be_stale_until_it_has_heard_from_a_region_that_was_put_back() {
-    let with =
-        |mark| story().put_back(1, 1).write(0, 2).look(1, mark, &[2], &[]).ends_with(&[2, 1]);
-    assert_eq!(with(mark(Teller::Sender, 1, 0)), []);
-    assert_eq!(with(mark(Teller::Sender, 2, 0)), [ViolationKind::Mark]);
-    assert_eq!(with(mark(Teller::Receiver, 1, 0)), [ViolationKind::Mark]);
+fn a_senders_mark_may_be_stale_until_it_has_heard_from_a_region_that_was_rollback() {
+    let with = |recovery_point| {
+        story().rollback(1, 1).write(0, 2).look(1, recovery_point, &[2], &[]).ends_with(&[2, 1])
+    };
+    assert_eq!(with(recovery_point(Teller::Sender, 1, 0)), []);
+    assert_eq!(with(recovery_point(Teller::Sender, 2, 0)), [ViolationKind::RecoveryPoint]);
+    assert_eq!(with(recovery_point(Teller::Receiver, 1, 0)), [ViolationKind::RecoveryPoint]);
 }

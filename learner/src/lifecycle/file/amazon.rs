@@ -92,7 +92,7 @@ fn with_filter(mut rule: Map<String, Value>) -> Map<String, Value> {
     rule
 }
 
-/// None: it would do nothing. It may still expire objects or former versions, or give up uploads.
+/// None: it would do nothing. It may still expire objects or noncurrent versions, or give up uploads.
 fn without_transitions(mut rule: Map<String, Value>) -> Option<Value> {
     rule.remove("Transitions");
     let acts = rule.keys().any(|key| !["ID", "Status", "Filter"].contains(&key.as_str()));

@@ -229,7 +229,7 @@ impl<'book> Pack<'book> {
 
         let fee = (card.transition - self.priced_fee).max(ExactAmount::ZERO);
         let storage = (card.storage() - self.priced_storage).max(ExactAmount::ZERO);
-        let stay_ticks = self.book.ticks(self.planned_s, self.planned_s + card.stay_min_s);
+        let duration_ticks = self.book.ticks(self.planned_s, self.planned_s + card.min_duration_s);
 
         let share = |amount: ExactAmount| -> Result<i64, Error> {
             Ok(rounded(self.book, amount)?.unsigned_abs().div_ceil(count).cast_signed())
@@ -237,7 +237,7 @@ impl<'book> Pack<'book> {
         Ok(Surcharge {
             fee: share(fee)?,
             month: share(storage.times(MONTH_TICKS.into()))?,
-            risk: share(fee + storage.times(stay_ticks))?,
+            risk: share(fee + storage.times(duration_ticks))?,
         })
     }
 }

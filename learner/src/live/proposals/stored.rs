@@ -63,9 +63,9 @@ impl spill::Record for Proposal {
             .chain([requests_q8, sent_q8])
             .for_each(|number| write_number(out, number.into()));
         write_number(out, self.seat.is_some().into());
-        if let Some(Seat { tier, stay_left, idle, has_copy }) = self.seat {
+        if let Some(Seat { tier, duration_left, idle, has_copy }) = self.seat {
             [tier as u64, has_copy.into()].into_iter().for_each(|number| write_number(out, number));
-            [stay_left, idle].into_iter().for_each(|time| write_signed(out, time));
+            [duration_left, idle].into_iter().for_each(|time| write_signed(out, time));
         }
     }
 
@@ -119,5 +119,5 @@ fn read_hazards(from: &mut impl Read) -> io::Result<Hazards> {
 
 fn read_seat(from: &mut impl Read) -> io::Result<Seat> {
     let (tier, has_copy) = (read_number(from)?, read_flag(from)?);
-    Ok(Seat { tier, has_copy, stay_left: read_signed(from)?, idle: read_signed(from)? })
+    Ok(Seat { tier, has_copy, duration_left: read_signed(from)?, idle: read_signed(from)? })
 }

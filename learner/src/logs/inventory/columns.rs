@@ -194,7 +194,7 @@ impl<'a> Columns<'a> {
         let class = self.class(row);
         let listing = Listing { bucket, key: &key, size_bytes, written_s, class, moved_s };
         if self.is_former(row) {
-            log.add_former(listing);
+            log.add_noncurrent(listing);
             return Ok(());
         }
         let blob_type = self.text(row, Field::BlobType);

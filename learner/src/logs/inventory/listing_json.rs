@@ -132,7 +132,7 @@ impl Reader<'_> {
         match self.entry.listing(self.bucket) {
             Ok(listing) => {
                 match self.entry.is_latest {
-                    Some(false) => self.log.add_former(listing),
+                    Some(false) => self.log.add_noncurrent(listing),
                     Some(true) | None => self.log.add_current(listing),
                 }
                 self.tally.count_row(self.log);

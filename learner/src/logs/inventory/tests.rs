@@ -36,7 +36,7 @@ impl Listings for Taken {
         self.rows.push(shown(listing));
     }
 
-    fn add_former(&mut self, listing: Listing<'_>) {
+    fn add_noncurrent(&mut self, listing: Listing<'_>) {
         self.rows.push(format!("former {}", shown(listing)));
     }
 
@@ -180,7 +180,7 @@ fn azure_manifest(rule: &str, day: &str, kind: &str, status: &str) -> Vec<u8> {
 }
 
 #[test]
-fn azure_names_containers_and_three_kinds_of_former_versions() {
+fn azure_names_containers_and_three_kinds_of_noncurrent_versions() {
     let taken = file(AZURE).unwrap();
     let wanted = [
         "photos|raw/a+b%20|1|March|Cool|June",
@@ -217,7 +217,7 @@ fn of_the_runs_of_a_rule_the_last_that_succeeded_counts() {
 }
 
 #[test]
-fn google_tells_former_versions_by_their_deletion() {
+fn google_tells_noncurrent_versions_by_their_deletion() {
     let wanted = ["photos|a|5|March|NEARLINE|June", "former photos|a|6|March|STANDARD|March"];
     assert_eq!(file(include_bytes!("samples/google.parquet")).unwrap().rows, wanted);
     let header =

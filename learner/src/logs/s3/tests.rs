@@ -163,7 +163,7 @@ fn quotes_within_fields_are_part_of_them() {
 }
 
 #[test]
-fn a_delete_of_a_former_version_ends_nothing() {
+fn a_delete_of_a_noncurrent_version_ends_nothing() {
     let delete = |operation: &str, version: &str| {
         line(&format!(r#"{operation} k "DELETE /k HTTP/1.1" 204 - - 9 7 - "-" "a" {version} host"#))
     };

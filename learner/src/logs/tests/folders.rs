@@ -159,8 +159,8 @@ fn what_an_inventory_leaves_out_is_told() {
          photos,new,v1,true,false,7,2026-12-01T00:00:00.000Z\n",
     );
     assert!(warning.contains("1 objects (7 B) were written after the end of the log"));
-    assert_eq!((stats.rows, stats.former_versions, stats.later), (4, 1, 1));
-    assert_eq!(stats.former_bytes, 5_000_000_000_000);
+    assert_eq!((stats.rows, stats.noncurrent_versions, stats.later), (4, 1, 1));
+    assert_eq!(stats.noncurrent_bytes, 5_000_000_000_000);
     let (warning, _) = told("Bucket,Key,Size\nphotos,k,9\nphotos,l,7 GB\nphotos,m,1\n");
     let wanted = "1 of 3 rows of the inventory were skipped, because its size is not an integer; the first is \"photos,l,7 GB\"";
     assert_eq!(warning, wanted);

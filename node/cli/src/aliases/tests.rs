@@ -3,7 +3,7 @@
 use clap::{ArgMatches, CommandFactory, ValueEnum};
 
 use crate::Cli;
-use crate::commands::adopt::custody::Side;
+use crate::commands::adopt::migration::Side;
 
 /// A command line with a released name, and the same with the standard name.
 const RENAMED: &[(&str, &str)] = &[

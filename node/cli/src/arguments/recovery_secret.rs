@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 use vaultaire_cluster::data_dir::files;
-use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
+use vaultaire_cluster::data_dir::secrets::{Secret, SecretCipher};
 use vaultaire_cluster::error::Error;
 
 /// Reads a recovery secret, a key export or a passphrase.
@@ -23,7 +23,7 @@ pub fn parse(bytes: &[u8]) -> Option<Secret> {
 
     let export: Value = serde_json::from_str(&ascii).unwrap_or_default();
     let key = export["secrets_key"].as_str().unwrap_or(&ascii).trim();
-    if Sealer::of_text(Path::new(""), key).is_ok() {
+    if SecretCipher::of_text(Path::new(""), key).is_ok() {
         return Some(Secret::new(key));
     }
 

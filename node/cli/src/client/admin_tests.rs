@@ -334,7 +334,7 @@ async fn a_backend_is_released_for_an_hour_and_by_a_repeated_call_not_for_longer
 
 /// This also protects programs that do not know the field `accepted_losses`.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backend_that_answers_is_not_given_up_unasked() {
+async fn a_backend_that_answers_is_not_abandoned_unasked() {
     let running = Running::start().await;
     let client = running.client().await;
     let lose = admin::ChangeBackendRequest {

@@ -89,7 +89,7 @@ fn is_dry_run(request: &dyn Any) -> bool {
         ReplicateBucketRequest => request.validate_only,
         SendToTierRequest => request.validate_only,
         SetBucketCopiesRequest => request.validate_only,
-        TakeBackRequest => request.validate_only,
+        SalvageRequest => request.validate_only,
         ResolveStraysRequest => request.decision() == admin::StrayDecision::Unspecified,
         RestoreObjectsRequest => request.speed.is_empty(),
         VerifyRequest => !(request.reunite || request.restore_archived || request.add_block_checksums),
@@ -112,13 +112,13 @@ fn in_detail(request: &dyn Any) -> Option<String> {
         AdoptBucketRequest => adoption(request),
         ChangeBackendRequest => backend_change(request),
         FollowBucketRequest => database_change(request),
-        HandOverBucketRequest => write_block(request),
+        BlockBucketWritesRequest => write_block(request),
         ImportBucketRequest => format!("import the settings of bucket {}", bare(&request.name)),
         ImportNamedKeyRequest => named_key(request.key.as_ref()?),
         KeepBytesRequest => garbage_hold(request),
         LoadDatabaseRequest => format!("start loading database {}", request.name),
         MoveEvacueesRequest => format!("start moving objects to tier {}", bare(&request.to)),
-        OrderCustodyRequest => migration_step(request),
+        OrderMigrationRequest => migration_step(request),
         PutFunctionRequest => format!("install function {}", request.function.as_ref()?.name),
         RecoverBackendRequest => format!("start recovering backend {}", bare(&request.name)),
         ResolveStraysRequest => format!("start resolving out-of-band writes to {}", bare(&request.name)),
@@ -130,7 +130,7 @@ fn in_detail(request: &dyn Any) -> Option<String> {
         RemoveMemberRequest => format!("start removing node {}", bare(&request.name)),
         SetTieringRequest => tiering(request),
         StartSwitchoverRequest => format!("start the switchover to {}", request.to),
-        TakeBackRequest => format!("start salvaging objects of bucket {}", bare(&request.bucket)),
+        SalvageRequest => format!("start salvaging objects of bucket {}", bare(&request.bucket)),
         VerifyRequest => check(request),
     } else return None);
     Some(text)
@@ -172,11 +172,13 @@ fn adoption(request: &admin::AdoptBucketRequest) -> String {
     }
 }
 
-fn migration_step(request: &admin::OrderCustodyRequest) -> String {
+fn migration_step(request: &admin::OrderMigrationRequest) -> String {
     let bucket = bare(&request.name);
     match request.order() {
-        admin::CustodyOrder::Compare => format!("start comparing bucket {bucket} with its source"),
-        admin::CustodyOrder::ReleaseBrake => format!("allow deletions at the source of {bucket}"),
+        admin::MigrationOrder::Compare => {
+            format!("start comparing bucket {bucket} with its source")
+        }
+        admin::MigrationOrder::ReleaseBrake => format!("allow deletions at the source of {bucket}"),
         _ => format!("start finishing the migration of bucket {bucket}"),
     }
 }
@@ -197,7 +199,7 @@ fn database_change(request: &admin::FollowBucketRequest) -> String {
     format!("{verb} following bucket {} in database {}", bare(&request.bucket), request.name)
 }
 
-fn write_block(request: &admin::HandOverBucketRequest) -> String {
+fn write_block(request: &admin::BlockBucketWritesRequest) -> String {
     let verb = if request.duration_ms == 0 { "unblock" } else { "block" };
     format!("{verb} writes to bucket {}", bare(&request.bucket))
 }

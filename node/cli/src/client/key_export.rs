@@ -11,7 +11,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use vaultaire_cluster::data_dir::files;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_keys::encryption::manager;
 use vaultaire_proto::id::form::PACK_ENDING;
@@ -19,9 +19,9 @@ use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::permissions::Permission;
 use vaultaire_storage::backends::disk::pack;
 use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::pipeline::encrypt::{self, Header, MasterKey};
 use vaultaire_storage::pipeline::expand::expanded;
 use vaultaire_storage::pipeline::frames::MARKER;
-use vaultaire_storage::pipeline::seal::{self, Header, MasterKey};
 
 use crate::applied;
 use crate::client::Client;
@@ -51,7 +51,8 @@ struct ExportedKey {
     number: u32,
     created_ms: u64,
     /// Hexadecimal, as the cluster stores it.
-    sealed_key: String,
+    #[serde(rename = "sealed_key")]
+    encrypted_key: String,
 }
 
 /// Enables encryption unless it is enabled. It accepts the file of an interrupted attempt.
@@ -72,10 +73,10 @@ pub async fn export_once(client: &Client, path: &Path) -> Result<(), Error> {
 
 /// The number of the cluster's newest key, if the file is an export with all its keys.
 pub fn newest_in(path: &Path, ring: &admin::GetKeyRingResponse) -> Result<u32, Error> {
-    let is_complete = read(path).is_ok_and(|(exported, sealer)| {
-        let theirs = exported.ring.iter().map(|key| key.sealed_key.clone());
-        let ours = ring.keys.iter().map(|key| hex::encode(&key.sealed_key));
-        theirs.eq(ours) && keys(&exported, &sealer).is_ok()
+    let is_complete = read(path).is_ok_and(|(exported, cipher)| {
+        let theirs = exported.ring.iter().map(|key| key.encrypted_key.clone());
+        let ours = ring.keys.iter().map(|key| hex::encode(&key.encrypted_key));
+        theirs.eq(ours) && keys(&exported, &cipher).is_ok()
     });
 
     ring.keys.last().map(|key| key.number).filter(|_| is_complete).ok_or_else(|| {
@@ -96,18 +97,18 @@ pub async fn write_export(client: &Client, path: &Path) -> Result<usize, Error> 
                 .to_owned(),
         ));
     };
-    let sealer = checked_sealer(&ring)?;
+    let cipher = checked_cipher(&ring)?;
     let exported = Export {
         format: FORMAT,
         cluster_id: ring.cluster_id,
-        secrets_key: sealer.text().expose().trim().to_owned(),
+        secrets_key: cipher.text().expose().trim().to_owned(),
         ring: ring
             .keys
             .iter()
             .map(|key| ExportedKey {
                 number: key.number,
                 created_ms: key.created_ms,
-                sealed_key: hex::encode(&key.sealed_key),
+                encrypted_key: hex::encode(&key.encrypted_key),
             })
             .collect(),
         named: ring.named.into_iter().map(Into::into).collect(),
@@ -127,31 +128,35 @@ pub async fn write_export(client: &Client, path: &Path) -> Result<usize, Error> 
 }
 
 /// The node's key file, if it opens every key of the ring.
-pub fn checked_sealer(ring: &admin::GetKeyRingResponse) -> Result<Sealer, Error> {
-    let sealer = open_sealer(ring)?;
+pub fn checked_cipher(ring: &admin::GetKeyRingResponse) -> Result<SecretCipher, Error> {
+    let cipher = open_cipher(ring)?;
     for key in &ring.keys {
-        opened(&sealer, key.number, &key.sealed_key)?;
+        opened(&cipher, key.number, &key.encrypted_key)?;
     }
-    Ok(sealer)
+    Ok(cipher)
 }
 
-pub fn open_sealer(ring: &admin::GetKeyRingResponse) -> Result<Sealer, Error> {
+pub fn open_cipher(ring: &admin::GetKeyRingResponse) -> Result<SecretCipher, Error> {
     if ring.secrets_file.is_empty() {
         let requirement = Permission::OperateUnnarrowed.requirement();
         return Err(Error::Denied(format!("reading the keys needs {requirement}")));
     }
-    Sealer::open(Path::new(&ring.secrets_file))
+    SecretCipher::open(Path::new(&ring.secrets_file))
 }
 
-pub fn opened(sealer: &Sealer, number: u32, sealed_key: &[u8]) -> Result<MasterKey, Error> {
-    let bytes = sealer.unseal_ring_key(number, sealed_key).ok_or_else(|| {
-        Error::Found(format!("key {number} cannot be decrypted with {}", sealer.path().display()))
+pub fn opened(
+    cipher: &SecretCipher,
+    number: u32,
+    encrypted_key: &[u8],
+) -> Result<MasterKey, Error> {
+    let bytes = cipher.decrypt_ring_key(number, encrypted_key).ok_or_else(|| {
+        Error::Found(format!("key {number} cannot be decrypted with {}", cipher.path().display()))
     })?;
     Ok(MasterKey::new(number, bytes))
 }
 
-/// Reads an export, with the sealer that opens its keys.
-pub fn read(path: &Path) -> Result<(Export, Sealer), Error> {
+/// Reads an export, with the cipher that opens its keys.
+pub fn read(path: &Path) -> Result<(Export, SecretCipher), Error> {
     let fail = |why: String| Error::Usage(format!("{}: {why}", path.display()));
     let exported: Option<Export> = files::read_json(path)
         .map_err(|_| fail("this is not a key export, or it is corrupt".to_owned()))?;
@@ -159,14 +164,14 @@ pub fn read(path: &Path) -> Result<(Export, Sealer), Error> {
     if exported.format != FORMAT {
         return Err(fail(format!("format {} needs a newer release", exported.format)));
     }
-    let sealer = Sealer::of_text(path, &exported.secrets_key)?;
-    Ok((exported, sealer))
+    let cipher = SecretCipher::of_text(path, &exported.secrets_key)?;
+    Ok((exported, cipher))
 }
 
-pub fn keys(exported: &Export, sealer: &Sealer) -> Result<Vec<MasterKey>, Error> {
+pub fn keys(exported: &Export, cipher: &SecretCipher) -> Result<Vec<MasterKey>, Error> {
     let open = |key: &ExportedKey| {
-        let sealed = hex::decode(&key.sealed_key).unwrap_or_default();
-        opened(sealer, key.number, &sealed)
+        let encrypted = hex::decode(&key.encrypted_key).unwrap_or_default();
+        opened(cipher, key.number, &encrypted)
     };
     exported.ring.iter().map(open).collect()
 }
@@ -190,17 +195,17 @@ pub async fn open(blob: &Path, exported: &Path, to: &Path, output: Output) -> Re
         if first.starts_with(MARKER) { "decompress it with `zstd -d`" } else { "use it as it is" };
     let header = Header::read(&first)
         .ok_or_else(|| refuse(format!("the file is not encrypted; {advice}")))?;
-    let plain_bytes =
-        seal::plain_size(stored_bytes).ok_or_else(|| refuse("the file is truncated".to_owned()))?;
+    let plain_bytes = encrypt::plain_size(stored_bytes)
+        .ok_or_else(|| refuse("the file is truncated".to_owned()))?;
     if header.ring_key == 0 {
         let why = "the blob is encrypted with a customer-provided key (SSE-C), which exports do not contain";
         return Err(refuse(why.to_owned()));
     }
-    let (exported, sealer) = read(exported)?;
-    let mut keys = keys(&exported, &sealer)?;
+    let (exported, cipher) = read(exported)?;
+    let mut keys = keys(&exported, &cipher)?;
     if let Some(key) = exported.named.into_iter().find(|key| key.number == header.ring_key) {
         let row = vaultaire_keys::encryption::named::from_proto(key.into());
-        let bytes = manager::open(&sealer, &row).await;
+        let bytes = manager::open(&cipher, &row).await;
         let bytes =
             bytes.map_err(|why| refuse(format!("key {} cannot be decrypted: {why}", row.name)))?;
         keys.push(MasterKey::new(row.number, bytes));
@@ -216,7 +221,7 @@ pub async fn open(blob: &Path, exported: &Path, to: &Path, output: Output) -> Re
     let damaged = |error: StorageError| Error::Usage(error.to_string());
     let subject = blob.display().to_string();
     let mut content =
-        expanded(seal::opened(stored, key, &header, plain_bytes, subject.clone()), subject)
+        expanded(encrypt::opened(stored, key, &header, plain_bytes, subject.clone()), subject)
             .await
             .map_err(damaged)?;
     let (mut plain, mut plain_bytes) = (files::create_private(to)?, 0);

@@ -61,7 +61,7 @@ pub struct Found {
     pub unreadable: u64,
     /// Backends that could not be listed, and may have anything.
     pub unlisted: u64,
-    /// What had moved, and was put back.
+    /// The copies that had moved, and were relinked.
     pub again: u64,
     /// What would have to be read in clouds to find out whether it is missing.
     pub unread_bytes: u64,

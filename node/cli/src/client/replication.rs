@@ -25,5 +25,5 @@ pub async fn other_sources(
     let destinations = links.iter().filter(|link| to.is_none_or(|to| link.remote == to));
 
     let is_other = |sender: &String| destinations.clone().any(|link| link.remote != *sender);
-    Ok(received.into_iter().map(|mark| mark.sender).filter(is_other).collect())
+    Ok(received.into_iter().map(|recovery_point| recovery_point.sender).filter(is_other).collect())
 }

@@ -3,7 +3,7 @@
 mod source;
 mod planning;
 mod advice;
-pub mod custody;
+pub mod migration;
 mod remaining;
 
 use std::path::PathBuf;
@@ -93,7 +93,7 @@ enum Command {
         terraform: bool,
     },
     #[command(flatten)]
-    Custody(custody::Command),
+    Migration(migration::Command),
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -131,8 +131,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                 print_rules(name, &rules)
             };
         }
-        Some(Command::Custody(command)) => {
-            return custody::run(command, &args.target, output).await;
+        Some(Command::Migration(command)) => {
+            return migration::run(command, &args.target, output).await;
         }
         None => {}
     }
@@ -142,7 +142,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let client = target.connect().await?;
     endpoint::ensure_understood(&client, has_options).await?;
 
-    let is_new = request.origin.is_some();
+    let is_new = request.source_bucket.is_some();
     if is_new && request.owner.is_none() {
         request.owner = Some(format!("{USERS}{}", owner::default(&client).await?));
     }
@@ -154,7 +154,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         let first = match adoption.mode() {
             admin::AdoptionMode::Own => {
                 let advice = if owns { advice::for_migration(&adoption) } else { Vec::new() };
-                let lines = [facts(&adoption), custody::lines(&adoption), advice].concat();
+                let lines = [facts(&adoption), migration::lines(&adoption), advice].concat();
                 return block(&format!("{name} remains available during the migration; check progress with `vaultaire adopt status {name}`."), lines);
             }
             admin::AdoptionMode::Shared => {
@@ -195,7 +195,7 @@ fn request(args: Args) -> Result<admin::AdoptBucketRequest, Error> {
     let endpoint = args.endpoint.or(endpoint);
     let azure = is_azure.then(|| Source::azure(endpoint.clone(), args.access_key.as_deref()));
     let (azure_url, azure_account) = azure.transpose().map_err(Error::Usage)?.unzip();
-    let origin = Some(bucket).filter(|bucket| !bucket.is_empty());
+    let source_bucket = Some(bucket).filter(|bucket| !bucket.is_empty());
     let mode = match args.mode {
         None => admin::AdoptionMode::Unspecified,
         Some(Mode::ReadOnly) => admin::AdoptionMode::ReadOnly,
@@ -203,8 +203,8 @@ fn request(args: Args) -> Result<admin::AdoptBucketRequest, Error> {
         Some(Mode::Own) => admin::AdoptionMode::Own,
     };
     Ok(admin::AdoptBucketRequest {
-        name: format!("{BUCKETS}{}", args.name.or(origin.clone()).unwrap_or(text)),
-        origin,
+        name: format!("{BUCKETS}{}", args.name.or(source_bucket.clone()).unwrap_or(text)),
+        source_bucket,
         owner: args.owner.map(|owner| format!("{USERS}{owner}")),
         mode: mode.into(),
         keeps_originals: args.keep_originals,
@@ -234,7 +234,7 @@ async fn status(target: &Target, name: Option<&str>, output: Output) -> Result<(
                     (bare(&adoption.name), mode_name(adoption), time(adoption.since_ms));
                 block(
                     &format!("{name}: {mode}, adopted {since}, owned by {}", bare(&adoption.owner)),
-                    [facts(adoption), custody::lines(adoption), saving::lines(adoption)].concat(),
+                    [facts(adoption), migration::lines(adoption), saving::lines(adoption)].concat(),
                 )
             };
             match adoptions.is_empty() {
@@ -263,11 +263,11 @@ pub async fn unadopt(
 }
 
 fn facts(adoption: &admin::Adoption) -> Vec<Line> {
-    let admin::Adoption { origin, url, region, access_key, .. } = adoption;
+    let admin::Adoption { source_bucket, url, region, access_key, .. } = adoption;
     let key = if access_key.is_empty() { "each node's own credentials" } else { access_key };
     let pays = if adoption.requester_pays { "; Requester Pays" } else { "" };
     let mut lines = vec![
-        ("source", format!("bucket {origin} at {url}, in {region}")),
+        ("source", format!("bucket {source_bucket} at {url}, in {region}")),
         ("key", format!("{key}{pays}")),
     ];
     if adoption.endpoint.is_some() {
@@ -282,7 +282,7 @@ fn facts(adoption: &admin::Adoption) -> Vec<Line> {
     lines
 }
 
-fn settings(survey: &admin::OriginSurvey) -> String {
+fn settings(survey: &admin::SourceSurvey) -> String {
     let or_off = |text: &String| if text.is_empty() { "off".to_owned() } else { text.clone() };
     let settings = [
         ("versioning", survey.versioning.as_ref().map(|text| or_off(text).to_lowercase())),
@@ -344,7 +344,7 @@ fn mode_name(adoption: &admin::Adoption) -> &'static str {
 
 fn to_json(adoption: &admin::Adoption) -> Value {
     let survey = adoption.survey.as_ref().map(|survey| {
-        let admin::OriginSurvey {
+        let admin::SourceSurvey {
             may_read,
             versioning,
             encryption,
@@ -370,14 +370,14 @@ fn to_json(adoption: &admin::Adoption) -> Value {
         "connection": endpoint::to_json(adoption.endpoint.as_ref()),
         "azure_account": Some(&adoption.azure_account).filter(|account| !account.is_empty()),
         "region": adoption.region,
-        "origin": adoption.origin,
+        "origin": adoption.source_bucket,
         "access_key": Some(&adoption.access_key).filter(|key| !key.is_empty()),
         "requester_pays": adoption.requester_pays,
         "there": survey,
         "store": adoption.store.as_ref().map(provider::to_json),
         "planning": adoption.planning.as_ref().map(planning::to_json),
         "saving": adoption.saving.as_ref().map(saving::to_json),
-        "custody": adoption.custody.as_ref().map(custody::to_json),
+        "custody": adoption.migration.as_ref().map(migration::to_json),
         "problems": adoption.problems,
     })
 }

@@ -51,7 +51,7 @@ pub enum Command {
         count: u32,
         /// Place each copy in a different node, zone or region.
         #[arg(long, alias = "spread", value_enum, default_value = "node")]
-        failure_domain: Spread,
+        failure_domain: FailureDomain,
         /// Validate the request without changing anything.
         #[arg(long)]
         dry_run: bool,
@@ -91,7 +91,7 @@ pub enum Command {
 
 /// The failure domain, which no two copies share.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-pub enum Spread {
+pub enum FailureDomain {
     Node,
     Zone,
     Region,
@@ -114,10 +114,10 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             let request = admin::SetBucketCopiesRequest {
                 name: format!("{BUCKETS}{name}"),
                 copies: count,
-                spread: match failure_domain {
-                    Spread::Node => admin::Spread::Node,
-                    Spread::Zone => admin::Spread::Zone,
-                    Spread::Region => admin::Spread::Region,
+                failure_domain: match failure_domain {
+                    FailureDomain::Node => admin::FailureDomain::Node,
+                    FailureDomain::Zone => admin::FailureDomain::Zone,
+                    FailureDomain::Region => admin::FailureDomain::Region,
                 }
                 .into(),
                 validate_only: dry_run,
@@ -232,7 +232,7 @@ async fn info(client: Client, output: Output, name: &str) -> Result<(), Error> {
             time(bucket.created_ms),
             versioning(&bucket),
             bucket.copies,
-            spread(&bucket),
+            failure_domain(&bucket),
             state(&bucket),
             bucket.objects,
             bytes(bucket.size_bytes),
@@ -308,14 +308,18 @@ async fn copies(
 }
 
 fn copies_text(bucket: &admin::Bucket) -> String {
-    format!("{} copies, in different {}s if enough are available", bucket.copies, spread(bucket))
+    format!(
+        "{} copies, in different {}s if enough are available",
+        bucket.copies,
+        failure_domain(bucket)
+    )
 }
 
-fn spread(bucket: &admin::Bucket) -> &'static str {
-    match bucket.spread() {
-        admin::Spread::Node | admin::Spread::Unspecified => "node",
-        admin::Spread::Zone => "zone",
-        admin::Spread::Region => "region",
+fn failure_domain(bucket: &admin::Bucket) -> &'static str {
+    match bucket.failure_domain() {
+        admin::FailureDomain::Node | admin::FailureDomain::Unspecified => "node",
+        admin::FailureDomain::Zone => "zone",
+        admin::FailureDomain::Region => "region",
     }
 }
 
@@ -357,7 +361,7 @@ fn to_json(bucket: &admin::Bucket) -> Value {
         "created_ms": bucket.created_ms,
         "versioning": versioning(bucket),
         "copies": bucket.copies,
-        "spread": spread(bucket),
+        "spread": failure_domain(bucket),
         "state": state(bucket),
         "is_adopted": bucket.is_adopted,
         "is_owned": bucket.is_owned,

@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use serde_json::json;
 use vaultaire_cluster::data_dir::identity::DataDir;
-use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
+use vaultaire_cluster::data_dir::secrets::{Secret, SecretCipher};
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
-use vaultaire_storage::pipeline::seal::MasterKey;
+use vaultaire_storage::pipeline::encrypt::MasterKey;
 
 use crate::applied;
-use crate::client::key_export::{Export, keys, open, open_sealer, opened, read, write_export};
+use crate::client::key_export::{Export, keys, open, open_cipher, opened, read, write_export};
 use crate::client::{Client, NodeArgs, Target, changes};
 use crate::output::{Output, STDOUT};
 
@@ -89,27 +89,28 @@ async fn import(target: &Target, path: &Path, output: Output) -> Result<(), Erro
     };
     let ring = client.call(admin::GetKeyRingRequest {}).await?;
     ensure_same_cluster(&exported, &ring.cluster_id)?;
-    let sealer = open_sealer(&ring)?;
+    let cipher = open_cipher(&ring)?;
 
     let is_missing = |key: &&MasterKey| ring.keys.iter().all(|known| known.number != key.number);
     let ring_keys = keys.iter().filter(is_missing).map(|key| admin::AddRingKeyRequest {
         number: key.number,
-        sealed_key: sealer.seal_ring_key(key.number, key.expose()),
+        encrypted_key: cipher.encrypt_ring_key(key.number, key.expose()),
     });
     let ring_keys = Vec::from_iter(ring_keys);
     let mut added = Vec::from_iter(ring_keys.iter().map(|key| key.number));
 
-    let is_new =
-        |key: &admin::NamedKey| ring.named.iter().all(|known| known.sealed_key != key.sealed_key);
+    let is_new = |key: &admin::NamedKey| {
+        ring.named.iter().all(|known| known.encrypted_key != key.encrypted_key)
+    };
     let named_keys = exported.named.into_iter().map(admin::NamedKey::from).filter(is_new);
     let named_keys = Vec::from_iter(named_keys);
-    ensure_decryptable(&sealer, &named_keys)?;
+    ensure_decryptable(&cipher, &named_keys)?;
 
     commit_keys(&client, ring_keys, named_keys).await?;
 
     // A rotation after a restore can reuse the number of a key that the backup lacked.
     for known in &ring.keys {
-        let Ok(ours) = opened(&sealer, known.number, &known.sealed_key) else { continue };
+        let Ok(ours) = opened(&cipher, known.number, &known.encrypted_key) else { continue };
         if keys.iter().any(|key| key.number == ours.number && key.expose() != ours.expose()) {
             return Err(Error::Unmet(format!(
                 "the cluster has another key with number {}, so only the keys without such a conflict were imported; \
@@ -131,9 +132,9 @@ async fn import(target: &Target, path: &Path, output: Output) -> Result<(), Erro
 }
 
 /// The node makes the same check, but only when it reaches each key.
-fn ensure_decryptable(sealer: &Sealer, keys: &[admin::NamedKey]) -> Result<(), Error> {
+fn ensure_decryptable(cipher: &SecretCipher, keys: &[admin::NamedKey]) -> Result<(), Error> {
     for key in keys {
-        if sealer.unseal_named_key(key.number, &key.sealed_key).is_none() {
+        if cipher.decrypt_named_key(key.number, &key.encrypted_key).is_none() {
             return Err(Error::Unmet(format!(
                 "key {} is not encrypted with this cluster's secrets.key; no key was imported",
                 key.name
@@ -191,21 +192,21 @@ fn restore(target: &Target, exported: &Export, output: Output) -> Result<(), Err
         return Err(Error::Usage(format!("{} belongs to no cluster", data_dir.display())));
     };
     ensure_same_cluster(exported, &identity.cluster(&data_dir)?.to_string())?;
-    let path = Sealer::path_in(&data_dir);
+    let path = SecretCipher::path_in(&data_dir);
     if path.exists() {
         return Err(Error::Usage(format!(
             "{} already exists; start the node, and run the import again to add missing keys",
             path.display()
         )));
     }
-    Sealer::save(&path, &Secret::new(format!("{}\n", exported.secrets_key)))?;
+    SecretCipher::save(&path, &Secret::new(format!("{}\n", exported.secrets_key)))?;
     let value = json!({ "restored": path });
     output.print(&value, || format!("restored {}: start the node", path.display()))
 }
 
 async fn rotate(target: &Target, output: Output) -> Result<(), Error> {
     let client = target.connect().await?;
-    let request = admin::AddRingKeyRequest { number: 0, sealed_key: Vec::new() };
+    let request = admin::AddRingKeyRequest { number: 0, encrypted_key: Vec::new() };
     let number = client.call(request).await?.number;
     output.print(&json!({ "number": number }), || {
         format!(

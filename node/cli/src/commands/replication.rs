@@ -11,7 +11,7 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use vaultaire_cluster::error::Error;
-use vaultaire_runtime::admin::{self, ExistingVersions, ReceivedMark, ReplicationLink};
+use vaultaire_runtime::admin::{self, ExistingVersions, ReceivedRecoveryPoint, ReplicationLink};
 use vaultaire_runtime::grpc::names::BUCKETS;
 use vaultaire_runtime::replication::backlog::{self, Backlog};
 
@@ -130,10 +130,10 @@ async fn status(client: &Client, bucket: Option<&str>, output: Output) -> Result
     let admin::GetReplicationStatusResponse { links, received, warnings, .. } =
         ask(client, bucket).await?;
     let switchovers = crate::client::switchover::recent(client, bucket).await?;
-    let mark_json = |mark: &ReceivedMark| json!({ "bucket": mark.bucket, "from": mark.sender, "complete_until_ms": mark.complete_until_ms, "except": mark.except });
+    let recovery_point_json = |recovery_point: &ReceivedRecoveryPoint| json!({ "bucket": recovery_point.bucket, "from": recovery_point.sender, "complete_until_ms": recovery_point.complete_until_ms, "except": recovery_point.except });
     let mut value = json!({
         "links": links.iter().map(to_json).collect::<Vec<_>>(),
-        "received": received.iter().map(mark_json).collect::<Vec<_>>(),
+        "received": received.iter().map(recovery_point_json).collect::<Vec<_>>(),
         "warnings": warnings,
     });
     if !switchovers.is_empty() {
@@ -141,8 +141,12 @@ async fn status(client: &Client, bucket: Option<&str>, output: Output) -> Result
     }
 
     output.print(&value, || {
-        let mark_row = |one: &ReceivedMark| {
-            vec![one.bucket.clone(), one.sender.clone(), mark(one.complete_until_ms, one.except)]
+        let mark_row = |one: &ReceivedRecoveryPoint| {
+            vec![
+                one.bucket.clone(),
+                one.sender.clone(),
+                recovery_point(one.complete_until_ms, one.except),
+            ]
         };
         let header = ["BUCKET", "TO", "LAG", "PENDING", "COMPLETE UNTIL", "EXISTING", "NOTE"];
         let sent = (!links.is_empty()).then(|| table(&header, links.iter().map(row)));
@@ -159,7 +163,7 @@ async fn status(client: &Client, bucket: Option<&str>, output: Output) -> Result
     })
 }
 
-fn mark(until_ms: Option<u64>, except: u64) -> String {
+fn recovery_point(until_ms: Option<u64>, except: u64) -> String {
     match (until_ms, except) {
         (None, _) => "-".to_owned(),
         (Some(until_ms), 0) => time(until_ms),
@@ -211,7 +215,7 @@ fn row(link: &ReplicationLink) -> Vec<String> {
         to,
         lag,
         backlog::pending(link),
-        mark(link.complete_until_ms, backlog::exceptions(link)),
+        recovery_point(link.complete_until_ms, backlog::exceptions(link)),
         existing,
         notes.join("; "),
     ]
@@ -225,7 +229,7 @@ fn to_json(link: &ReplicationLink) -> Value {
         "lag_ms": link.lag_ms,
         "waiting": link.waiting,
         "waiting_bytes": link.waiting_bytes,
-        "parked": link.parked,
+        "parked": link.failed,
         "held": link.held,
         "skipped": link.skipped,
         "crossed": link.crossed,

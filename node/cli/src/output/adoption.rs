@@ -5,9 +5,9 @@ pub mod saving;
 use vaultaire_runtime::admin;
 
 pub fn given_back(name: &str, answer: &admin::UnadoptBucketResponse) -> String {
-    let admin::Adoption { origin, url, .. } = answer.adoption.clone().unwrap_or_default();
+    let admin::Adoption { source_bucket, url, .. } = answer.adoption.clone().unwrap_or_default();
     let first = format!(
-        "{name} is no longer served here. All its objects are in bucket {origin} at {url}."
+        "{name} is no longer served here. All its objects are in bucket {source_bucket} at {url}."
     );
     block(&first, saving::left_behind(answer))
 }

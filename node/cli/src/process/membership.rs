@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use vaultaire_cluster::data_dir::identity::DataDir;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::gateway::roster;
 use vaultaire_cluster::peer::token::Token;
@@ -56,7 +56,7 @@ pub async fn join_cluster(
     applied::record(format!("admit this node to the cluster as node {}", admission.node));
 
     admission.authority.save(data_dir.path())?;
-    Sealer::save(&secrets_path, &admission.sealing_key)?;
+    SecretCipher::save(&secrets_path, &admission.encryption_key)?;
     let gateway = role == NodeRole::Gateway;
     if gateway {
         roster::save(data_dir.path(), &admission.members)?;

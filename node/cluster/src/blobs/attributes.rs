@@ -5,10 +5,18 @@ use vaultaire_storage::backend::BlobAttributes;
 use vaultaire_storage::envelope::Envelope;
 
 pub fn attributes_to_wire(attributes: BlobAttributes) -> wire::BlobAttributes {
-    let BlobAttributes { bucket, key, version, size_bytes, content_type, sealed_name, envelope } =
+    let BlobAttributes { bucket, key, version, size_bytes, content_type, encrypted_name, envelope } =
         attributes;
     let envelope = envelope.map(Envelope::encode).unwrap_or_default();
-    wire::BlobAttributes { bucket, key, version, size_bytes, content_type, sealed_name, envelope }
+    wire::BlobAttributes {
+        bucket,
+        key,
+        version,
+        size_bytes,
+        content_type,
+        encrypted_name,
+        envelope,
+    }
 }
 
 pub fn attributes_from_wire(attributes: wire::BlobAttributes) -> BlobAttributes {
@@ -18,9 +26,9 @@ pub fn attributes_from_wire(attributes: wire::BlobAttributes) -> BlobAttributes 
         version,
         size_bytes,
         content_type,
-        sealed_name,
+        encrypted_name,
         envelope,
     } = attributes;
     let envelope = Envelope::decode(&envelope);
-    BlobAttributes { bucket, key, version, size_bytes, content_type, sealed_name, envelope }
+    BlobAttributes { bucket, key, version, size_bytes, content_type, encrypted_name, envelope }
 }

@@ -174,7 +174,7 @@ impl World {
             host: JoinHandler {
                 pool: Arc::clone(&pool),
                 authority: self.authority.clone(),
-                sealing_key: Secret::new(""),
+                encryption_key: Secret::new(""),
                 gateway: false,
                 admitting: Arc::default(),
             },

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_peer_that_takes_a_whole_body_and_says_nothing_is_given_up() {
+    async fn a_peer_that_takes_a_whole_body_and_says_nothing_is_abandoned() {
         let failing = Box::pin(stream::iter([Err(Error::Body { source: "gone".into() })]));
         for body in [chunks(&[1, 2]), chunks(&[]), failing] {
             let progress = UploadProgress::default();
@@ -202,14 +202,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_peer_that_never_asks_for_a_body_is_given_up() {
+    async fn a_peer_that_never_asks_for_a_body_is_abandoned() {
         let progress = UploadProgress::default();
         let _parts = body_to_parts(Head::default(), chunks(&[1]), &progress);
         assert!(is_stalled(&progress).await && !progress.is_complete());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_peer_is_given_up_for_what_it_does_not_take_and_not_for_a_slow_body() {
+    async fn a_peer_is_abandoned_for_what_it_does_not_take_and_not_for_a_slow_body() {
         let progress = UploadProgress::default();
         let slow = Box::pin(chunks(&[1]).chain(stream::pending()));
         let mut parts = pin!(body_to_parts(Head::default(), slow, &progress));

@@ -230,7 +230,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::Epoch { .. }
         | Query::ShardTiering { .. }
         | Query::Blobs { limit: ..=1, .. }
-        | Query::OriginTotals { .. }
+        | Query::SourceTotals { .. }
         | Query::ShardBucket { .. } => true,
         Query::Buckets { .. }
         | Query::UnsettledBuckets { .. }
@@ -244,7 +244,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::Webhooks
         | Query::Inventories { .. }
         | Query::PendingEvents { .. }
-        | Query::MarkNotes
+        | Query::RecoveryPointNotes
         | Query::Switchovers
         | Query::StoredOperations
         | Query::DeletedBuckets
@@ -253,9 +253,9 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::Unsent { .. }
         | Query::Tombstones { .. }
         | Query::Taken { .. }
-        | Query::Deviations { .. }
-        | Query::Remnants { .. }
-        | Query::Strays { .. }
+        | Query::PendingWriteBacks { .. }
+        | Query::StaleObjects { .. }
+        | Query::OutOfBandWrites { .. }
         | Query::WritePermits { .. }
         | Query::Roles { name: None }
         | Query::Sessions { .. }

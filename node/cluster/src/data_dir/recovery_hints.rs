@@ -17,7 +17,7 @@ pub const RESTORE_OR_REJOIN: &str = "do not delete anything. If other nodes stil
     cluster recover` there. Otherwise run `vaultaire cluster restore` with this \
     node's --config or --data-dir";
 
-/// For a node that has changes which the others lack, after machines were put back to an earlier moment.
+/// For a node that has changes which the others lack, after machines were rolled back to an earlier moment.
 /// It may be the only one with the newest acknowledged writes, so nobody but an operator can decide.
 pub const AHEAD: &str = "nothing was changed in this directory. To keep this node's data, stop \
     all other nodes and run `vaultaire cluster recover` here. To keep the other nodes' data, \

@@ -8,7 +8,7 @@ use rand::RngExt;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::{hkdf, hmac};
 use vaultaire_proto::row::RingKey;
-use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_proto::row::source_bucket::SourceBucket;
 
 use crate::data_dir::files::{self, Readers};
 use crate::error::Error;
@@ -86,7 +86,7 @@ pub fn generate_token() -> Secret {
 }
 
 /// Encrypts and decrypts secrets with the key file of this data directory.
-pub struct Sealer {
+pub struct SecretCipher {
     path: PathBuf,
     key: LessSafeKey,
     nonce_key: hmac::Key,
@@ -94,13 +94,13 @@ pub struct Sealer {
     bytes: [u8; KEY_LEN],
 }
 
-impl fmt::Debug for Sealer {
+impl fmt::Debug for SecretCipher {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "Sealer({})", self.path.display())
     }
 }
 
-impl Sealer {
+impl SecretCipher {
     /// Where the key file is unless the configuration names another place.
     pub fn path_in(data_dir: &Path) -> PathBuf {
         data_dir.join(FILE)
@@ -112,7 +112,7 @@ impl Sealer {
         Self::of_text(path, &String::from_utf8_lossy(&text))
     }
 
-    /// A sealer with the content of a key file. Errors name `path`.
+    /// A cipher with the content of a key file. Errors name `path`.
     pub fn of_text(path: &Path, text: &str) -> Result<Self, Error> {
         let mut bytes = [0; KEY_LEN];
         hex::decode_to_slice(text.trim(), &mut bytes)
@@ -128,7 +128,7 @@ impl Sealer {
         Self::new(PathBuf::new(), key)
     }
 
-    /// A sealer with a key of its own for one purpose, such as one backup.
+    /// A cipher with a key of its own for one purpose, such as one backup.
     pub fn derive(&self, purpose: &str) -> Self {
         let mut bytes = [0; KEY_LEN];
         let info = [b"derived/", purpose.as_bytes()];
@@ -188,23 +188,23 @@ impl Sealer {
     }
 
     /// Encrypts a secret for its access key: under another one it does not decrypt.
-    pub fn seal(&self, access_key: &str, secret: &Secret) -> Vec<u8> {
+    pub fn encrypt_secret_key(&self, access_key: &str, secret: &Secret) -> Vec<u8> {
         self.encrypt(access_key, secret.expose().as_bytes())
     }
 
     /// Encrypts a key of the ring for its number.
-    pub fn seal_ring_key(&self, number: u32, key: &[u8; KEY_LEN]) -> Vec<u8> {
+    pub fn encrypt_ring_key(&self, number: u32, key: &[u8; KEY_LEN]) -> Vec<u8> {
         self.encrypt(&ring_subject(number), key)
     }
 
-    /// Decrypts what `seal_ring_key` made for the same number with the same key file.
-    pub fn unseal_ring_key(&self, number: u32, sealed: &[u8]) -> Option<[u8; KEY_LEN]> {
-        self.decrypt(&ring_subject(number), sealed)?.try_into().ok()
+    /// Decrypts what `encrypt_ring_key` made for the same number with the same key file.
+    pub fn decrypt_ring_key(&self, number: u32, encrypted: &[u8]) -> Option<[u8; KEY_LEN]> {
+        self.decrypt(&ring_subject(number), encrypted)?.try_into().ok()
     }
 
     /// Fails if this is not the key of the cluster that has this ring.
     pub fn ensure_opens(&self, ring: &[RingKey]) -> Result<(), Error> {
-        let opens = |row: &RingKey| self.unseal_ring_key(row.number, &row.sealed_key).is_some();
+        let opens = |row: &RingKey| self.decrypt_ring_key(row.number, &row.encrypted_key).is_some();
         if ring.is_empty() || ring.iter().any(opens) {
             return Ok(());
         }
@@ -212,62 +212,68 @@ impl Sealer {
     }
 
     /// Encrypts a named key, or what its manager has made of it, for its number.
-    pub fn seal_named_key(&self, number: u32, key: &[u8]) -> Vec<u8> {
+    pub fn encrypt_named_key(&self, number: u32, key: &[u8]) -> Vec<u8> {
         self.encrypt(&format!("named/{number}"), key)
     }
 
-    pub fn unseal_named_key(&self, number: u32, sealed: &[u8]) -> Option<Vec<u8>> {
-        self.decrypt(&format!("named/{number}"), sealed)
+    pub fn decrypt_named_key(&self, number: u32, encrypted: &[u8]) -> Option<Vec<u8>> {
+        self.decrypt(&format!("named/{number}"), encrypted)
     }
 
     /// Encrypts the token for the manager of a named key, for that key's number.
-    pub fn seal_manager_token(&self, number: u32, token: &Secret) -> Vec<u8> {
-        self.seal(&format!("manager/{number}"), token)
+    pub fn encrypt_manager_token(&self, number: u32, token: &Secret) -> Vec<u8> {
+        self.encrypt_secret_key(&format!("manager/{number}"), token)
     }
 
-    pub fn unseal_manager_token(&self, number: u32, sealed: &[u8]) -> Option<Secret> {
-        self.unseal(&format!("manager/{number}"), sealed).ok()
+    pub fn decrypt_manager_token(&self, number: u32, encrypted: &[u8]) -> Option<Secret> {
+        self.decrypt_secret_key(&format!("manager/{number}"), encrypted).ok()
     }
 
     /// Encrypts the token of a webhook for its name.
-    pub fn seal_webhook_token(&self, webhook: &str, token: &Secret) -> Vec<u8> {
+    pub fn encrypt_webhook_token(&self, webhook: &str, token: &Secret) -> Vec<u8> {
         self.encrypt(&webhook_subject(webhook), token.expose().as_bytes())
     }
 
-    /// Decrypts what `seal_webhook_token` made for the same name with the same key file.
-    pub fn unseal_webhook_token(&self, webhook: &str, sealed: &[u8]) -> Option<Secret> {
-        let opened = self.decrypt(&webhook_subject(webhook), sealed)?;
+    /// Decrypts what `encrypt_webhook_token` made for the same name with the same key file.
+    pub fn decrypt_webhook_token(&self, webhook: &str, encrypted: &[u8]) -> Option<Secret> {
+        let opened = self.decrypt(&webhook_subject(webhook), encrypted)?;
         String::from_utf8(opened).ok().map(Secret)
     }
 
     /// Encrypts the secret key for a remote, for its name.
-    pub fn seal_remote_secret(&self, remote: &str, secret: &Secret) -> Vec<u8> {
-        self.seal(&remote_subject(remote), secret)
+    pub fn encrypt_remote_secret(&self, remote: &str, secret: &Secret) -> Vec<u8> {
+        self.encrypt_secret_key(&remote_subject(remote), secret)
     }
 
-    /// Decrypts what `seal_remote_secret` made for the same name with the same key file.
-    pub fn unseal_remote_secret(&self, remote: &str, sealed: &[u8]) -> Result<Secret, Error> {
-        self.unseal(&remote_subject(remote), sealed)
+    /// Decrypts what `encrypt_remote_secret` made for the same name with the same key file.
+    pub fn decrypt_remote_secret(&self, remote: &str, encrypted: &[u8]) -> Result<Secret, Error> {
+        self.decrypt_secret_key(&remote_subject(remote), encrypted)
     }
 
-    /// Encrypts the secret of the cluster's key at the origin of an adopted bucket, for that key.
-    pub fn seal_origin_secret(&self, access_key: &str, secret: &Secret) -> Vec<u8> {
-        self.seal(&format!("origin/{access_key}"), secret)
+    /// Encrypts the secret of the cluster's key at the source bucket of an adopted bucket, for that key.
+    pub fn encrypt_source_secret(&self, access_key: &str, secret: &Secret) -> Vec<u8> {
+        self.encrypt_secret_key(&format!("origin/{access_key}"), secret)
     }
 
     /// None: the cluster has no key of its own there.
-    pub fn unseal_origin_secret(&self, origin: &OriginBucket) -> Result<Option<Secret>, Error> {
-        let key = Some(&origin.access_key).filter(|key| !key.is_empty());
-        key.map(|key| self.unseal(&format!("origin/{key}"), &origin.sealed_secret)).transpose()
+    pub fn decrypt_source_secret(
+        &self,
+        source_bucket: &SourceBucket,
+    ) -> Result<Option<Secret>, Error> {
+        let key = Some(&source_bucket.access_key).filter(|key| !key.is_empty());
+        key.map(|key| {
+            self.decrypt_secret_key(&format!("origin/{key}"), &source_bucket.encrypted_secret)
+        })
+        .transpose()
     }
 
     /// Encrypts what a browser keeps and brings back to any node, for one purpose.
-    pub fn seal_ticket(&self, purpose: &str, text: &str) -> Vec<u8> {
+    pub fn encrypt_ticket(&self, purpose: &str, text: &str) -> Vec<u8> {
         self.encrypt(&format!("ticket/{purpose}"), text.as_bytes())
     }
 
-    pub fn unseal_ticket(&self, purpose: &str, sealed: &[u8]) -> Option<String> {
-        String::from_utf8(self.decrypt(&format!("ticket/{purpose}"), sealed)?).ok()
+    pub fn decrypt_ticket(&self, purpose: &str, encrypted: &[u8]) -> Option<String> {
+        String::from_utf8(self.decrypt(&format!("ticket/{purpose}"), encrypted)?).ok()
     }
 
     /// Encrypts any bytes for a subject. Under another subject they do not decrypt.
@@ -278,35 +284,35 @@ impl Sealer {
     /// Returns `header` followed by the result of [`Self::encrypt`], without a second copy of a large text.
     pub fn encrypt_after(&self, header: &[u8], subject: &str, plain: &[u8]) -> Vec<u8> {
         let nonce = self.nonce(subject, plain);
-        let mut sealed = [header, &[SCHEME_AES_256_GCM], &nonce].concat();
-        let start = sealed.len();
-        sealed.reserve_exact(plain.len() + self.key.algorithm().tag_len());
-        sealed.extend_from_slice(plain);
+        let mut encrypted = [header, &[SCHEME_AES_256_GCM], &nonce].concat();
+        let start = encrypted.len();
+        encrypted.reserve_exact(plain.len() + self.key.algorithm().tag_len());
+        encrypted.extend_from_slice(plain);
 
         let tag = self
             .key
             .seal_in_place_separate_tag(
                 Nonce::assume_unique_for_key(nonce),
                 Aad::from(subject.as_bytes()),
-                &mut sealed[start..],
+                &mut encrypted[start..],
             )
             .expect("a secret is shorter than AES-GCM's limit of 64 GiB");
-        sealed.extend_from_slice(tag.as_ref());
-        sealed
+        encrypted.extend_from_slice(tag.as_ref());
+        encrypted
     }
 
-    /// Decrypts what `seal` made for the same access key with the same key file.
-    pub fn unseal(&self, access_key: &str, sealed: &[u8]) -> Result<Secret, Error> {
-        let opened = self.decrypt(access_key, sealed);
+    /// Decrypts what `encrypt_secret_key` made for the same access key with the same key file.
+    pub fn decrypt_secret_key(&self, access_key: &str, encrypted: &[u8]) -> Result<Secret, Error> {
+        let opened = self.decrypt(access_key, encrypted);
         let text = opened.and_then(|bytes| String::from_utf8(bytes).ok());
-        text.map(Secret).ok_or_else(|| Error::Sealed {
+        text.map(Secret).ok_or_else(|| Error::Undecryptable {
             subject: format!("access key {access_key}"),
             path: self.path.clone(),
         })
     }
 
-    pub fn decrypt(&self, subject: &str, sealed: &[u8]) -> Option<Vec<u8>> {
-        let rest = sealed.strip_prefix(&[SCHEME_AES_256_GCM])?;
+    pub fn decrypt(&self, subject: &str, encrypted: &[u8]) -> Option<Vec<u8>> {
+        let rest = encrypted.strip_prefix(&[SCHEME_AES_256_GCM])?;
         let (nonce, body) = rest.split_at_checked(NONCE_LEN)?;
         let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
         let mut bytes = body.to_vec();
@@ -348,10 +354,10 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_retry_of_a_call_encrypts_a_secret_to_the_same_bytes() {
-        let sealer = Sealer::new(PathBuf::new(), [7; KEY_LEN]);
+        let cipher = SecretCipher::new(PathBuf::new(), [7; KEY_LEN]);
         let nonce = async |call: Option<u8>, plain: &str| {
             let call = call.map(|byte| vaultaire_proto::RequestId([byte; 16]));
-            let encrypted = async { sealer.encrypt("webhook", plain.as_bytes()) };
+            let encrypted = async { cipher.encrypt("webhook", plain.as_bytes()) };
             idempotency::scope(call, encrypted).await[..=NONCE_LEN].to_vec()
         };
 
@@ -364,44 +370,44 @@ mod tests {
     #[test]
     fn a_secret_comes_back_under_its_own_access_key_only() {
         let folder = tempfile::tempdir().unwrap();
-        let sealer = Sealer::open_or_create(&Sealer::path_in(folder.path())).unwrap();
+        let cipher = SecretCipher::open_or_create(&SecretCipher::path_in(folder.path())).unwrap();
         let secret = Secret::new("correct horse");
-        let sealed = sealer.seal("VTA", &secret);
-        assert!(!sealed.windows(7).any(|window| window == b"correct"));
-        assert_eq!(sealer.unseal("VTA", &sealed).unwrap(), secret);
-        assert!(sealer.unseal("VTB", &sealed).is_err());
-        assert_ne!(sealer.seal("VTA", &secret), sealed, "a nonce was used twice");
-        let again = Sealer::open(&Sealer::path_in(folder.path())).unwrap();
-        assert_eq!(again.unseal("VTA", &sealed).unwrap(), secret);
-        for cut in 0..sealed.len() {
-            assert!(sealer.unseal("VTA", &sealed[..cut]).is_err(), "{cut}");
+        let encrypted = cipher.encrypt_secret_key("VTA", &secret);
+        assert!(!encrypted.windows(7).any(|window| window == b"correct"));
+        assert_eq!(cipher.decrypt_secret_key("VTA", &encrypted).unwrap(), secret);
+        assert!(cipher.decrypt_secret_key("VTB", &encrypted).is_err());
+        assert_ne!(cipher.encrypt_secret_key("VTA", &secret), encrypted, "a nonce was used twice");
+        let again = SecretCipher::open(&SecretCipher::path_in(folder.path())).unwrap();
+        assert_eq!(again.decrypt_secret_key("VTA", &encrypted).unwrap(), secret);
+        for cut in 0..encrypted.len() {
+            assert!(cipher.decrypt_secret_key("VTA", &encrypted[..cut]).is_err(), "{cut}");
         }
     }
 
     #[test]
     fn another_directory_does_not_open_it() {
         let (one, two) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let sealed = Sealer::open_or_create(&Sealer::path_in(one.path()))
+        let encrypted = SecretCipher::open_or_create(&SecretCipher::path_in(one.path()))
             .unwrap()
-            .seal("VTA", &Secret::new("x"));
-        let other = Sealer::open_or_create(&Sealer::path_in(two.path())).unwrap();
-        let error = other.unseal("VTA", &sealed).unwrap_err().to_string();
+            .encrypt_secret_key("VTA", &Secret::new("x"));
+        let other = SecretCipher::open_or_create(&SecretCipher::path_in(two.path())).unwrap();
+        let error = other.decrypt_secret_key("VTA", &encrypted).unwrap_err().to_string();
         assert!(error.contains("VTA") && error.contains("restore the key file"), "{error}");
     }
 
     #[test]
     fn the_key_file_is_private_and_never_made_twice() {
         let folder = tempfile::tempdir().unwrap();
-        assert!(Sealer::open(&Sealer::path_in(folder.path())).is_err());
-        Sealer::open_or_create(&Sealer::path_in(folder.path())).unwrap();
+        assert!(SecretCipher::open(&SecretCipher::path_in(folder.path())).is_err());
+        SecretCipher::open_or_create(&SecretCipher::path_in(folder.path())).unwrap();
         let path = folder.path().join(FILE);
         let mode = std::fs::metadata(&path).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         let before = std::fs::read(&path).unwrap();
-        Sealer::open_or_create(&Sealer::path_in(folder.path())).unwrap();
+        SecretCipher::open_or_create(&SecretCipher::path_in(folder.path())).unwrap();
         assert_eq!(std::fs::read(&path).unwrap(), before);
         std::fs::write(&path, "short").unwrap();
-        assert!(Sealer::open_or_create(&Sealer::path_in(folder.path())).is_err());
+        assert!(SecretCipher::open_or_create(&SecretCipher::path_in(folder.path())).is_err());
     }
 
     #[test]

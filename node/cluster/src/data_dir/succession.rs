@@ -26,12 +26,12 @@ pub struct Succession {
 }
 
 impl Succession {
-    pub fn of_survivor(generation: u32) -> Self {
+    pub fn of_recovered_node(generation: u32) -> Self {
         Self { generation, restored: false, begun: false }
     }
 
     pub fn of_backup(generation: u32) -> Self {
-        Self { restored: true, ..Self::of_survivor(generation) }
+        Self { restored: true, ..Self::of_recovered_node(generation) }
     }
 }
 

@@ -182,12 +182,12 @@ impl Inner {
                 Job::Stop => return,
             };
             if let Err(Failure::Fatal(error)) = done {
-                return self.give_up(&error);
+                return self.abandon(&error);
             }
         }
     }
 
-    fn give_up(&self, error: &io::Error) {
+    fn abandon(&self, error: &io::Error) {
         let reason = format!("journal cannot sync {}: {error}", self.directory.display());
         self.state.lock().failed = Some(reason.clone());
         self.changed.notify_all();

@@ -53,7 +53,7 @@ pub struct Admission {
     pub node: NodeId,
     pub cluster: ClusterId,
     pub authority: Authority,
-    pub sealing_key: Secret,
+    pub encryption_key: Secret,
     /// The other nodes that have rows, with their addresses.
     pub members: Vec<NodeRow>,
     /// The generation of the cluster.
@@ -64,7 +64,7 @@ pub struct Admission {
 #[derive(Clone, Debug)]
 pub struct JoinHandler {
     pub authority: Authority,
-    pub sealing_key: Secret,
+    pub encryption_key: Secret,
     /// A gateway admits nobody: only a node with a log knows what all nodes can apply.
     pub gateway: bool,
     pub pool: Arc<PeerPool>,
@@ -91,7 +91,7 @@ impl Join for JoinHandler {
             cluster: self.pool.cluster().0.to_vec(),
             authority_certificate: certificate.to_owned(),
             authority_key: key.to_owned(),
-            sealing_key: self.sealing_key.expose().as_bytes().to_vec(),
+            encryption_key: self.encryption_key.expose().as_bytes().to_vec(),
             members,
             generation: self.pool.generation(),
         }))
@@ -227,13 +227,13 @@ pub async fn request_admission(
     let cluster = <[u8; 16]>::try_from(answer.cluster.as_slice())
         .map_err(|_| refused("its answer names no cluster".to_owned()))?;
     let node = answer.node.ok_or_else(|| refused("its answer names no node".to_owned()))?;
-    let sealing_key = String::from_utf8(answer.sealing_key)
+    let encryption_key = String::from_utf8(answer.encryption_key)
         .map_err(|_| refused("its answer has no sealing key".to_owned()))?;
     Ok(Admission {
         node: NodeId(node.id),
         cluster: ClusterId(cluster),
         authority: Authority::from_pem(answer.authority_certificate, answer.authority_key)?,
-        sealing_key: Secret::new(sealing_key),
+        encryption_key: Secret::new(encryption_key),
         members: answer.members.into_iter().map(member).collect(),
         // Older releases say nothing, and are of the first.
         generation: answer.generation.max(1),

@@ -20,7 +20,7 @@ const STALLED_CHECKS_MAX: u32 = 20;
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 
 /// How long another node may take to take over. After that, missing heartbeats cause an election.
-const HAND_OVER_WAIT: Duration = Duration::from_secs(2);
+const TRANSFER_LEADERSHIP_WAIT: Duration = Duration::from_secs(2);
 
 /// Whether this node's log waits for its disk.
 #[derive(Debug, Default)]
@@ -51,7 +51,9 @@ pub async fn run(
                  disk's health and load",
                 (CHECK_EVERY * STALLED_CHECKS_MAX).as_secs()
             );
-            let handed = groups.iter().map(|group| group.hand_over_to_any(HAND_OVER_WAIT));
+            let handed = groups
+                .iter()
+                .map(|group| group.transfer_leadership_to_any(TRANSFER_LEADERSHIP_WAIT));
             stop.run_until_cancelled(join_all(handed)).await;
         } else {
             tracing::info!("the disk of the Raft log responds again");

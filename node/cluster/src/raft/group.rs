@@ -31,7 +31,7 @@ const RELEASE_WAIT: Duration = Duration::from_secs(5);
 const RELEASE_POLL: Duration = Duration::from_millis(5);
 
 /// How long a shutdown waits for other nodes to take over the leadership.
-const HAND_OVER_WAIT: Duration = Duration::from_secs(3);
+const TRANSFER_LEADERSHIP_WAIT: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub struct StartedGroups {
@@ -181,10 +181,13 @@ impl Groups {
         }));
     }
 
-    /// Hands over the leadership of every group that this node leads, so that its absence need not
+    /// Transfers the leadership of every group that this node leads, so that its absence need not
     /// be noticed first. Where no other node can take over, an election follows.
-    pub async fn hand_over(&self) {
-        let handed = self.groups.iter().map(|group| group.hand_over_to_any(HAND_OVER_WAIT));
+    pub async fn transfer_leadership(&self) {
+        let handed = self
+            .groups
+            .iter()
+            .map(|group| group.transfer_leadership_to_any(TRANSFER_LEADERSHIP_WAIT));
         join_all(handed).await;
     }
 

@@ -1,6 +1,6 @@
 //! Compares what a leader sends with what this node has applied. openraft takes every entry up to the last
 //! committed one for the leader's, whatever its term: a committed entry is never replaced. That is not so
-//! after machines were put back to earlier moments. Going on, this node would skip the leader's entries
+//! after machines were rolled back to earlier moments. Going on, this node would skip the leader's entries
 //! with the numbers of its own.
 
 use std::sync::Arc;

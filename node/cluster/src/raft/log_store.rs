@@ -286,7 +286,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     /// Entries that were applied are never cut off: they were committed once. If a leader has others in
-    /// their place, it or this node was put back to an earlier moment. Going on, this node would skip
+    /// their place, it or this node was rolled back to an earlier moment. Going on, this node would skip
     /// the new entries that have these numbers.
     async fn truncate_after(&mut self, last_kept: Option<LogId>) -> io::Result<()> {
         let kept = last_kept.as_ref().map_or(0, LogId::index);

@@ -46,7 +46,7 @@ enum MembershipStep {
     AddLearners(BTreeSet<u64>),
     SetVoters(BTreeSet<u64>),
     /// The leader itself must leave, or lose its vote.
-    HandOver,
+    TransferLeadership,
     RemoveNodes(BTreeSet<u64>),
     /// A node has to catch up, or an earlier step is not committed yet.
     Wait,
@@ -87,7 +87,7 @@ impl MembershipView {
     fn next(&self, wanted: &TargetMembership) -> MembershipStep {
         let set_voters = |voters: BTreeSet<u64>| match voters.contains(&self.node) {
             true => MembershipStep::SetVoters(voters),
-            false => MembershipStep::HandOver,
+            false => MembershipStep::TransferLeadership,
         };
         // A change of voters takes two entries. The current leader completes what another began.
         if let Some(voters) = &self.halfway {
@@ -160,7 +160,9 @@ impl Replica {
         }
         let change = match step {
             MembershipStep::Nothing | MembershipStep::Wait => return Ok(()),
-            MembershipStep::HandOver => return self.hand_over(&wanted.voters).await,
+            MembershipStep::TransferLeadership => {
+                return self.transfer_leadership(&wanted.voters).await;
+            }
             MembershipStep::AddLearners(ids) => {
                 let nodes = ids.into_iter().map(|id| (id, EmptyNode::default()));
                 ChangeMembers::AddNodes(nodes.collect())
@@ -184,7 +186,7 @@ impl Replica {
     }
 
     /// Hands the leadership to the live candidate that has caught up the most.
-    pub async fn hand_over(&self, candidates: &BTreeSet<u64>) -> Result<(), Error> {
+    pub async fn transfer_leadership(&self, candidates: &BTreeSet<u64>) -> Result<(), Error> {
         for _ in 0..CONTACT_ATTEMPTS_MAX {
             let followers = self.followers();
             if !followers.keys().any(|node| candidates.contains(node)) {
@@ -205,13 +207,13 @@ impl Replica {
         )))
     }
 
-    /// If this node leads, hands over to any other voter, and waits until another node leads.
-    pub async fn hand_over_to_any(&self, wait: Duration) {
+    /// If this node leads, transfers the leadership to any other voter, and waits until another node leads.
+    pub async fn transfer_leadership_to_any(&self, wait: Duration) {
         let voters: BTreeSet<u64> = self.committed_membership().voter_ids().collect();
         if !self.leads() || voters.len() < 2 {
             return;
         }
-        if let Err(error) = self.hand_over(&voters).await {
+        if let Err(error) = self.transfer_leadership(&voters).await {
             tracing::warn!(group = %self.id, %error, "leadership was not transferred");
             return;
         }
@@ -314,9 +316,15 @@ mod tests {
     #[test]
     fn a_leader_that_goes_hands_over_first() {
         let target = wanted(&[2, 3], &[]);
-        assert_eq!(observed(&[1, 2, 3], &[], &[1, 2, 3]).next(&target), MembershipStep::HandOver);
+        assert_eq!(
+            observed(&[1, 2, 3], &[], &[1, 2, 3]).next(&target),
+            MembershipStep::TransferLeadership
+        );
         let demoted = wanted(&[2, 3], &[1]);
-        assert_eq!(observed(&[1, 2, 3], &[], &[1, 2, 3]).next(&demoted), MembershipStep::HandOver);
+        assert_eq!(
+            observed(&[1, 2, 3], &[], &[1, 2, 3]).next(&demoted),
+            MembershipStep::TransferLeadership
+        );
     }
 
     #[test]
@@ -334,7 +342,7 @@ mod tests {
         };
         let target = wanted(&[1, 3], &[2]);
         assert_eq!(halfway(&[1, 2, 3]).next(&target), MembershipStep::SetVoters(set(&[1, 2, 3])));
-        assert_eq!(halfway(&[2, 3]).next(&target), MembershipStep::HandOver);
+        assert_eq!(halfway(&[2, 3]).next(&target), MembershipStep::TransferLeadership);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Asks the other nodes, before a node's groups run, whether it may go on with what it has. It may
 //! not after it was removed, nor when it has lost entries that it acknowledged: its data directory
 //! is an older copy, say. Without this it would wait for a leader for ever. It may not go on either if
-//! it has applied what the others do not know, since those were put back to an earlier moment.
+//! it has applied what the others do not know, since those were rolled back to an earlier moment.
 
 use std::sync::Arc;
 use std::time::Duration;

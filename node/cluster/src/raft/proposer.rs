@@ -147,7 +147,7 @@ impl ProposerTask {
         };
 
         // Without a quorum, entries get no answers, and so free no slot for the queued commands.
-        let given_up = async {
+        let abandoned = async {
             stop.cancelled().await;
             sleep(STOP_WAIT).await;
         };
@@ -155,7 +155,7 @@ impl ProposerTask {
         tokio::select! {
             biased;
             () = finished => {}
-            () = given_up => tracing::warn!(%group, "stopping with entries whose outcome is not known"),
+            () = abandoned => tracing::warn!(%group, "stopping with entries whose outcome is not known"),
         }
     }
 

@@ -244,7 +244,7 @@ impl Replica {
         Some(Exclusion { reason: Reason::Diverged, message })
     }
 
-    /// It has applied entries that this leader's log does not have, as when machines were put back from
+    /// It has applied entries that this leader's log does not have, as when machines were rolled back from
     /// snapshots of different moments. It would skip the entries that have these numbers now.
     fn foreign_entries(&self, to: NodeId, applied: Applied) -> Option<String> {
         let last = self.log.last_index();

@@ -237,7 +237,7 @@ impl Startup {
         if state::cluster(&shard.table.view()).is_some() {
             return self.begin_generation(shard).await;
         }
-        let ClusterRow { cluster, generation, shards, region, token_key, survivor: _ } =
+        let ClusterRow { cluster, generation, shards, region, token_key, recovered_node: _ } =
             cluster.clone();
         self.initialise(shard, InitCluster { cluster, generation, shards, region, token_key }).await
     }
@@ -271,7 +271,7 @@ impl Startup {
 
     async fn begin_generation(&self, group: &Replica) -> Result<(), Error> {
         let Some(generation) = self.config.succession else { return Ok(()) };
-        let begin = Operation::BeginGeneration { generation, survivor: self.services.node };
+        let begin = Operation::BeginGeneration { generation, recovered_node: self.services.node };
         self.commit(group, begin).await?;
         tracing::warn!(group = %group.id, generation, "quorum recovery: this node continues as the only member");
         Ok(())

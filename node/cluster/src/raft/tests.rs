@@ -163,7 +163,7 @@ impl World {
                 size_bytes: 3,
                 crc64nvme: 4,
                 copies: vec![Location { backend: BACKEND, key: blob_key }],
-                sealing: None,
+                blob_encryption: None,
                 compression: None,
                 block_checksums: Vec::new(),
             },

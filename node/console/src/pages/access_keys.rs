@@ -249,7 +249,7 @@ fn confirm(visit: &Visit<'_>, verb: &str, key: &admin::Key) -> PageResult {
 /// What makes S3 clients in a shell use a key.
 pub fn exports(visit: &Visit<'_>, access_key: &str, secret: &str) -> String {
     let (url, region) =
-        (share::s3_origin(visit), &visit.console.admin.proposer.catalog().cluster().region);
+        (share::s3_source(visit), &visit.console.admin.proposer.catalog().cluster().region);
     let variables = [
         ("ENDPOINT_URL_S3", url.as_str()),
         ("REGION", region),

@@ -40,7 +40,7 @@ pub async fn show_key(visit: &Visit<'_>) -> PageResult {
     let row = sign_in::session(&ctx.identity, &visit.s3.0.identity().access_key)
         .await?
         .ok_or_else(|| Problem::forbidden("Your session has ended."))?;
-    let secret = ctx.sealer.unseal(&row.access_key, &row.sealed_secret)?;
+    let secret = ctx.cipher.decrypt_secret_key(&row.access_key, &row.encrypted_secret)?;
     let lines = exports(visit, &row.access_key, secret.expose())
         + "\nexport AWS_SESSION_TOKEN="
         + &row.session.unwrap_or_default().token;

@@ -28,13 +28,13 @@ pub async fn show(visit: &Visit<'_>) -> PageResult {
 
 fn section(visit: &Visit<'_>, adoption: &admin::Adoption, tiering: Markup) -> Markup {
     let name = bare(&adoption.name);
-    let custody = adoption.custody.as_ref().map(|own| {
+    let migration = adoption.migration.as_ref().map(|own| {
         format!("{}, with {} only in the source bucket", own.stage, size(own.original_bytes))
     });
     html! {
         h2 { a href=(folder_link(name, "")) { (name) } }
         @for problem in &adoption.problems { p.problem { (prose(problem)) } }
-        (facts(&[("Endpoint", &adoption.url), ("Source bucket", &adoption.origin), ("Mode", &variant(adoption.mode().as_str_name())), ("Migration stage", &custody.unwrap_or_default())]))
+        (facts(&[("Endpoint", &adoption.url), ("Source bucket", &adoption.source_bucket), ("Mode", &variant(adoption.mode().as_str_name())), ("Migration stage", &migration.unwrap_or_default())]))
         @if let Some(saving) = adoption.saving.as_ref().filter(|saving| saving.listed_ms > 0) {
             div.figures {
                 (figure(&money(saving.month_nano_usd), &format!("Monthly cost of {}", size(saving.size_bytes))))

@@ -26,9 +26,9 @@ pub async fn show(visit: &Visit<'_>) -> PageResult {
         h1 { "Backend " (name) }
         div data-refresh="5" {
             @if !backend.problem.is_empty() { p.problem { (prose(&backend.problem)) } }
-            @if let Some(brake) = backend.held_deletions {
+            @if let Some(deletion_guard) = backend.held_deletions {
                 div.problem {
-                    p { (size(brake.deleted_bytes)) " was deleted within an hour, so the mass-deletion guard holds further deletions until " (time(brake.until_ms)) "." }
+                    p { (size(deletion_guard.deleted_bytes)) " was deleted within an hour, so the mass-deletion guard holds further deletions until " (time(deletion_guard.until_ms)) "." }
                     (visit.for_operators(button(&visit.sibling("/storage/backend/release"), "Allow deletions…")))
                 }
             }

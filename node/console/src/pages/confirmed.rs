@@ -1,6 +1,6 @@
 //! The objects that a confirmation page has counted. The user does not confirm any that come later.
 //!
-//! Dates alone cannot tell, because a replica arrives with the date of its origin. The form therefore also
+//! Dates alone cannot tell, because a replica arrives with the date of its source bucket. The form therefore also
 //! has a short digest of each counted object.
 
 use std::collections::BTreeSet;

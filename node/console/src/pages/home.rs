@@ -65,7 +65,7 @@ fn heading(visit: &Visit<'_>, title: &str) -> Markup {
     html! {
         div.tools {
             h1 { (title) }
-            div.endpoint { small { "S3 endpoint, region " (region) } (copyable(&share::s3_origin(visit))) }
+            div.endpoint { small { "S3 endpoint, region " (region) } (copyable(&share::s3_source(visit))) }
         }
     }
 }

@@ -34,7 +34,7 @@ pub async fn show(visit: &Visit<'_>) -> PageResult {
             (table(&["Bucket", "Backlog", "Recovery point", ""], "No bucket is replicated. Create a replication rule in a bucket's settings, or run `vaultaire bucket replicate`.", html! { @for sent in &status.links { (row(visit, sent)) } }))
             h2 { "Incoming replication" }
             (table(&["Bucket", "Recovery point"], "No bucket receives replicas.", html! {
-                @for mark in &status.received { tr { th { (bare(&mark.bucket)) " from " (mark.sender) } td { (arrived(mark.complete_until_ms, mark.except)) } } }
+                @for recovery_point in &status.received { tr { th { (bare(&recovery_point.bucket)) " from " (recovery_point.sender) } td { (arrived(recovery_point.complete_until_ms, recovery_point.except)) } } }
             }))
         }
         @if !status.links.is_empty() {
@@ -54,8 +54,8 @@ fn row(visit: &Visit<'_>, sent: &admin::ReplicationLink) -> Markup {
         tr {
             th { (bare(&sent.bucket)) " to " (sent.remote) small { (prose(&sent.note)) } }
             td { (counted(sent.waiting, "change")) " (" (size(sent.waiting_bytes)) "), replication lag " (duration(sent.lag_ms)) }
-            td { (arrived(sent.complete_until_ms, sent.parked + sent.held + sent.skipped)) }
-            td { @if sent.parked > 0 { (requeue("", "Retry failed versions")) } @if sent.held > 0 { (requeue(&sent.held.to_string(), "Allow deletions…")) } }
+            td { (arrived(sent.complete_until_ms, sent.failed + sent.held + sent.skipped)) }
+            td { @if sent.failed > 0 { (requeue("", "Retry failed versions")) } @if sent.held > 0 { (requeue(&sent.held.to_string(), "Allow deletions…")) } }
         }
     }
 }
@@ -87,10 +87,10 @@ pub async fn requeue(visit: &Visit<'_>) -> PageResult {
     visit.done(HERE, &format!("Queued {}.", counted(count, "change")))
 }
 
-pub async fn hand_over(visit: &Visit<'_>) -> PageResult {
+pub async fn block_writes(visit: &Visit<'_>) -> PageResult {
     let duration_ms = u64::from(visit.number::<u32>("minutes")?.unwrap_or(0)) * 60_000;
     visit
-        .ask(admin::HandOverBucketRequest { bucket: visit.bucket_resource(), duration_ms })
+        .ask(admin::BlockBucketWritesRequest { bucket: visit.bucket_resource(), duration_ms })
         .await?;
 
     if duration_ms == 0 {

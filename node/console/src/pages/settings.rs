@@ -237,22 +237,22 @@ async fn copies(visit: &Visit<'_>) -> PageResult<Markup> {
         "Save…",
         html! {
             (select_name("Replication factor", "copies", &bucket.copies.to_string(), ["1", "2", "3", "4", "5"]))
-            (select("Failure domain", "spread", bucket.spread().as_str_name(), &[("SPREAD_NODE", "Node"), ("SPREAD_ZONE", "Zone"), ("SPREAD_REGION", "Region")]))
+            (select("Failure domain", "spread", bucket.failure_domain().as_str_name(), &[("SPREAD_NODE", "Node"), ("SPREAD_ZONE", "Zone"), ("SPREAD_REGION", "Region")]))
         },
     )))
 }
 
 pub async fn set_copies(visit: &Visit<'_>) -> PageResult {
-    let (copies, spread) = (
+    let (copies, failure_domain) = (
         visit.number("copies")?.unwrap_or(0),
-        admin::Spread::from_str_name(visit.field("spread")).unwrap_or_default().into(),
+        admin::FailureDomain::from_str_name(visit.field("spread")).unwrap_or_default().into(),
     );
     let (name, validate_only) = (visit.bucket_resource(), !visit.is_confirmed());
     let bucket = visit
         .ask(admin::SetBucketCopiesRequest {
             name,
             copies,
-            spread,
+            failure_domain,
             validate_only,
             request_id: String::new(),
         })

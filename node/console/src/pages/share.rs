@@ -179,7 +179,7 @@ async fn create_one(visit: &Visit<'_>, scope: Scope<'_>, valid_ms: u64) -> PageR
             @if scope.is_folder { "all current and future objects in this folder" } @else { "this object" }
             " until " (time(share.expires_ms)) "."
         }
-        (copyable(&created.url.replacen(&visit.console.admin.s3_url, &s3_origin(visit), 1)))
+        (copyable(&created.url.replacen(&visit.console.admin.s3_url, &s3_source(visit), 1)))
         (links::revocation(&share, ""))
     })
 }
@@ -269,7 +269,7 @@ fn lifetime_field(settings: &admin::ShareSettings, longest_ms: u64) -> Markup {
 }
 
 /// Unless an operator has said it, S3 is on the host under which this browser has reached the node.
-pub fn s3_origin(visit: &Visit<'_>) -> String {
+pub fn s3_source(visit: &Visit<'_>) -> String {
     let own = &visit.console.admin.s3_url;
     let host = visit
         .header("host")

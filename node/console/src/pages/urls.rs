@@ -13,7 +13,7 @@ const NEEDS_CREDENTIALS: &str = "A URL needs a signed request unless the bucket 
 
 /// The path-style URL of a key or prefix in the page's bucket.
 pub fn object_url(visit: &Visit<'_>, key: &str) -> String {
-    format!("{}/{}/{}", share::s3_origin(visit), url_encode(visit.bucket()), url_encode(key))
+    format!("{}/{}/{}", share::s3_source(visit), url_encode(visit.bucket()), url_encode(key))
 }
 
 pub fn of_key(visit: &Visit<'_>, key: &str) -> Markup {

@@ -75,8 +75,8 @@ impl S3 {
         for versions in entries.chunk_by(|one, other| one.key == other.key) {
             let mut history = KeyHistory::default();
             versions.iter().for_each(|version| history.add(version.clone(), at_ms));
-            let mut goes_on = versions[0].key == next;
-            while goes_on && history.then.is_none() {
+            let mut continues = versions[0].key == next;
+            while continues && history.then.is_none() {
                 if history.since.len() > PAGES_OF_KEY_MAX * PAGE_MAX {
                     return Err(Problem::input(format!(
                         "{next} has too many versions since then. Choose a later time or another folder."
@@ -90,7 +90,7 @@ impl S3 {
                     .into_iter()
                     .take_while(|version| version.key == next)
                     .for_each(|version| history.add(version, at_ms));
-                (goes_on, next_version) = (older.next == next, older.next_version);
+                (continues, next_version) = (older.next == next, older.next_version);
             }
             keys.push(history);
         }

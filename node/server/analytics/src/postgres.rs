@@ -105,12 +105,14 @@ async fn put(
     if password.len() > PASSWORD_BYTES_MAX {
         return Err(Error::Usage(format!("the password has more than {PASSWORD_BYTES_MAX} bytes")));
     }
-    let (subject, sealed_token) =
-        (format!("database {name}"), ctx.sealer.seal_webhook_token(&name, &Secret::new(password)));
+    let (subject, encrypted_token) = (
+        format!("database {name}"),
+        ctx.cipher.encrypt_webhook_token(&name, &Secret::new(password)),
+    );
     let row = Webhook {
         name,
         url,
-        sealed_token,
+        encrypted_token,
         created: TimeMs(0),
         database: Some(Database { authority, ..Database::default() }),
         authority: String::new(),

@@ -8,7 +8,7 @@
 //! plans and analytics share). The lines are a table that `vaultaire simulate` reads.
 
 pub mod objects;
-pub mod sealing;
+pub mod blob_encryption;
 pub mod upkeep;
 pub mod writer;
 pub mod blocking;

@@ -49,7 +49,7 @@ use vaultaire_storage::probe::{ProbeResult, Verdict, clean, probe};
 use vaultaire_storage::registry::Registry;
 
 use crate::backends::missing::MissingBackends;
-use crate::data::brake::{Brake, Hold};
+use crate::data::deletion_guard::{DeletionGuard, Hold};
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -63,7 +63,7 @@ pub struct BackendsContext {
     pub registry: Arc<Registry>,
     pub targets: Arc<BackendSelector>,
     pub absent: Arc<MissingBackends>,
-    pub brake: Arc<Brake>,
+    pub deletion_guard: Arc<DeletionGuard>,
     pub groups: Arc<Groups>,
 }
 
@@ -105,9 +105,9 @@ pub async fn all(
         let absence = ctx.absent.why(row.id).filter(|_| !row.state.is_gone());
         let failing = health::advice_if_failing(row);
         let problem = absence.or(failing).or(problem).unwrap_or_default();
-        let hold = ctx.brake.hold(row.id, |shard| led.contains(&shard));
+        let hold = ctx.deletion_guard.hold(row.id, |shard| led.contains(&shard));
         let held_deletions = hold.map(|hold| hold_to_proto(ctx, hold));
-        let released = ctx.brake.released_for(row.id);
+        let released = ctx.deletion_guard.released_for(row.id);
         let released_until_ms = released.map(|left| time_after(&ctx.proposer, left).0);
         admin::Backend {
             configured,
@@ -161,7 +161,7 @@ fn hold_to_proto(ctx: &BackendsContext, hold: Hold) -> admin::HeldDeletions {
     }
 }
 
-/// The wall-clock time when a period of the brake ends, which uses a monotonic clock.
+/// The wall-clock time when a period of the mass-deletion guard ends, which uses a monotonic clock.
 pub fn time_after(proposer: &Proposer, left: Duration) -> TimeMs {
     let ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
     proposer.clock().now().plus_ms(ms)

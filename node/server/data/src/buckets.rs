@@ -13,7 +13,7 @@ use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::object::guards::RetentionMode;
 use vaultaire_proto::row::lifecycle::LifecycleState;
-use vaultaire_proto::row::{Bucket, BucketPhase, CopyPolicy, Spread, Versioning};
+use vaultaire_proto::row::{Bucket, BucketPhase, CopyPolicy, FailureDomain, Versioning};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketName, Consistency, GroupId, Operation, Rejection, Response, UserId};
 use vaultaire_router::ops::delete_bucket::sites::wait_until_complete;
@@ -161,10 +161,10 @@ async fn set_copies(
     request: admin::SetBucketCopiesRequest,
 ) -> Result<admin::SetBucketCopiesResponse, Error> {
     let row = names::find_bucket_with_rows(&ctx.proposer, &request.name).await?;
-    let spread = match request.spread() {
-        admin::Spread::Node | admin::Spread::Unspecified => Spread::Node,
-        admin::Spread::Zone => Spread::Zone,
-        admin::Spread::Region => Spread::Region,
+    let failure_domain = match request.failure_domain() {
+        admin::FailureDomain::Node | admin::FailureDomain::Unspecified => FailureDomain::Node,
+        admin::FailureDomain::Zone => FailureDomain::Zone,
+        admin::FailureDomain::Region => FailureDomain::Region,
     };
     if request.copies > CopyPolicy::COUNT_MAX {
         let most = CopyPolicy::COUNT_MAX;
@@ -172,7 +172,8 @@ async fn set_copies(
             "the replication factor is limited to {most} copies at most"
         )));
     }
-    let copies = (request.copies > 0).then_some(CopyPolicy { count: request.copies, spread });
+    let copies =
+        (request.copies > 0).then_some(CopyPolicy { count: request.copies, failure_domain });
     let row = match request.validate_only {
         true => row,
         false => {
@@ -312,10 +313,10 @@ pub async fn to_proto(proposer: &Proposer, row: Bucket) -> Result<admin::Bucket,
         is_owned: row.rules.adoption.is_some_and(|mode| mode.is_owned()),
         is_lifecycle_held: row.rules.lifecycle == LifecycleState::Held,
         copies: copies.count,
-        spread: match copies.spread {
-            Spread::Node => admin::Spread::Node,
-            Spread::Zone => admin::Spread::Zone,
-            Spread::Region => admin::Spread::Region,
+        failure_domain: match copies.failure_domain {
+            FailureDomain::Node => admin::FailureDomain::Node,
+            FailureDomain::Zone => admin::FailureDomain::Zone,
+            FailureDomain::Region => admin::FailureDomain::Region,
         }
         .into(),
     })

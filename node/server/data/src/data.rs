@@ -1,9 +1,9 @@
-//! What the workers of data management share: their context, the mass-deletion guard (`brake`), the
-//! rate `limits` of moves, the limit on their attempts (`parking`), and the errors of `source_buckets`.
+//! What the workers of data management share: their context, the mass-deletion guard (`deletion_guard`), the
+//! rate `limits` of moves, the limit on their attempts (`suspension`), and the errors of `source_buckets`.
 
-pub mod brake;
+pub mod deletion_guard;
 pub mod limits;
-pub mod parking;
+pub mod suspension;
 pub mod retention;
 pub mod source_buckets;
 pub mod versions;
@@ -23,7 +23,7 @@ use vaultaire_runtime::metrics::Metrics;
 use vaultaire_runtime::workers::{Leads, WorkerContext};
 use vaultaire_storage::registry::Registry;
 
-use crate::data::brake::Brake;
+use crate::data::deletion_guard::DeletionGuard;
 use crate::data::retention::Retention;
 
 /// What a worker needs to read, write or delete blobs.
@@ -33,7 +33,7 @@ pub struct DataContext {
     pub registry: Arc<Registry>,
     pub leads: Leads,
     pub garbage: GcSettings,
-    pub brake: Arc<Brake>,
+    pub deletion_guard: Arc<DeletionGuard>,
     pub targets: Arc<BackendSelector>,
     /// The open write epochs of this node. Copies that workers make are written in them too.
     pub epochs: Arc<Epochs>,

@@ -8,7 +8,7 @@ pub mod sole_copies;
 pub mod lost_disk;
 pub mod needed_sources;
 mod retained_losses;
-mod survivors;
+mod remaining_copies;
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! The deletion of bytes that nothing refers to, and how operators stop it or let it go on.
 //!
 //! The `collector` deletes what rows call garbage. Uploads belong to write `epochs`, whose `sweep`
-//! deletes what was never committed. `data::brake` limits both. The source of a move is deleted only
+//! deletes what was never committed. `data::deletion_guard` limits both. The source of a move is deleted only
 //! after a check of its `successors`.
 
 pub mod collector;
@@ -30,14 +30,14 @@ use vaultaire_runtime::{admin, handlers};
 
 use crate::backends;
 use crate::backends::BackendsContext;
-use crate::data::brake::{Brake, RELEASE};
+use crate::data::deletion_guard::{DeletionGuard, RELEASE};
 
 /// What the calls about deletions need.
 #[derive(Debug)]
 pub struct GarbageContext {
     pub proposer: Proposer,
     pub control: ControlPlane,
-    pub brake: Arc<Brake>,
+    pub deletion_guard: Arc<DeletionGuard>,
     /// Until when each of the latest requests allowed deletions, so that a repeated one does not
     /// extend that.
     pub releases: RecentRequests<TimeMs>,
@@ -64,7 +64,7 @@ async fn pause(
     Ok(admin::PauseDeletionsResponse { since_ms: status.deletions_wait_since().map(|at| at.0) })
 }
 
-/// Lifts the brake of this node on a backend. It must be open here, since this node deletes from no
+/// Lifts the mass-deletion guard of this node on a backend. It must be open here, since this node deletes from no
 /// other.
 async fn release(
     ctx: &GarbageContext,
@@ -80,7 +80,7 @@ async fn release(
     if let Some(until) = ctx.releases.outcome(id) {
         return answer(until);
     }
-    ctx.brake.release(backend.id());
+    ctx.deletion_guard.release(backend.id());
     if is_repeatable(&request.request_id) {
         ctx.releases.remember(id, until);
     }

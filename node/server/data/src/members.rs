@@ -34,7 +34,7 @@ use vaultaire_runtime::{admin, handlers};
 
 use crate::backup::keeper::BackupKeeper;
 use crate::decommission::DecommissionContext;
-use crate::decommission::retirement::{DiskRemoval, give_up_disks};
+use crate::decommission::retirement::{DiskRemoval, abandon_disks};
 use crate::members::node_reports::ask_one;
 
 const HOUR_MS: u64 = 60 * 60 * 1000;
@@ -176,7 +176,7 @@ async fn remove(
         false => DiskRemoval::Empty,
     };
     if !request.keep_disks {
-        give_up_disks(&ctx.decommission, node, disks, request.validate_only).await?;
+        abandon_disks(&ctx.decommission, node, disks, request.validate_only).await?;
     } else if request.lost {
         return Err(Error::Usage("disks cannot be both kept and lost".to_owned()));
     } else if ask_one(ctx, node).await.is_ok() {
@@ -215,7 +215,7 @@ async fn transfer_leader(
     }
     let mut groups = Vec::new();
     for replica in ctx.groups.replicas().iter().filter(|replica| replica.leads()) {
-        replica.hand_over(&candidates).await?;
+        replica.transfer_leadership(&candidates).await?;
         groups.push(format!("{}{}", names::GROUPS, replica.id));
     }
     Ok(admin::TransferLeaderResponse { groups })

@@ -17,7 +17,7 @@ use vaultaire_router::place::plan::Change;
 use crate::backends::blob_copy::{self, CopySource};
 use crate::backends::condition::{CopyCondition, inspect, is_in_cloud};
 use crate::data::DataContext;
-use crate::data::parking::{self, AttemptError};
+use crate::data::suspension::{self, AttemptError};
 
 /// One planned change of a blob.
 pub struct Execution<'step> {
@@ -99,7 +99,7 @@ impl Execution<'_> {
             }
             Err(error) => {
                 let was_stored =
-                    self.is_billed && parking::was_stored(context, attempted, &error).await;
+                    self.is_billed && suspension::was_stored(context, attempted, &error).await;
                 return Err(failed(error, has_paid || was_stored));
             }
         };

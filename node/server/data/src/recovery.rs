@@ -5,7 +5,7 @@
 //! no row knows then are kept until an operator takes them back (`salvage`) or lets them go.
 
 pub mod former_cluster;
-pub mod put_back;
+pub mod rollback;
 pub mod returned_disk;
 pub mod used_epochs;
 pub mod relink;
@@ -15,7 +15,7 @@ pub mod rebuild;
 pub mod self_repair;
 pub mod restored;
 pub mod survey;
-pub mod survivor;
+pub mod recovered_node;
 pub mod salvage;
 pub mod generations;
 pub mod marks;
@@ -68,7 +68,7 @@ async fn declare_rollback(
     _request: admin::DeclareRollbackRequest,
 ) -> Result<admin::DeclareRollbackResponse, Error> {
     ctx.control.ensure_groups()?;
-    put_back::keep_unknown(&ctx.proposer, &ctx.control.command_levels).await?;
+    rollback::keep_unknown(&ctx.proposer, &ctx.control.command_levels).await?;
     Ok(admin::DeclareRollbackResponse {})
 }
 

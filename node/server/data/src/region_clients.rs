@@ -12,11 +12,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use vaultaire_cluster::catalog::commands::rejected;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::region::{FarBucket, RegionAnswer, RegionRequest, ShardReceipt};
-use vaultaire_proto::row::replication::{MarkNote, Remote};
+use vaultaire_proto::row::replication::{RecoveryPointNote, Remote};
 use vaultaire_proto::{BucketId, BucketName, Catalog, CatalogError, Consistency, Rejection};
 use vaultaire_storage::region::client::RegionClient;
 use vaultaire_storage::region::foreign::ForeignStore;
@@ -47,10 +47,10 @@ impl RegionClients {
     }
 
     /// Clients that reach the S3 ports of remotes.
-    pub fn over_s3(catalog: Arc<dyn Catalog>, sealer: Arc<Sealer>) -> Self {
+    pub fn over_s3(catalog: Arc<dyn Catalog>, cipher: Arc<SecretCipher>) -> Self {
         let cluster = catalog.cluster().cluster;
         let connect = move |remote: &Remote| {
-            let secret = sealer.unseal_remote_secret(&remote.name, &remote.sealed_secret)?;
+            let secret = cipher.decrypt_remote_secret(&remote.name, &remote.encrypted_secret)?;
             let unfit =
                 |error| Error::Usage(format!("remote {} cannot be used: {error}", remote.name));
             let region: Arc<dyn Region> = match &remote.foreign_region {
@@ -105,7 +105,7 @@ pub async fn takes_part(catalog: &dyn Catalog) -> Result<bool, CatalogError> {
     let stale = Consistency::Stale;
     Ok(queries::knows_regions(catalog, stale).await?
         && !(queries::remotes(catalog, stale).await?.is_empty()
-            && queries::mark_notes(catalog, stale).await?.is_empty()))
+            && queries::recovery_point_notes(catalog, stale).await?.is_empty()))
 }
 
 /// The error for an unknown remote names those that exist.
@@ -138,7 +138,10 @@ pub async fn far_bucket(
 
 /// The history identifies the note. Its cluster does not: a rebuilt sender continues the note of its
 /// predecessor.
-pub fn note_of<'a>(notes: &'a [MarkNote], shown: &ShardReceipt) -> Option<&'a MarkNote> {
+pub fn note_of<'a>(
+    notes: &'a [RecoveryPointNote],
+    shown: &ShardReceipt,
+) -> Option<&'a RecoveryPointNote> {
     notes.iter().find(|note| {
         note.shard == shown.shard
             && note.receipt.history == shown.receipt.history

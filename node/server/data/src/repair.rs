@@ -49,8 +49,8 @@ use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BackendState, ShardBackend};
 use vaultaire_proto::settle::settle_backend;
 use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, TimeMs};
-use vaultaire_router::custody::Custodian;
 use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_router::migration::Migrator;
 use vaultaire_router::place::plan::BackendStates;
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_runtime::health::repair::RepairCounts;
@@ -140,22 +140,22 @@ impl Repairer {
         reader: ObjectReader,
         regions: Arc<RegionClients>,
         keys: Arc<KeyRing>,
-        custodian: Custodian,
+        migrator: Migrator,
     ) -> Self {
         self.fetcher = Some(Fetcher::new(reader, regions, keys, Arc::clone(&self.throttle)));
-        self.damaged.custodian = Some(custodian);
+        self.damaged.migrator = Some(migrator);
         self
     }
 
     pub async fn step(&mut self, context: &DataContext) {
         let until = Instant::now() + STEP_MAX;
         for _ in 0..ROUNDS_MAX {
-            let goes_on = tokio::select! {
+            let continues = tokio::select! {
                 biased;
                 has_changed = Box::pin(self.round(context)) => has_changed,
                 () = another_disk_is_down(context) => true,
             };
-            if !goes_on || Instant::now() >= until {
+            if !continues || Instant::now() >= until {
                 break;
             }
         }

@@ -26,7 +26,7 @@ use crate::backends::redundancy::DiskCount;
 use crate::backends::sync::BackendSync;
 use crate::backends::usage::TierUsage;
 use crate::data::limits::MoveLimits;
-use crate::data::parking;
+use crate::data::suspension;
 use crate::pricing::gather;
 use crate::tiers::watermark::set_watermark;
 
@@ -288,7 +288,7 @@ async fn price_book(
     Ok(admin::GetPriceBookResponse { text })
 }
 
-/// Once a pause is committed, no further object begins to move. A resume also applies to parked moves.
+/// Once a pause is committed, no further object begins to move. A resume also applies to suspended moves.
 async fn pause(
     ctx: &TiersContext,
     request: admin::PauseTransitionsRequest,
@@ -296,7 +296,7 @@ async fn pause(
     let operation = Operation::PauseTransitions { paused: request.paused };
     ctx.control.propose("moves between tiers", operation).await?;
     if !request.paused {
-        parking::resume(&ctx.proposer).await?;
+        suspension::resume(&ctx.proposer).await?;
     }
 
     let status = queries::cluster_status(ctx.proposer.catalog(), FRESH).await?;

@@ -1,6 +1,6 @@
 //! Compares the catalog with the bytes on the backends while the node serves. It first checks rows against
 //! bytes (`rows`), then bytes against rows (`orphans`). What it names as damaged, the repair worker looks
-//! after. After the rows were put back to an earlier moment, it can bring together what belongs together
+//! after. After the rows were rolled back to an earlier moment, it can bring together what belongs together
 //! (`reunion`).
 
 mod blocks;
@@ -151,7 +151,7 @@ pub struct Verifier {
     progress: VerifyProgress,
     /// The bucket of the cluster's own log: checked, but not counted, as no client knows of it.
     log_bucket: Option<BucketId>,
-    /// Whether deletions wait, since the rows were put back to an earlier moment.
+    /// Whether deletions wait, since the rows were rolled back to an earlier moment.
     keeps_unknown: bool,
     reunion: Option<Reunion>,
     salvaged: lost_versions::SalvagedVersions,

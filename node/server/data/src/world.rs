@@ -31,7 +31,7 @@ use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 use vaultaire_storage::registry::Registry;
 
 use crate::data::DataContext;
-use crate::data::brake::Brake;
+use crate::data::deletion_guard::DeletionGuard;
 
 pub const NODE: NodeId = NodeId(1);
 pub const SHARD: GroupId = GroupId(1);
@@ -89,7 +89,7 @@ impl TestCluster {
             proposer,
             registry,
             leads: Arc::new(|_| true),
-            brake: Arc::new(Brake::new(&garbage, 1)),
+            deletion_guard: Arc::new(DeletionGuard::new(&garbage, 1)),
             targets: Arc::new(BackendSelector::of_node(&[id])),
             epochs,
             garbage,
@@ -138,7 +138,7 @@ impl TestCluster {
             size_bytes,
             crc64nvme,
             copies,
-            sealing: None,
+            blob_encryption: None,
             compression: None,
             block_checksums: Vec::new(),
         }

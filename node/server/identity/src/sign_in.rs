@@ -33,7 +33,7 @@ pub const WRONG_SECRET_PAUSE: Duration = Duration::from_secs(1);
 
 const ACCESS_KEY_LEN_MAX: usize = 1024;
 
-/// What a code is sealed for.
+/// What a code is encrypted for.
 const CODE: &str = "code";
 
 const CODE_NAME: &str = "code to sign in";
@@ -70,7 +70,7 @@ async fn create_code(
     let session =
         Session { name, expires, policy: NO_PERMISSIONS.to_owned(), ..Session::default() };
     let key = temporary_key(ctx, user, session);
-    let code = BASE64.encode(ctx.sealer.seal_ticket(CODE, &key.access_key));
+    let code = BASE64.encode(ctx.cipher.encrypt_ticket(CODE, &key.access_key));
     ctx.control.propose_anywhere("a code", Operation::CreateSession { key, role: None }).await?;
     Ok(admin::CreateSignInCodeResponse {
         url: format!("{}/sign-in#{code}", ctx.console_url),
@@ -106,7 +106,7 @@ pub async fn verify_key(
         return Ok(None);
     };
 
-    let stored = ctx.sealer.unseal(access_key, &row.sealed_secret)?;
+    let stored = ctx.cipher.decrypt_secret_key(access_key, &row.encrypted_secret)?;
     if !is_same_secret(stored.expose().trim(), secret) {
         return Ok(None);
     }
@@ -120,7 +120,7 @@ pub async fn verify_key(
 /// Uses a code up. None: it is wrong, used or too old.
 pub async fn redeem(ctx: &IdentityContext, code: &str) -> Result<Option<RedeemedCode>, Error> {
     let opened =
-        BASE64.decode(code).ok().and_then(|sealed| ctx.sealer.unseal_ticket(CODE, &sealed));
+        BASE64.decode(code).ok().and_then(|encrypted| ctx.cipher.decrypt_ticket(CODE, &encrypted));
     let Some(access_key) = opened else { return Ok(None) };
     let Some(row) = session(ctx, &access_key).await? else { return Ok(None) };
     let deleted =
@@ -169,7 +169,7 @@ pub fn temporary_key(ctx: &IdentityContext, user: UserId, session: Session) -> A
     let Credentials { mut access_key, secret_key } = Credentials::generate();
     access_key.replace_range(..SESSION_PREFIX.len(), SESSION_PREFIX);
     AccessKey {
-        sealed_secret: ctx.sealer.seal(&access_key, &secret_key),
+        encrypted_secret: ctx.cipher.encrypt_secret_key(&access_key, &secret_key),
         access_key,
         user,
         created: ctx.proposer.clock().wall(),

@@ -1,5 +1,5 @@
 //! Finding and listing users. `lifecycle` creates, disables and deletes them, `keys` gives them access
-//! keys and `rules` limits them. `export` seals all of that for another cluster, where `import` carries
+//! keys and `rules` limits them. `export` encrypts all of that for another cluster, where `import` carries
 //! out a `plan`. `migration` takes over the identities of another kind of server.
 
 pub mod lifecycle;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use vaultaire_cluster::catalog::commands::{Proposer, rejected};
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::clock::NodeClock;
 use vaultaire_data::buckets;
@@ -45,7 +45,7 @@ pub struct IdentityContext {
     pub proposer: Proposer,
     pub control: ControlPlane,
     pub clock: Arc<NodeClock>,
-    pub sealer: Arc<Sealer>,
+    pub cipher: Arc<SecretCipher>,
     pub node: NodeId,
     pub token: AdminToken,
     /// Calls the S3 service within the process, on behalf of the cluster.

@@ -6,13 +6,13 @@ pub mod named;
 pub mod manager;
 pub mod health;
 mod renewal;
-pub mod unsealer;
+pub mod decryptor;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use vaultaire_cluster::catalog::commands::{Proposer, accepted};
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_proto::catalog::queries;
@@ -22,7 +22,7 @@ use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_runtime::grpc::handler::{Effect, reads};
 use vaultaire_runtime::grpc::permissions::{self, Permission};
 use vaultaire_runtime::{admin, handlers};
-use vaultaire_storage::pipeline::seal;
+use vaultaire_storage::pipeline::encrypt;
 
 use crate::encryption::health::KeyHealth;
 
@@ -36,7 +36,7 @@ pub const PAUSE: Duration = Duration::from_secs(30);
 pub struct EncryptionContext {
     pub proposer: Proposer,
     pub control: ControlPlane,
-    pub sealer: Arc<Sealer>,
+    pub cipher: Arc<SecretCipher>,
     pub key_health: Arc<KeyHealth>,
 }
 
@@ -69,7 +69,7 @@ async fn get_ring(
     let ring = read(&ctx.proposer, FRESH).await?;
     let to_proto = |row: RingKey| admin::get_key_ring_response::Key {
         number: row.number,
-        sealed_key: row.sealed_key,
+        encrypted_key: row.encrypted_key,
         created_ms: row.created.0,
     };
     let named = named::all(ctx).await?;
@@ -80,7 +80,7 @@ async fn get_ring(
         named: named.into_iter().map(named::to_proto).collect(),
         problems,
         cluster_id: ctx.proposer.catalog().cluster().cluster.to_string(),
-        secrets_file: ctx.sealer.path().display().to_string(),
+        secrets_file: ctx.cipher.path().display().to_string(),
     };
 
     if permissions::lacks(Permission::OperateUnnarrowed) {
@@ -92,13 +92,13 @@ async fn get_ring(
 fn remove_key_material(ring: &mut admin::GetKeyRingResponse) {
     ring.secrets_file.clear();
     for key in &mut ring.keys {
-        key.sealed_key.clear();
+        key.encrypted_key.clear();
     }
 
     for key in &mut ring.named {
-        key.sealed_key.clear();
+        key.encrypted_key.clear();
         if let Some(manager) = &mut key.manager {
-            manager.sealed_token.clear();
+            manager.encrypted_token.clear();
         }
     }
 }
@@ -107,22 +107,22 @@ async fn add_ring_key(
     ctx: &EncryptionContext,
     request: admin::AddRingKeyRequest,
 ) -> Result<admin::AddRingKeyResponse, Error> {
-    let admin::AddRingKeyRequest { number, sealed_key } = request;
+    let admin::AddRingKeyRequest { number, encrypted_key } = request;
     ctx.control.ensure_groups()?;
-    let probe = Operation::AddRingKey { number, sealed_key: Vec::new() };
+    let probe = Operation::AddRingKey { number, encrypted_key: Vec::new() };
     ctx.control.ensure_supported(&probe).await?;
     if number > 0 {
         // A key that this node cannot open would make every object unreadable that it encrypts.
-        ctx.sealer.unseal_ring_key(number, &sealed_key).ok_or_else(|| {
+        ctx.cipher.decrypt_ring_key(number, &encrypted_key).ok_or_else(|| {
             Error::Usage(format!("key {number} is not encrypted with this cluster's secrets.key"))
         })?;
         ctx.control
-            .propose(&format!("key {number}"), Operation::AddRingKey { number, sealed_key })
+            .propose(&format!("key {number}"), Operation::AddRingKey { number, encrypted_key })
             .await?;
         return Ok(admin::AddRingKeyResponse { number });
     }
     let number = read(&ctx.proposer, FRESH).await?.newest().saturating_add(1);
-    let response = add(&ctx.proposer, &ctx.sealer, number).await?;
+    let response = add(&ctx.proposer, &ctx.cipher, number).await?;
     accepted(&format!("key {number}"), response)?;
     Ok(admin::AddRingKeyResponse { number })
 }
@@ -145,13 +145,13 @@ pub async fn read(proposer: &Proposer, consistency: Consistency) -> Result<KeyRi
 async fn make_first(
     proposer: &Proposer,
     support: &CommandLevelCheck,
-    sealer: &Sealer,
+    cipher: &SecretCipher,
 ) -> Result<(), Error> {
     if read(proposer, Consistency::Stale).await?.newest() > 0 {
         return Ok(());
     }
-    support.ensure(&Operation::AddRingKey { number: 1, sealed_key: Vec::new() }).await?;
-    match add(proposer, sealer, 1).await? {
+    support.ensure(&Operation::AddRingKey { number: 1, encrypted_key: Vec::new() }).await?;
+    match add(proposer, cipher, 1).await? {
         // Another node was faster.
         Response::Done | Response::Rejected(Rejection::AlreadyExists) => Ok(()),
         _ => Err(Error::UnexpectedAnswer { question: "add a key" }),
@@ -159,14 +159,18 @@ async fn make_first(
 }
 
 /// Makes the first key of a cluster: of a new one at once, and of one that was upgraded by and by.
-pub async fn step(proposer: &Proposer, support: &CommandLevelCheck, sealer: &Sealer) {
-    if let Err(error) = make_first(proposer, support, sealer).await {
+pub async fn step(proposer: &Proposer, support: &CommandLevelCheck, cipher: &SecretCipher) {
+    if let Err(error) = make_first(proposer, support, cipher).await {
         tracing::debug!(%error, "objects are not encrypted until every node can read them");
     }
 }
 
 /// Proposes a fresh key under this number.
-pub async fn add(proposer: &Proposer, sealer: &Sealer, number: u32) -> Result<Response, Error> {
-    let sealed_key = sealer.seal_ring_key(number, &seal::random());
-    Ok(proposer.commit(GroupId::CONTROL, Operation::AddRingKey { number, sealed_key }).await?)
+pub async fn add(
+    proposer: &Proposer,
+    cipher: &SecretCipher,
+    number: u32,
+) -> Result<Response, Error> {
+    let encrypted_key = cipher.encrypt_ring_key(number, &encrypt::random());
+    Ok(proposer.commit(GroupId::CONTROL, Operation::AddRingKey { number, encrypted_key }).await?)
 }

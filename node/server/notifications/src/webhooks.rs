@@ -7,7 +7,7 @@ pub mod greeter;
 use std::sync::Arc;
 
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
+use vaultaire_cluster::data_dir::secrets::{Secret, SecretCipher};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::events::{Outbox, Webhook};
@@ -33,7 +33,7 @@ const URL_LEN_MAX: usize = 2048;
 pub struct WebhooksContext {
     pub proposer: Proposer,
     pub control: ControlPlane,
-    pub sealer: Arc<Sealer>,
+    pub cipher: Arc<SecretCipher>,
 }
 
 handlers! {
@@ -67,7 +67,7 @@ async fn list(
             endpoint: outside::options::shown(&row.authority, row.endpoint),
             name: row.name,
             url: listed_url(&row.url),
-            has_token: !row.sealed_token.is_empty(),
+            has_token: !row.encrypted_token.is_empty(),
             waiting,
             waiting_since_ms: since.map(|since| since.0),
             lost,
@@ -112,15 +112,15 @@ async fn put(
     if !endpoint.pinned_certificates.is_empty() && !url.to_ascii_lowercase().starts_with("https:") {
         return Err(Error::Usage(PIN_NEEDS_TLS.to_owned()));
     }
-    let sealed_token = match token.as_str() {
+    let encrypted_token = match token.as_str() {
         "" => Vec::new(),
-        token => ctx.sealer.seal_webhook_token(&name, &Secret::new(token)),
+        token => ctx.cipher.encrypt_webhook_token(&name, &Secret::new(token)),
     };
     let subject = format!("webhook {name}");
     let webhook = Webhook {
         name,
         url,
-        sealed_token,
+        encrypted_token,
         created: TimeMs(0),
         database: None,
         authority,

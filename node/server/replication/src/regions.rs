@@ -39,7 +39,7 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_data::region_clients::RegionClients;
 use vaultaire_router::reader::ObjectReader;
@@ -51,7 +51,7 @@ use vaultaire_runtime::health::ClusterHealth;
 pub struct ReplicationContext {
     pub proposer: Proposer,
     pub control: ControlPlane,
-    pub sealer: Arc<Sealer>,
+    pub cipher: Arc<SecretCipher>,
     pub regions: Arc<RegionClients>,
     pub reader: ObjectReader,
     pub objects: InternalBucket,

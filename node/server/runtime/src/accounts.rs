@@ -2,7 +2,7 @@
 
 use vaultaire_cluster::catalog::attribution;
 use vaultaire_cluster::catalog::commands::{Proposer, accepted, rejected};
-use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer};
+use vaultaire_cluster::data_dir::secrets::{Credentials, SecretCipher};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{AccessKey, User};
@@ -40,7 +40,7 @@ pub async fn ensure_user(proposer: &Proposer, name: &str) -> Result<User, Error>
 /// Commits an access key, with its secret encrypted by the key file that all members have.
 pub async fn create_key(
     proposer: &Proposer,
-    sealer: &Sealer,
+    cipher: &SecretCipher,
     user: UserId,
     credentials: &Credentials,
 ) -> Result<AccessKey, Error> {
@@ -49,7 +49,7 @@ pub async fn create_key(
     let operation = Operation::CreateAccessKey {
         user,
         access_key: access_key.clone(),
-        sealed_secret: sealer.seal(access_key, secret_key),
+        encrypted_secret: cipher.encrypt_secret_key(access_key, secret_key),
     };
     let response = proposer.commit_accepted(&subject, GroupId::CONTROL, operation).await?;
     let Response::AccessKey(row) = response else {

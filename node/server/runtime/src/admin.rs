@@ -11,5 +11,23 @@
 include!(concat!(env!("OUT_DIR"), "/vaultaire.admin.v1.rs"));
 include!(concat!(env!("OUT_DIR"), "/details.rs"));
 
+// The manual's words for types whose names are released. `build.rs` does the same for fields.
+pub type BlockBucketWritesRequest = HandOverBucketRequest;
+pub type BlockBucketWritesResponse = HandOverBucketResponse;
+pub type FailureDomain = Spread;
+pub type Migration = Custody;
+pub type MigrationAudit = CustodyAudit;
+pub type MigrationOrder = CustodyOrder;
+pub type OrderMigrationRequest = OrderCustodyRequest;
+pub type OrderMigrationResponse = OrderCustodyResponse;
+pub type OutOfBandWrite = Stray;
+pub type OutOfBandWriteDecision = StrayDecision;
+pub type ReceivedRecoveryPoint = ReceivedMark;
+pub type ResolveOutOfBandWritesRequest = ResolveStraysRequest;
+pub type ResolveOutOfBandWritesResponse = ResolveStraysResponse;
+pub type SalvageRequest = TakeBackRequest;
+pub type SalvageResponse = TakeBackResponse;
+pub type SourceSurvey = OriginSurvey;
+
 /// The encoded descriptors of the files, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

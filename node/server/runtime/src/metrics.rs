@@ -110,7 +110,7 @@ struct FunctionOutcomeLabel {
 pub struct LinkGauges {
     pub lag_ms: u64,
     pub waiting: u64,
-    pub parked: u64,
+    pub failed: u64,
     pub held: u64,
     pub skipped: u64,
     pub is_blocked: bool,
@@ -269,7 +269,7 @@ metrics! {
     tiered_bytes: Counter = "tiered_bytes", "Bytes copied by moves between tiers";
     tier_transitions: GroupNumbers = "tier_transitions",
         "Pending moves between tiers, in shards that this node leads";
-    parked_moves: Number = "tier_moves_parked",
+    suspended_moves: Number = "tier_moves_parked",
         "Moves suspended after repeated failures, in shards that this node leads";
     watermark_bytes: Counter = "watermark_queued_bytes",
         "Bytes of the copies that were queued for another tier because theirs was above its watermark";
@@ -431,7 +431,7 @@ impl Metrics {
                 .get_or_create(&label)
                 .set(Duration::from_millis(gauges.lag_ms).as_secs_f64());
             self.replication_waiting.get_or_create(&label).set(gauges.waiting);
-            self.replication_failed.get_or_create(&label).set(gauges.parked);
+            self.replication_failed.get_or_create(&label).set(gauges.failed);
             self.replication_held.get_or_create(&label).set(gauges.held);
             self.replication_skipped.get_or_create(&label).set(gauges.skipped);
             self.replication_blocked.get_or_create(&label).set(gauges.is_blocked.into());
@@ -570,8 +570,8 @@ impl Metrics {
         self.tier_transitions.get_or_create(&GroupLabel { group: shard.0 }).set(objects);
     }
 
-    pub fn parked_moves(&self) -> GaugeShare {
-        GaugeShare { gauge: self.parked_moves.clone(), value: 0 }
+    pub fn suspended_moves(&self) -> GaugeShare {
+        GaugeShare { gauge: self.suspended_moves.clone(), value: 0 }
     }
 
     pub fn overdue_packs(&self) -> GaugeShare {

@@ -1,5 +1,5 @@
-//! Secrets that leave a cluster in a file, sealed with a passphrase: those of backups, and of exported
-//! users. Sealing and opening take a while, on purpose: call them where blocking is allowed.
+//! Secrets that leave a cluster in a file, encrypted with a passphrase: those of backups, and of exported
+//! users. Encryption and opening take a while, on purpose: call them where blocking is allowed.
 
 use std::num::NonZeroU32;
 use std::path::Path;
@@ -8,7 +8,7 @@ use rand::RngExt;
 use ring::pbkdf2;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
+use vaultaire_cluster::data_dir::secrets::{Secret, SecretCipher};
 use vaultaire_cluster::error::Error;
 
 /// As OWASP recommends it for PBKDF2 with SHA-256.
@@ -19,15 +19,16 @@ const ITERATIONS_MAX: u32 = 100 * ITERATIONS;
 
 const PASSPHRASE_CHARS_MIN: usize = 12;
 
-/// A sealed value, as a file has it.
+/// An encrypted value, as a file has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sealed {
+pub struct Encrypted {
     salt: String,
     iterations: u32,
-    sealed: String,
+    #[serde(rename = "sealed")]
+    encrypted: String,
 }
 
-/// Why a sealed value was not opened.
+/// Why an encrypted value was not opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unopened {
     Damaged,
@@ -35,14 +36,15 @@ pub enum Unopened {
     OtherPassphrase,
 }
 
-impl Sealed {
-    /// Seals a value for a subject: for another one it does not open.
+impl Encrypted {
+    /// Encrypts a value for a subject: for another one it does not open.
     pub fn new(subject: &str, value: &impl Serialize, passphrase: &Secret) -> Result<Self, Error> {
         let salt: [u8; 16] = rand::rng().random();
         let text = serde_json::to_string(value).map_err(|error| Error::engine("sealing", error))?;
-        let sealed = sealer(passphrase, &salt, ITERATIONS)?.seal(subject, &Secret::new(text));
-        let (salt, sealed) = (hex::encode(salt), hex::encode(sealed));
-        Ok(Self { salt, iterations: ITERATIONS, sealed })
+        let encrypted =
+            cipher(passphrase, &salt, ITERATIONS)?.encrypt_secret_key(subject, &Secret::new(text));
+        let (salt, encrypted) = (hex::encode(salt), hex::encode(encrypted));
+        Ok(Self { salt, iterations: ITERATIONS, encrypted })
     }
 
     pub fn open<T: DeserializeOwned>(
@@ -50,20 +52,22 @@ impl Sealed {
         subject: &str,
         passphrase: &Secret,
     ) -> Result<T, Unopened> {
-        let (salt, sealed) = (hex::decode(&self.salt), hex::decode(&self.sealed));
-        let (Ok(salt), Ok(sealed)) = (salt, sealed) else { return Err(Unopened::Damaged) };
-        let sealer = sealer(passphrase, &salt, self.iterations).map_err(|_| Unopened::Damaged)?;
-        let text = sealer.unseal(subject, &sealed).map_err(|_| Unopened::OtherPassphrase)?;
+        let (salt, encrypted) = (hex::decode(&self.salt), hex::decode(&self.encrypted));
+        let (Ok(salt), Ok(encrypted)) = (salt, encrypted) else { return Err(Unopened::Damaged) };
+        let cipher = cipher(passphrase, &salt, self.iterations).map_err(|_| Unopened::Damaged)?;
+        let text = cipher
+            .decrypt_secret_key(subject, &encrypted)
+            .map_err(|_| Unopened::OtherPassphrase)?;
         serde_json::from_str(text.expose()).map_err(|_| Unopened::Damaged)
     }
 }
 
-fn sealer(passphrase: &Secret, salt: &[u8], iterations: u32) -> Result<Sealer, Error> {
+fn cipher(passphrase: &Secret, salt: &[u8], iterations: u32) -> Result<SecretCipher, Error> {
     let iterations = NonZeroU32::new(iterations.min(ITERATIONS_MAX)).unwrap_or(NonZeroU32::MIN);
     let mut key = [0; 32];
     let secret = passphrase.expose().as_bytes();
     pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, iterations, salt, secret, &mut key);
-    Sealer::of_text(Path::new("the passphrase"), &hex::encode(key))
+    SecretCipher::of_text(Path::new("the passphrase"), &hex::encode(key))
 }
 
 /// Refuses a passphrase that can be guessed. `at_stake` says what the file has.

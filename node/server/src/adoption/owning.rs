@@ -1,25 +1,26 @@
-//! The calls about a bucket that the cluster owns, and what it checks before it does. `vaultaire_migration::custody` does the work.
+//! The calls about a bucket that the cluster owns, and what it checks before it does. `vaultaire_migration` does
+//! the work.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_data::backends;
-use vaultaire_data::data::brake::RELEASE;
+use vaultaire_data::data::deletion_guard::RELEASE;
 use vaultaire_data::data::source_buckets;
 use vaultaire_learner::live::terms;
 use vaultaire_learner::stake::rounded;
-use vaultaire_migration::custody::orders::OwnOptions;
-use vaultaire_migration::custody::{self, MigrationState};
+use vaultaire_migration::MigrationState;
+use vaultaire_migration::orders::OwnOptions;
 use vaultaire_planning::learning::adopted::{Adopted, store, tiering};
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::custody::Occasion;
-use vaultaire_proto::row::custody::{Audit, Custody};
+use vaultaire_proto::command::migration::Occasion;
 use vaultaire_proto::row::key_rules::KeyRules;
-use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
+use vaultaire_proto::row::migration::{Audit, Migration};
+use vaultaire_proto::row::source_bucket::{AdoptionMode, SourceBucket};
 use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::{BucketId, ObjectKey, Operation, Rejection, TimeMs};
-use vaultaire_runtime::admin::{self, CustodyOrder, StrayDecision};
+use vaultaire_runtime::admin::{self, MigrationOrder, OutOfBandWriteDecision};
 use vaultaire_runtime::grpc::names;
-use vaultaire_storage::origin::ownership_marker::{self, OwnershipMarker};
-use vaultaire_storage::origin::survey::Survey;
+use vaultaire_storage::source_bucket::ownership_marker::{self, OwnershipMarker};
+use vaultaire_storage::source_bucket::survey::Survey;
 
 use super::FRESH;
 use crate::adoption::AdoptionContext;
@@ -27,19 +28,19 @@ use crate::adoption::AdoptionContext;
 /// More than the changes of mode in one rollback.
 const ROLLBACK_RETRIES_MAX: usize = 5;
 
-const STRAYS_PAGE: usize = 200;
+const OUT_OF_BAND_WRITES_PAGE: usize = 200;
 const LOOKUPS_MAX: usize = 1000;
 
 const UNENCRYPTED: &str = "the source bucket encrypts new objects, but the cluster encrypts \
     nothing until you run `vaultaire encryption export`";
 
-/// Fails if rows could not stay true to the origin, or would protect its objects less.
+/// Fails if rows could not stay true to the source bucket, or would protect its objects less.
 pub async fn check_fit(
     ctx: &AdoptionContext,
-    origin: &OriginBucket,
+    source_bucket: &SourceBucket,
     survey: &Survey,
 ) -> Result<(), Error> {
-    ctx.control.ensure_supported(&Operation::PurgeOrigin { bucket: BucketId::default() }).await?;
+    ctx.control.ensure_supported(&Operation::PurgeSource { bucket: BucketId::default() }).await?;
     let encrypts = queries::key_ring(ctx.proposer.catalog(), FRESH).await?.1 > 0;
     let why = match (survey.versioning.as_deref(), survey.has_expiry) {
         (None, _) => {
@@ -63,7 +64,7 @@ pub async fn check_fit(
     };
     Err(Error::Unmet(format!(
         "bucket {} cannot be migrated: {why}; nothing was changed",
-        origin.name
+        source_bucket.name
     )))
 }
 
@@ -99,7 +100,7 @@ pub async fn steer(
     mode: admin::AdoptionMode,
     options: OwnOptions,
 ) -> Result<(), Error> {
-    let migration = MigrationState::read(&ctx.proposer, &ctx.custodian, adopted.row.id).await?;
+    let migration = MigrationState::read(&ctx.proposer, &ctx.migrator, adopted.row.id).await?;
     if mode == admin::AdoptionMode::Own {
         // The tags of plans would move with their objects.
         if !migration.mode.has_rows() {
@@ -127,7 +128,7 @@ async fn roll_back(ctx: &AdoptionContext, migration: MigrationState<'_>) -> Resu
         }
 
         let current =
-            MigrationState::read(&ctx.proposer, &ctx.custodian, migration.row().id).await?;
+            MigrationState::read(&ctx.proposer, &ctx.migrator, migration.row().id).await?;
         outcome = current.go_home().await;
     }
     outcome
@@ -136,7 +137,7 @@ async fn roll_back(ctx: &AdoptionContext, migration: MigrationState<'_>) -> Resu
 async fn named<'a>(ctx: &'a AdoptionContext, name: &str) -> Result<MigrationState<'a>, Error> {
     MigrationState::read(
         &ctx.proposer,
-        &ctx.custodian,
+        &ctx.migrator,
         names::find_any_bucket(&ctx.proposer, name).await?.id,
     )
     .await
@@ -144,27 +145,30 @@ async fn named<'a>(ctx: &'a AdoptionContext, name: &str) -> Result<MigrationStat
 
 pub async fn order(
     ctx: &AdoptionContext,
-    request: admin::OrderCustodyRequest,
-) -> Result<admin::OrderCustodyResponse, Error> {
+    request: admin::OrderMigrationRequest,
+) -> Result<admin::OrderMigrationResponse, Error> {
     let mut migration = named(ctx, &request.name).await?;
     match request.order() {
-        CustodyOrder::Unspecified => return Err(Error::Usage("specify the operation".to_owned())),
-        CustodyOrder::Compare => migration.compare().await?,
-        CustodyOrder::ReleaseBrake => {
-            migration.release_brake(backends::time_after(&ctx.proposer, RELEASE)).await?
+        MigrationOrder::Unspecified => {
+            return Err(Error::Usage("specify the operation".to_owned()));
         }
-        CustodyOrder::FinishAcceptingUnlisted => {
+        MigrationOrder::Compare => migration.compare().await?,
+        MigrationOrder::ReleaseBrake => {
+            migration.release_deletion_guard(backends::time_after(&ctx.proposer, RELEASE)).await?
+        }
+        MigrationOrder::FinishAcceptingUnlisted => {
             migration.accept_unlisted().await?;
             migration.finish(false).await?;
         }
-        order @ (CustodyOrder::Finish | CustodyOrder::FinishWithoutStore) => {
-            migration.finish(order == CustodyOrder::FinishWithoutStore).await?;
+        order @ (MigrationOrder::Finish | MigrationOrder::FinishWithoutStore) => {
+            migration.finish(order == MigrationOrder::FinishWithoutStore).await?;
         }
     }
 
-    let finishes = !matches!(request.order(), CustodyOrder::Compare | CustodyOrder::ReleaseBrake);
+    let finishes =
+        !matches!(request.order(), MigrationOrder::Compare | MigrationOrder::ReleaseBrake);
     let warning = migration.unlisted_warning().filter(|_| finishes).unwrap_or_default();
-    Ok(admin::OrderCustodyResponse { warning })
+    Ok(admin::OrderMigrationResponse { warning })
 }
 
 pub async fn look_up(
@@ -189,23 +193,27 @@ pub async fn look_up(
 
 pub async fn resolve(
     ctx: &AdoptionContext,
-    request: admin::ResolveStraysRequest,
-) -> Result<admin::ResolveStraysResponse, Error> {
+    request: admin::ResolveOutOfBandWritesRequest,
+) -> Result<admin::ResolveOutOfBandWritesResponse, Error> {
     let (migration, from) = (named(ctx, &request.name).await?, format!("{}\0", request.after));
-    let page = migration.strays(&request.prefix, &from, STRAYS_PAGE).await?;
+    let page =
+        migration.out_of_band_writes(&request.prefix, &from, OUT_OF_BAND_WRITES_PAGE).await?;
     match request.decision() {
-        StrayDecision::Unspecified => {}
-        StrayDecision::KeepStore => migration.resolve(&page, Occasion::StoreWins).await?,
-        StrayDecision::KeepCluster => migration.resolve(&page, Occasion::ClusterWins).await?,
+        OutOfBandWriteDecision::Unspecified => {}
+        OutOfBandWriteDecision::KeepStore => migration.resolve(&page, Occasion::StoreWins).await?,
+        OutOfBandWriteDecision::KeepCluster => {
+            migration.resolve(&page, Occasion::ClusterWins).await?
+        }
     }
-    let left = migration.strays(&request.prefix, &from, STRAYS_PAGE).await?;
-    let strays = page.into_iter().map(|stray| admin::Stray {
-        is_resolved: left.iter().all(|other| other.key != stray.key),
-        key: stray.key.to_string(),
-        size_bytes: stray.found.as_ref().map(|found| found.size_bytes),
-        modified_ms: stray.found.map(|found| found.modified.0),
+    let left =
+        migration.out_of_band_writes(&request.prefix, &from, OUT_OF_BAND_WRITES_PAGE).await?;
+    let out_of_band_writes = page.into_iter().map(|out_of_band_write| admin::OutOfBandWrite {
+        is_resolved: left.iter().all(|other| other.key != out_of_band_write.key),
+        key: out_of_band_write.key.to_string(),
+        size_bytes: out_of_band_write.found.as_ref().map(|found| found.size_bytes),
+        modified_ms: out_of_band_write.found.map(|found| found.modified.0),
     });
-    Ok(admin::ResolveStraysResponse { strays: strays.collect() })
+    Ok(admin::ResolveOutOfBandWritesResponse { out_of_band_writes: out_of_band_writes.collect() })
 }
 
 pub async fn remaining(
@@ -229,9 +237,9 @@ pub async fn remaining(
 /// Also returns what is wrong.
 pub async fn status(
     ctx: &AdoptionContext,
-    Adopted { row, origin }: &Adopted,
+    Adopted { row, source_bucket }: &Adopted,
     survey: Option<&Survey>,
-) -> Result<(Option<admin::Custody>, Vec<String>), Error> {
+) -> Result<(Option<admin::Migration>, Vec<String>), Error> {
     let (catalog, mut problems) = (ctx.proposer.catalog(), Vec::new());
     problems.extend(survey.and_then(|survey| foreign_ownership_marker(ctx, Some(row), survey)));
     let stage = match row.rules.adoption {
@@ -254,18 +262,22 @@ pub async fn status(
             return Ok((None, problems));
         }
     };
-    let Custody { terms, audit, last_audit, obstacle, .. } =
-        queries::bucket_extras(catalog, FRESH, row.id).await?.custody;
-    let totals = queries::origin_totals(catalog, FRESH, row.id).await?;
+    let Migration { terms, audit, last_audit, obstacle, .. } =
+        queries::bucket_extras(catalog, FRESH, row.id).await?.migration;
+    let totals = queries::source_totals(catalog, FRESH, row.id).await?;
     let is_versioned = row.versioning != Versioning::Off;
     if stage == "owned" {
-        let is_deedless = !is_versioned
+        let lacks_ownership_marker = !is_versioned
             && survey.is_some_and(|survey| {
                 survey.ownership_marker != Some(OwnershipMarker::new(catalog.cluster(), row.id))
             });
-        problems.extend(is_deedless.then(|| custody::without_ownership_marker(row)));
-        problems
-            .extend((totals.strays > 0).then(|| source_buckets::with_strays(row, totals.strays)));
+        problems.extend(
+            lacks_ownership_marker.then(|| vaultaire_migration::without_ownership_marker(row)),
+        );
+        problems.extend(
+            (totals.out_of_band_writes > 0)
+                .then(|| source_buckets::with_out_of_band_writes(row, totals.out_of_band_writes)),
+        );
 
         // The store's settings may have changed since the bucket was owned.
         if survey.is_some_and(is_encrypted) && queries::key_ring(catalog, FRESH).await?.1 == 0 {
@@ -279,7 +291,7 @@ pub async fn status(
     }
     let is_told = obstacle.is_empty() || problems.contains(&obstacle);
     problems.extend((!is_told).then_some(obstacle));
-    let transfer_nano_usd = store::book(origin)?.and_then(|book| {
+    let transfer_nano_usd = store::book(source_bucket)?.and_then(|book| {
         rounded(&book, book.for_bytes(terms::egress(&book, "internet")?, totals.original_bytes))
             .ok()
     });
@@ -291,16 +303,16 @@ pub async fn status(
         .map(|due| due.plus_ms(kept_ms))
         .filter(|time| *time > ctx.proposer.clock().now());
 
-    let custody = admin::Custody {
+    let migration = admin::Migration {
         deletions_wait_until_ms: wait_until.map(|time| time.0),
         waits_for_backups: wait_until.is_some() && kept_ms > 0,
         stage: stage.to_owned(),
         originals: totals.originals,
         original_bytes: totals.original_bytes,
         transfer_nano_usd,
-        deviations: totals.deviations,
-        remnants: totals.remnants,
-        strays: totals.strays,
+        pending_write_backs: totals.pending_write_backs,
+        stale_objects: totals.stale_objects,
+        out_of_band_writes: totals.out_of_band_writes,
         refusal: if totals.originals > 0 { totals.refusal } else { String::new() },
         keeps_originals: terms.keeps_originals,
         checks_conditions: terms.checks_writes && terms.checks_deletions,
@@ -313,15 +325,21 @@ pub async fn status(
         delete_markers: totals.delete_markers,
         has_changes: totals.first_change.is_some(),
     };
-    Ok((Some(custody), problems))
+    Ok((Some(migration), problems))
 }
 
-/// When the oldest remnant has drained.
+/// When the oldest stale object has drained.
 async fn first_due(ctx: &AdoptionContext, bucket: BucketId) -> Result<Option<TimeMs>, Error> {
     let mut oldest = Vec::new();
     for shard in ctx.proposer.shards() {
-        let page =
-            queries::remnants(ctx.proposer.catalog(), FRESH, shard, bucket, TimeMs(u64::MAX), 1);
+        let page = queries::stale_objects(
+            ctx.proposer.catalog(),
+            FRESH,
+            shard,
+            bucket,
+            TimeMs(u64::MAX),
+            1,
+        );
         oldest.extend(page.await?);
     }
     Ok(oldest.iter().map(|row| row.due).min())
@@ -339,6 +357,12 @@ fn rule_names(rules: KeyRules) -> Vec<String> {
 
 fn shown(
     Audit { attempt, began, objects, differences, example, .. }: Audit,
-) -> admin::CustodyAudit {
-    admin::CustodyAudit { is_first: attempt == 0, began_ms: began.0, objects, differences, example }
+) -> admin::MigrationAudit {
+    admin::MigrationAudit {
+        is_first: attempt == 0,
+        began_ms: began.0,
+        objects,
+        differences,
+        example,
+    }
 }

@@ -7,7 +7,7 @@ use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::error::code::Code;
 use vaultaire_router::ops::bucket_lifecycle;
 use vaultaire_runtime::outside::one_line;
-use vaultaire_storage::origin::documents::texts;
+use vaultaire_storage::source_bucket::documents::texts;
 
 /// The elements that a rule can have in S3.
 const ELEMENTS: [&str; 23] = [

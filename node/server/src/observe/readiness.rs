@@ -27,7 +27,7 @@ use vaultaire_proto::row::CopyPolicy;
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::{Catalog, Clock, Consistency, NodeId};
 use vaultaire_replication::regions::failback::Failback;
-use vaultaire_router::adopted::clients::Origins;
+use vaultaire_router::adopted::clients::SourceConnections;
 use vaultaire_router::limits;
 use vaultaire_router::service::Readiness;
 use vaultaire_router::targets::{BackendSelector, Condition};
@@ -113,7 +113,7 @@ pub struct NodeReadiness {
     directory: Arc<Directory>,
     watched: OnceLock<Watched>,
     failback: OnceLock<Arc<Failback>>,
-    origins: OnceLock<Arc<Origins>>,
+    source_buckets: OnceLock<Arc<SourceConnections>>,
     /// Weak, because the keeper holds the reporter that holds this.
     backups: OnceLock<Weak<BackupKeeper>>,
     maintenance: OnceLock<MaintenanceCheck>,
@@ -131,7 +131,7 @@ impl NodeReadiness {
             directory,
             watched,
             failback: OnceLock::new(),
-            origins: OnceLock::new(),
+            source_buckets: OnceLock::new(),
             backups: OnceLock::new(),
             maintenance: OnceLock::new(),
             is_cut_off: AtomicBool::new(false),
@@ -158,9 +158,9 @@ impl NodeReadiness {
         let _ = self.failback.set(failback);
     }
 
-    pub fn watch_origins(&self, origins: Arc<Origins>) {
+    pub fn watch_sources(&self, source_buckets: Arc<SourceConnections>) {
         // Each start calls this once.
-        let _ = self.origins.set(origins);
+        let _ = self.source_buckets.set(source_buckets);
     }
 
     pub fn watch_backups(&self, keeper: &Arc<BackupKeeper>) {
@@ -285,7 +285,7 @@ impl NodeReadiness {
         add(
             Code::SourceBucketFailed,
             CLUSTER,
-            self.origins.get().map(|all| all.problems()).unwrap_or_default(),
+            self.source_buckets.get().map(|all| all.problems()).unwrap_or_default(),
         );
         add(
             Code::FailbackBlocked,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_data::backends::disk_list::{self, ResolvedBackend};
@@ -220,7 +220,7 @@ async fn open_backend(
         name: named.name.clone(),
         cluster: catalog.cluster().cluster.to_string(),
         generation: catalog.cluster().generation,
-        survivor: catalog.cluster().survivor,
+        recovered_node: catalog.cluster().recovered_node,
         // A row is settled only after its backend was opened once. From then on, an empty folder
         // means a lost disk.
         expect: if row.settled { ExpectedIdentity::Ours } else { ExpectedIdentity::FreshOrOurs },
@@ -320,9 +320,9 @@ pub async fn enable_cloud_backups(
 }
 
 /// With a corrupt key file, a node would store secrets and backups that nobody else can decrypt.
-pub async fn ensure_right_key(proposer: &Proposer, sealer: &Sealer) -> Result<(), Error> {
+pub async fn ensure_right_key(proposer: &Proposer, cipher: &SecretCipher) -> Result<(), Error> {
     let (ring, _) = queries::key_ring(proposer.catalog(), Consistency::Stale).await?;
-    sealer.ensure_opens(&ring)
+    cipher.ensure_opens(&ring)
 }
 
 /// Creates the configured first user, access key and bucket. Only the first start does
@@ -330,7 +330,7 @@ pub async fn ensure_right_key(proposer: &Proposer, sealer: &Sealer) -> Result<()
 pub async fn create_first(
     proposer: &Proposer,
     support: &CommandLevelCheck,
-    sealer: &Sealer,
+    cipher: &SecretCipher,
     settings: &Settings,
     first_made: bool,
 ) -> Result<(), Error> {
@@ -341,7 +341,7 @@ pub async fn create_first(
 
     let user = match known {
         Some(row) => {
-            let secret = sealer.unseal(&row.access_key, &row.sealed_secret)?;
+            let secret = cipher.decrypt_secret_key(&row.access_key, &row.encrypted_secret)?;
             if secret != wanted.credentials.secret_key {
                 let why = "exists with another secret, and a restart never changes a secret; start with the former secret, \
                            then replace the key with `vaultaire access-key delete` and `vaultaire access-key create`";
@@ -364,7 +364,7 @@ pub async fn create_first(
             if first.is_root {
                 grant_administration(proposer, support, user.id).await?;
             }
-            create_key(proposer, sealer, user.id, &wanted.credentials).await?;
+            create_key(proposer, cipher, user.id, &wanted.credentials).await?;
             user.id
         }
     };

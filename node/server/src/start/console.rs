@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use vaultaire_analytics::inventory::context::AnalyticsContext;
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_data::decommission::DecommissionContext;
 use vaultaire_identity::shares;
 use vaultaire_identity::users::IdentityContext;
@@ -32,7 +32,7 @@ pub struct ConsoleContext {
     pub control: ControlPlane,
     pub planner: Arc<Planner>,
     pub targets: Arc<BackendSelector>,
-    pub sealer: Arc<Sealer>,
+    pub cipher: Arc<SecretCipher>,
     pub workers: Arc<Workers>,
     pub node_name: String,
     pub data_dir: PathBuf,

@@ -48,8 +48,8 @@ use vaultaire_planning::metering;
 use vaultaire_replication::regions::failback::Failback;
 use vaultaire_replication::regions::{self, ReplicationContext};
 use vaultaire_replication::{sites, switchover};
-use vaultaire_router::custody::Custodian;
 use vaultaire_router::local::LocalClient;
+use vaultaire_router::migration::Migrator;
 use vaultaire_router::service::S3Service;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::config::settings::Settings;
@@ -77,7 +77,7 @@ pub(super) struct NodeParts<'node> {
     pub control: ControlPlane,
     pub service: &'node S3Service,
     pub s3: &'node LocalClient,
-    pub custodian: &'node Custodian,
+    pub migrator: &'node Migrator,
     pub planner: &'node Arc<Planner>,
     pub regions: &'node Arc<RegionClients>,
     pub failback: &'node Arc<Failback>,
@@ -195,8 +195,8 @@ impl NodeParts<'_> {
             observe::status::routes(&status),
         ];
         let routes = routes.into_iter().flatten().collect();
-        let sealer = Arc::clone(&self.engine.sealer);
-        let api = Arc::new(AdminApi::new(routes, admin::PATHS, self.control.clone(), sealer));
+        let cipher = Arc::clone(&self.engine.cipher);
+        let api = Arc::new(AdminApi::new(routes, admin::PATHS, self.control.clone(), cipher));
 
         let console = ConsoleContext {
             api: Arc::clone(&api),
@@ -204,7 +204,7 @@ impl NodeParts<'_> {
             control: self.control.clone(),
             planner: Arc::clone(self.planner),
             targets: Arc::clone(&self.engine.watch.targets),
-            sealer: Arc::clone(&self.engine.sealer),
+            cipher: Arc::clone(&self.engine.cipher),
             workers: Arc::clone(self.workers),
             node_name: self.settings.node_name.clone(),
             data_dir: self.data_dir.to_owned(),
@@ -224,7 +224,7 @@ impl NodeParts<'_> {
             registry: Arc::clone(&self.engine.backends.registry),
             targets: Arc::clone(&self.engine.watch.targets),
             absent: Arc::clone(&self.engine.backends.absent),
-            brake: Arc::clone(&self.engine.brake),
+            deletion_guard: Arc::clone(&self.engine.deletion_guard),
             groups: Arc::clone(&self.engine.groups),
         })
     }
@@ -243,7 +243,7 @@ impl NodeParts<'_> {
         Arc::new(GarbageContext {
             proposer: self.control.proposer.clone(),
             control: self.control.clone(),
-            brake: Arc::clone(&self.engine.brake),
+            deletion_guard: Arc::clone(&self.engine.deletion_guard),
             releases: RecentRequests::default(),
             backends: Arc::clone(backends),
         })
@@ -325,7 +325,7 @@ impl NodeParts<'_> {
             source: BackupSource::new(
                 &self.control.proposer,
                 &self.engine.groups,
-                &self.engine.sealer,
+                &self.engine.cipher,
                 self.engine.authority.as_ref(),
             ),
             keeper: Arc::clone(self.backups),
@@ -390,7 +390,7 @@ impl NodeParts<'_> {
             proposer: self.control.proposer.clone(),
             control: self.control.clone(),
             clock: Arc::clone(&self.engine.clock),
-            sealer: Arc::clone(&self.engine.sealer),
+            cipher: Arc::clone(&self.engine.cipher),
             s3: self.s3.clone(),
             s3_url: self.s3_url(),
             console_url: self.console_url(),
@@ -401,7 +401,7 @@ impl NodeParts<'_> {
         Arc::new(EncryptionContext {
             proposer: self.control.proposer.clone(),
             control: self.control.clone(),
-            sealer: Arc::clone(&self.engine.sealer),
+            cipher: Arc::clone(&self.engine.cipher),
             key_health: Arc::clone(self.key_health),
         })
     }
@@ -410,7 +410,7 @@ impl NodeParts<'_> {
         Arc::new(WebhooksContext {
             proposer: self.control.proposer.clone(),
             control: self.control.clone(),
-            sealer: Arc::clone(&self.engine.sealer),
+            cipher: Arc::clone(&self.engine.cipher),
         })
     }
 
@@ -418,7 +418,7 @@ impl NodeParts<'_> {
         Arc::new(ReplicationContext {
             proposer: self.control.proposer.clone(),
             control: self.control.clone(),
-            sealer: Arc::clone(&self.engine.sealer),
+            cipher: Arc::clone(&self.engine.cipher),
             regions: Arc::clone(self.regions),
             reader: self.service.reader(),
             objects: self.planner.objects.clone(),
@@ -446,7 +446,7 @@ impl NodeParts<'_> {
         Arc::new(AnalyticsContext {
             proposer: self.control.proposer.clone(),
             control: self.control.clone(),
-            sealer: Arc::clone(&self.engine.sealer),
+            cipher: Arc::clone(&self.engine.cipher),
             s3: self.s3.clone(),
             groups: Arc::clone(&self.engine.groups),
             targets: Arc::clone(&self.engine.watch.targets),
@@ -468,8 +468,8 @@ impl NodeParts<'_> {
         Arc::new(AdoptionContext {
             proposer: self.control.proposer.clone(),
             control: self.control.clone(),
-            sealer: Arc::clone(&self.engine.sealer),
-            custodian: self.custodian.clone(),
+            cipher: Arc::clone(&self.engine.cipher),
+            migrator: self.migrator.clone(),
             stores: self.stores(),
             planning: Arc::clone(planning),
         })

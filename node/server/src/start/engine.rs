@@ -14,7 +14,7 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::catalog::raft::RaftCatalog;
 use vaultaire_cluster::data_dir::identity::{DataDir, Identity};
 use vaultaire_cluster::data_dir::recovery_hints::RESTORE_OR_REJOIN;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::gateway::catalog::MemberClient;
 use vaultaire_cluster::journal::TornTail;
@@ -37,9 +37,9 @@ use vaultaire_data::backends::outages::Outages;
 use vaultaire_data::backends::sync::BackendSync;
 use vaultaire_data::backends::trials::Trials;
 use vaultaire_data::backends::write_to::WriteTo;
-use vaultaire_data::data::brake::Brake;
+use vaultaire_data::data::deletion_guard::DeletionGuard;
 use vaultaire_data::recovery::used_epochs::UsedEpochs;
-use vaultaire_data::recovery::{generations, put_back, self_repair, sources, survivor};
+use vaultaire_data::recovery::{generations, recovered_node, rollback, self_repair, sources};
 use vaultaire_keys::encryption;
 use vaultaire_proto::command::InitCluster;
 use vaultaire_proto::{Catalog, ClusterId, NodeId};
@@ -79,13 +79,13 @@ pub struct Engine {
     pub proposer: Proposer,
     pub clock: Arc<NodeClock>,
     pub node: NodeId,
-    pub sealer: Arc<Sealer>,
+    pub cipher: Arc<SecretCipher>,
     pub authority: Option<Authority>,
     pub backends: OpenedBackends,
     pub watch: Arc<BackendSync>,
     pub epochs: Arc<Epochs>,
     pub incarnation: u64,
-    pub brake: Arc<Brake>,
+    pub deletion_guard: Arc<DeletionGuard>,
     pub cut: Option<TornTail>,
     /// How a gateway, which has no groups, asks other nodes. `None` on those.
     pub gateway: Option<Arc<MemberClient>>,
@@ -95,7 +95,7 @@ pub struct Engine {
 pub struct LocalIdentity {
     pub node: NodeId,
     pub cluster: ClusterId,
-    pub sealer: Sealer,
+    pub cipher: SecretCipher,
     pub authority: Option<Authority>,
     credentials: Option<Credentials>,
     gateway: bool,
@@ -122,7 +122,7 @@ impl Engine {
             Some(identity) => self_repair::run(data_dir, identity, settings).await?,
             None => sources::ensure_unclaimed(data_dir, settings).await?,
         }
-        survivor::begin(data_dir, settings).await?;
+        recovered_node::begin(data_dir, settings).await?;
         let (local, origin) = load_identity(data_dir, identity, settings)?;
         let peer_state = PeerState::new(&local, data_dir, inputs.directory);
         if let Some(port) = inputs.port {
@@ -131,7 +131,7 @@ impl Engine {
         }
         let PeerState { pool, directory, about, registry, proposer: for_gateways, admitting } =
             peer_state;
-        let LocalIdentity { node, cluster, sealer, authority, generation, .. } = local;
+        let LocalIdentity { node, cluster, cipher, authority, generation, .. } = local;
         let clock = NodeClock::system();
         let succession = data_dir.succession()?;
         let config = GroupsConfig {
@@ -181,7 +181,7 @@ impl Engine {
         let _ =
             admitting.set(AdmissionDeps { proposer: proposer.clone(), support: support.clone() });
         let first_made = has_lost_identity || identity.is_some_and(|identity| identity.first_made);
-        bootstrap::ensure_right_key(&proposer, &sealer).await?;
+        bootstrap::ensure_right_key(&proposer, &cipher).await?;
         let incarnation = bootstrap::register(&proposer, node, settings).await?;
         if let Some(begun) = succession {
             // The shards may know later configurations than the rows of the control group.
@@ -191,16 +191,16 @@ impl Engine {
         let (backends, (), ()) = tokio::try_join!(
             bootstrap::open_backends(&proposer, &support, node, settings, registry),
             bootstrap::share_settings(&proposer, &settings.garbage),
-            bootstrap::create_first(&proposer, &support, &sealer, settings, first_made),
+            bootstrap::create_first(&proposer, &support, &cipher, settings, first_made),
         )?;
-        let start = put_back::Start { node, groups: &groups, log_ends: &report.log_ends };
-        put_back::check(&proposer, &support, &backends.registry, start).await?;
+        let start = rollback::Start { node, groups: &groups, log_ends: &report.log_ends };
+        rollback::check(&proposer, &support, &backends.registry, start).await?;
         bootstrap::close_former_epochs(&proposer, node, incarnation).await?;
         let watch = backend_watch(&pool, &backends, settings);
         watch.follow(proposer.catalog()).await?;
         if identity.is_none() {
             // The only node there is can read what it encrypts.
-            encryption::step(&proposer, &support, &sealer).await;
+            encryption::step(&proposer, &support, &cipher).await;
         }
         if !first_made {
             bootstrap::enable_cloud_backups(&proposer, &support).await?;
@@ -209,7 +209,7 @@ impl Engine {
         stopwatch.lap("backends and initial metadata");
         let epochs =
             Epochs::new(proposer.shared_catalog(), Arc::clone(&clock) as _, node, incarnation);
-        epochs.stay_within(put_back::AppliedEntries::of(&groups));
+        epochs.stay_within(rollback::AppliedEntries::of(&groups));
         epochs.avoid(UsedEpochs {
             catalog: proposer.shared_catalog(),
             registry: Arc::clone(&backends.registry),
@@ -219,7 +219,8 @@ impl Engine {
         groups.count_writes_with(Box::new(move || {
             writes.upgrade().map_or(0, |epochs| epochs.in_flight())
         }));
-        let brake = Arc::new(Brake::new(&settings.garbage, proposer.catalog().cluster().shards));
+        let deletion_guard =
+            Arc::new(DeletionGuard::new(&settings.garbage, proposer.catalog().cluster().shards));
         Ok(Self {
             groups: Arc::new(groups),
             pool,
@@ -227,13 +228,13 @@ impl Engine {
             proposer,
             clock,
             node,
-            sealer: Arc::new(sealer),
+            cipher: Arc::new(cipher),
             authority,
             backends,
             watch: Arc::new(watch),
             epochs,
             incarnation,
-            brake,
+            deletion_guard,
             cut: report.journal.cut,
             gateway: None,
         })
@@ -294,7 +295,7 @@ impl PeerState {
         };
         let host = JoinHandler {
             authority: authority.clone(),
-            sealing_key: local.sealer.text(),
+            encryption_key: local.cipher.text(),
             gateway: local.gateway,
             pool: Arc::clone(&self.pool),
             admitting: Arc::clone(&self.admitting),
@@ -371,9 +372,9 @@ fn load_identity(
             data_dir.path().display()
         )));
     }
-    let sealer = match identity {
-        Some(_) => Sealer::open(&settings.secrets_path())?,
-        None => Sealer::open_or_create(&settings.secrets_path())?,
+    let cipher = match identity {
+        Some(_) => SecretCipher::open(&settings.secrets_path())?,
+        None => SecretCipher::open_or_create(&settings.secrets_path())?,
     };
     match identity {
         Some(_) => data_dir.clear_founding_marker()?,
@@ -392,7 +393,7 @@ fn load_identity(
     let generation = data_dir.succession()?.map_or(known, |begun| begun.generation);
     let gateway = false;
     let local =
-        LocalIdentity { node, cluster, sealer, authority, credentials, gateway, generation };
+        LocalIdentity { node, cluster, cipher, authority, credentials, gateway, generation };
     Ok((local, origin))
 }
 
@@ -403,12 +404,12 @@ pub fn load_gateway_identity(
     settings: &Settings,
 ) -> Result<LocalIdentity, Error> {
     let (node, cluster) = (identity.node(), identity.cluster(data_dir.path())?);
-    let sealer = Sealer::open(&settings.secrets_path())?;
+    let cipher = SecretCipher::open(&settings.secrets_path())?;
     let authority = authority(data_dir, Some(identity))?;
     let credentials = Some(authority.credentials(cluster, node)?);
     let authority = Some(authority);
     let (gateway, generation) = (true, identity.generation);
-    Ok(LocalIdentity { node, cluster, sealer, authority, credentials, gateway, generation })
+    Ok(LocalIdentity { node, cluster, cipher, authority, credentials, gateway, generation })
 }
 
 /// Only a directory without an identity may found a cluster: with one, an empty journal is a lost

@@ -15,7 +15,7 @@ use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::runtime::clock::NodeClock;
-use vaultaire_data::data::brake::Brake;
+use vaultaire_data::data::deletion_guard::DeletionGuard;
 use vaultaire_data::recovery::used_epochs::UsedEpochs;
 use vaultaire_proto::row::ClusterRow;
 use vaultaire_proto::{Answer, ClusterId, Consistency, GroupId, Query};
@@ -78,7 +78,8 @@ pub async fn start(
         catalog: proposer.shared_catalog(),
         registry: Arc::clone(&backends.registry),
     });
-    let brake = Arc::new(Brake::new(&settings.garbage, proposer.catalog().cluster().shards));
+    let deletion_guard =
+        Arc::new(DeletionGuard::new(&settings.garbage, proposer.catalog().cluster().shards));
     Ok(Engine {
         groups,
         pool,
@@ -86,13 +87,13 @@ pub async fn start(
         proposer,
         clock,
         node: local.node,
-        sealer: Arc::new(local.sealer),
+        cipher: Arc::new(local.cipher),
         authority: local.authority,
         backends,
         watch: Arc::new(watch),
         epochs,
         incarnation,
-        brake,
+        deletion_guard,
         cut: None,
         gateway: Some(client),
     })

@@ -26,7 +26,7 @@ use vaultaire_data::verify::compare::Comparer;
 use vaultaire_functions_client::client::Runner;
 use vaultaire_identity::admin_token::AdminToken;
 use vaultaire_identity::roles::providers::OpenIdProviders;
-use vaultaire_keys::encryption::unsealer::SecretUnsealer;
+use vaultaire_keys::encryption::decryptor::SecretDecryptor;
 use vaultaire_notifications::webhooks::greeter::Greeter;
 use vaultaire_planning::learning::planner::Planner;
 use vaultaire_planning::metering::StoreMeter;
@@ -263,7 +263,7 @@ impl Node {
             epochs: Arc::clone(&engine.epochs),
             keys: Arc::new(KeyRing::new(
                 engine.proposer.shared_catalog(),
-                Arc::new(SecretUnsealer(Arc::clone(&engine.sealer))),
+                Arc::new(SecretDecryptor(Arc::clone(&engine.cipher))),
             )),
         };
         let notes = Arc::new(AccessLogBuffer::new(LogClock { haste: settings.log_haste }));
@@ -289,7 +289,7 @@ impl Node {
             notes: Arc::clone(&notes),
             digests: Digests {
                 folder: self.data_dir.path().join("learner"),
-                sealer: Arc::clone(&engine.sealer),
+                cipher: Arc::clone(&engine.cipher),
             },
             lock: Arc::default(),
         });
@@ -298,7 +298,7 @@ impl Node {
         let notes = settings.access_log.map(|_| notes);
         let catalog = engine.proposer.shared_catalog();
         let regions =
-            Arc::new(RegionClients::over_s3(Arc::clone(&catalog), Arc::clone(&engine.sealer)));
+            Arc::new(RegionClients::over_s3(Arc::clone(&catalog), Arc::clone(&engine.cipher)));
         let failback = Arc::new(Failback::new(
             engine.proposer.clone(),
             Arc::clone(&regions),
@@ -307,7 +307,7 @@ impl Node {
         self.ready.watch_regions(Arc::clone(&failback));
         let sites = Arc::new(SiteService::default());
         let greeter =
-            Greeter { proposer: engine.proposer.clone(), sealer: Arc::clone(&engine.sealer) };
+            Greeter { proposer: engine.proposer.clone(), cipher: Arc::clone(&engine.cipher) };
         let cache = settings.cache.clone().map(ReadCache::new).map(Arc::new);
         if let Some(cache) = &cache {
             let _ = http_state.cache.set(Arc::clone(cache));
@@ -326,14 +326,14 @@ impl Node {
             catalog,
             registry: Arc::clone(&engine.backends.registry),
             clock: Arc::clone(&engine.clock) as _,
-            secrets: Arc::new(SecretUnsealer(Arc::clone(&engine.sealer))),
+            secrets: Arc::new(SecretDecryptor(Arc::clone(&engine.cipher))),
             epochs: Arc::clone(&engine.epochs),
             readiness: Arc::clone(&self.ready) as _,
             metrics: s3_metrics,
             settings: vaultaire_router::config::Settings {
                 base_domain: settings.base_domain.clone(),
                 website_domain: settings.website_domain.clone(),
-                providers: Some(Arc::new(OpenIdProviders::new(Arc::clone(&engine.sealer)))),
+                providers: Some(Arc::new(OpenIdProviders::new(Arc::clone(&engine.cipher)))),
                 webhooks: Some(Arc::new(greeter)),
                 functions: Some(Arc::clone(&planner.functions) as _),
                 defaults: Arc::clone(&self.live.defaults),
@@ -345,9 +345,9 @@ impl Node {
                 ..vaultaire_router::config::Settings::new(Arc::clone(&engine.watch.targets))
             },
         });
-        self.ready.watch_origins(service.origins());
+        self.ready.watch_sources(service.source_buckets());
         let reader = service.reader();
-        let custodian = service.custodian();
+        let migrator = service.migrator();
         let comparer = Arc::new(Comparer::new(
             engine.proposer.clone(),
             Arc::clone(&engine.pool),
@@ -367,7 +367,7 @@ impl Node {
             control: control_plane(&engine),
             service: &service,
             s3: &s3,
-            custodian: &custodian,
+            migrator: &migrator,
             planner: &planner,
             regions: &regions,
             comparer: &comparer,
@@ -419,7 +419,7 @@ impl Node {
             replication: contexts.replication,
             reader,
             cache,
-            custodian,
+            migrator,
             read_accounts,
             data_dir: self.data_dir.path().to_owned(),
         };
@@ -451,7 +451,7 @@ impl Node {
     /// Finishes the requests in progress, then stops everything below them.
     pub async fn stop(self) -> Result<(), Error> {
         self.ready.refuse("draining: the node is being stopped");
-        self.groups.hand_over().await;
+        self.groups.transfer_leadership().await;
         self.stop_s3.cancel();
         wait_for("S3", &self.s3).await;
         if let Some(log) = &self.log {

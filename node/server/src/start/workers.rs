@@ -44,7 +44,7 @@ use vaultaire_identity::quotas::warnings::{self, QuotaWatch};
 use vaultaire_identity::sign_in::token_sessions::{self, TokenWatch};
 use vaultaire_identity::users::last_use;
 use vaultaire_keys::encryption;
-use vaultaire_migration::custody::{self, MigrationControllers};
+use vaultaire_migration::MigrationControllers;
 use vaultaire_notifications::webhooks::sender::{self, EventSender};
 use vaultaire_planning::capacity::ReadHistory;
 use vaultaire_planning::learning::planner::Planner;
@@ -60,8 +60,8 @@ use vaultaire_replication::regions::{self, ReplicationContext, failback};
 use vaultaire_replication::sites::worker::SiteWorker;
 use vaultaire_replication::switchover::worker::SwitchoverWorker;
 use vaultaire_replication::{sites, switchover};
-use vaultaire_router::custody::Custodian;
 use vaultaire_router::local::LocalClient;
+use vaultaire_router::migration::Migrator;
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_runtime::access_buffer::AccessLogBuffer;
 use vaultaire_runtime::config::settings::Settings;
@@ -95,7 +95,7 @@ pub struct WorkerParts {
     pub replication: Arc<ReplicationContext>,
     pub reader: ObjectReader,
     pub cache: Option<Arc<ReadCache>>,
-    pub custodian: Custodian,
+    pub migrator: Migrator,
     pub read_accounts: Arc<ReadAccounts>,
     pub data_dir: PathBuf,
 }
@@ -122,7 +122,7 @@ pub fn spawn_all(
             parts.reader.clone(),
             Arc::clone(&parts.regions),
             Arc::clone(&planner.objects.keys),
-            parts.custodian.clone(),
+            parts.migrator.clone(),
         );
     let history = ReadHistory {
         objects: planner.objects.clone(),
@@ -150,7 +150,7 @@ pub fn spawn_all(
         "settle", settle::PAUSE, () => |(), node| settle::step(&node.engine.proposer);
         "encryption", encryption::PAUSE, () => |(), node| node.make_first_key();
         "key-managers", encryption::health::PAUSE, () => |(), WorkerParts { engine, ready, context, .. }| {
-            ready.key_health.step(engine.proposer.catalog(), &engine.sealer, &context.metrics)
+            ready.key_health.step(engine.proposer.catalog(), &engine.cipher, &context.metrics)
         };
         "admin-token", token_sessions::PAUSE, TokenWatch::default()
             => |watch, node| watch.step(&node.status.identity);
@@ -169,7 +169,7 @@ pub fn spawn_all(
             => |scanner, node| scanner.step(&node.engine.groups);
 
         "planner", schedule::PAUSE, parts.daily_planner(planner) => |planner, _| planner.step();
-        "custody", custody::PAUSE, MigrationControllers::new(parts.custodian.clone(), Arc::clone(&live.moves))
+        "custody", vaultaire_migration::PAUSE, MigrationControllers::new(parts.migrator.clone(), Arc::clone(&live.moves))
             => |controllers, node| controllers.step(&node.context);
         "replication", regions::sender::PAUSE, ReplicaSender::new(Arc::clone(&parts.regions), parts.reader.clone()).limited(Arc::clone(&live.replication))
             => |sender, node| sender.step(&node.context);
@@ -192,7 +192,7 @@ pub fn spawn_all(
         }
     }
     spawn! { workers, parts:
-        "webhooks", sender::PAUSE, EventSender::new(Arc::clone(&engine.sealer))
+        "webhooks", sender::PAUSE, EventSender::new(Arc::clone(&engine.cipher))
             => |sender, node| sender.step(&node.context);
     }
     if let Some(cache) = &parts.cache {
@@ -213,14 +213,14 @@ pub fn spawn_all(
 }
 
 pub fn backup_keeper(engine: &Engine, settings: &Settings, metrics: &Arc<Metrics>) -> BackupKeeper {
-    let Engine { proposer, groups, sealer, authority, .. } = engine;
+    let Engine { proposer, groups, cipher, authority, .. } = engine;
     BackupKeeper::new(KeeperContext {
         is_enabled: engine.gateway.is_none() && !settings.is_restoring,
         settings: settings.backup.clone(),
         node: engine.node,
         data_dir: settings.data_dir.clone(),
         disks: engine.backends.disks.clone(),
-        source: BackupSource::new(proposer, groups, sealer, authority.as_ref()),
+        source: BackupSource::new(proposer, groups, cipher, authority.as_ref()),
         registry: Arc::clone(&engine.backends.registry),
         targets: Arc::clone(&engine.watch.targets),
         proposer: proposer.clone(),
@@ -243,7 +243,7 @@ pub fn data_context(
             groups.replicas().iter().any(|replica| replica.id == group && replica.leads())
         }),
         garbage: settings.garbage.clone(),
-        brake: Arc::clone(&engine.brake),
+        deletion_guard: Arc::clone(&engine.deletion_guard),
         targets: Arc::clone(&engine.watch.targets),
         epochs: Arc::clone(&engine.epochs),
         metrics,
@@ -258,7 +258,7 @@ impl WorkerParts {
             groups: Arc::clone(&self.engine.groups),
             pool: Arc::clone(&self.engine.pool),
             backends: Some(Arc::clone(&self.engine.watch)),
-            custodian: Some(self.custodian.clone()),
+            migrator: Some(self.migrator.clone()),
             regions: Some(Arc::clone(&self.regions)),
             read_accounts: Arc::clone(&self.read_accounts),
             repair_limit: Arc::clone(&live.repair),
@@ -285,7 +285,7 @@ impl WorkerParts {
 
     async fn make_first_key(&self) {
         if (self.context.leads)(GroupId::CONTROL) {
-            encryption::step(&self.engine.proposer, &self.support, &self.engine.sealer).await;
+            encryption::step(&self.engine.proposer, &self.support, &self.engine.cipher).await;
         }
     }
 

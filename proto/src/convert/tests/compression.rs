@@ -1,7 +1,7 @@
 //! Samples of what came with compression and packs.
 
 use super::golden::Golden;
-use super::samples::{BUCKET, entry, put_version, sealed_blob, version};
+use super::samples::{BUCKET, encrypted_blob, entry, put_version, version};
 use crate::command::changes::BucketChange;
 use crate::command::{Operation, PutVersion};
 use crate::level::PACKS_LEVEL;
@@ -10,7 +10,7 @@ use crate::object::{Blob, Body, Compression, Version};
 pub fn check(golden: &mut Golden) {
     let compression =
         Some(Compression { size_bytes: 5 << 20, crc64nvme: 7, frame_sizes: vec![1, 2, 3] });
-    let blob = Blob { compression, ..sealed_blob() };
+    let blob = Blob { compression, ..encrypted_blob() };
     let (spared_bytes, body) = (blob.spared_bytes(), Body::Whole(blob.clone()));
     golden.check("version.compressed", &Version { spared_bytes, body, ..version() });
     let Operation::PutVersion(put) = put_version() else { panic!("it is no put") };

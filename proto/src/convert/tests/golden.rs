@@ -6,9 +6,9 @@ use std::fmt::{Debug, Write};
 
 use super::samples::{
     BACKEND, BUCKET, EPOCH, NODE, NOW, USER, acl, archive_rules, attributes, blob, bucket_name,
-    bucket_rules, checksum, cors_rule, delete_marker, entry, etag, event_rule, guards, key,
-    lifecycle_rule, location, operations, origin, part, policy, public_access, quota, sealed_blob,
-    settings, shard_events, tier, tiering_rule, upload_id, version, version_id, webhook,
+    bucket_rules, checksum, cors_rule, delete_marker, encrypted_blob, entry, etag, event_rule,
+    guards, initiator, key, lifecycle_rule, location, operations, part, policy, public_access,
+    quota, settings, shard_events, tier, tiering_rule, upload_id, version, version_id, webhook,
 };
 use crate::convert::shape::Field;
 use crate::id::ClusterId;
@@ -28,9 +28,10 @@ use crate::row::share::ShareSettings;
 use crate::row::time_gap::TimeGap;
 use crate::row::{
     AccessKey, BackendRow, BackendState, BlobOwner, BlobRow, BlobState, Bucket, BucketExtras,
-    BucketPhase, ClusterRow, ClusterStatus, CopyPolicy, Epoch, EpochState, JoinToken, MoveFailures,
-    NodePhase, NodeRole, NodeRow, RestoreRow, RingKey, ShardBackend, ShardBucket, ShardTiering,
-    Spread, Sweep, Tiering, Transition, TransitionTotals, Upload, UploadPart, User, Versioning,
+    BucketPhase, ClusterRow, ClusterStatus, CopyPolicy, Epoch, EpochState, FailureDomain,
+    JoinToken, MoveFailures, NodePhase, NodeRole, NodeRow, RestoreRow, RingKey, ShardBackend,
+    ShardBucket, ShardTiering, Sweep, Tiering, Transition, TransitionTotals, Upload, UploadPart,
+    User, Versioning,
 };
 use crate::stored::{DecodeError, Stored};
 use crate::time::TimeMs;
@@ -108,7 +109,7 @@ fn stored_bytes_never_change() {
     super::mirror::check(&mut golden);
     super::packs::check(&mut golden);
     super::retries::check(&mut golden);
-    super::origins::check(&mut golden, bucket());
+    super::source_buckets::check(&mut golden, bucket());
 
     let Golden { lines, wrong } = golden;
     assert!(wrong.is_empty(), "golden.txt differs; only new names may be added:\n{wrong}");
@@ -169,7 +170,7 @@ fn versions(golden: &mut Golden) {
     let whole = Version { body: Body::Whole(blob()), ..version() };
     golden.check("version.whole", &whole);
     let guarded = Attributes { guards: guards(), ..attributes() };
-    let body = Body::Whole(sealed_blob());
+    let body = Body::Whole(encrypted_blob());
     golden.check("version.guarded", &Version { attributes: guarded, body, ..version() });
     let tiered = TierAssignment { tier: "cold".to_owned(), since: NOW, transition: 8192 };
     golden.check("version.tiered", &Version { tiered: Some(tiered), ..version() });
@@ -245,7 +246,7 @@ fn access_key() -> AccessKey {
     AccessKey {
         access_key: "AKEXAMPLE".to_owned(),
         user: USER,
-        sealed_secret: vec![0x5e; 8],
+        encrypted_secret: vec![0x5e; 8],
         created: NOW,
         policies_changed: 0,
         session: None,
@@ -255,7 +256,7 @@ fn access_key() -> AccessKey {
 
 fn control_rows(golden: &mut Golden) {
     golden.check("bucket", &bucket());
-    let copies = Some(CopyPolicy { count: 3, spread: Spread::Zone });
+    let copies = Some(CopyPolicy { count: 3, failure_domain: FailureDomain::Zone });
     golden.check("bucket.with_copies", &Bucket { copies, ..bucket() });
     golden.check("bucket.with_policy", &Bucket { has_policy: true, ..bucket() });
     let extras = BucketExtras {
@@ -276,8 +277,8 @@ fn control_rows(golden: &mut Golden) {
         encryption: Default::default(),
         website: None,
         switched_off: Default::default(),
-        origin: None,
-        custody: Default::default(),
+        source_bucket: None,
+        migration: Default::default(),
     };
     golden.check("bucket_extras", &extras);
     let transferred = BucketExtras { former_owners: vec![USER], ..BucketExtras::default() };
@@ -298,7 +299,7 @@ fn control_rows(golden: &mut Golden) {
     let rules = BucketRules { has_quota: true, ..bucket_rules() };
     golden.check("bucket.with_quota", &Bucket { rules, ..bucket() });
     golden.check("bucket.with_rules", &Bucket { rules: bucket_rules(), ..bucket() });
-    let key = RingKey { number: 2, sealed_key: vec![0x5e; 8], created: NOW };
+    let key = RingKey { number: 2, encrypted_key: vec![0x5e; 8], created: NOW };
     golden.check("ring_key", &key);
     let (name, policy, changed) = ("readers".to_owned(), policy(), 8192);
     let rules = UserRules {
@@ -333,11 +334,13 @@ fn control_rows(golden: &mut Golden) {
         shards: 4,
         region: "eu-north-1".to_owned(),
         token_key: vec![0x70; 8],
-        survivor: None,
+        recovered_node: None,
     };
     golden.check("cluster", &cluster);
-    golden
-        .check("cluster.survived", &ClusterRow { generation: 2, survivor: Some(NODE), ..cluster });
+    golden.check(
+        "cluster.survived",
+        &ClusterRow { generation: 2, recovered_node: Some(NODE), ..cluster },
+    );
     golden.check("settings", &settings());
     let status =
         ClusterStatus { kinds: 4, deletions_paused_at: Some(NOW), ..ClusterStatus::default() };
@@ -440,7 +443,7 @@ fn shard_rows(golden: &mut Golden) {
         size_bytes: 1_048_576,
         etag: Some(etag()),
         change: version_id(),
-        origin: origin(),
+        initiator: initiator(),
     };
     golden.check("pending_event", &event);
     let tiers = vec!["hot".to_owned(), "cold".to_owned()];
@@ -454,7 +457,7 @@ fn shard_rows(golden: &mut Golden) {
     };
     golden.check("tiering", &tiering);
     golden.check("shard_tiering", &shard_tiering);
-    golden.check("underway", &TransitionTotals { objects: 2, size_bytes: 2_097_152, parked: 0 });
+    golden.check("underway", &TransitionTotals { objects: 2, size_bytes: 2_097_152, suspended: 0 });
 
     let of_version = BlobOwner::Version { bucket: BUCKET, key: key(), version: version_id() };
     let of_part =

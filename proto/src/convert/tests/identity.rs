@@ -118,8 +118,11 @@ fn operations() -> Vec<(&'static str, Operation)> {
     let of_bucket = |change| Operation::ChangeBucket { bucket: BUCKET, change };
     let session = Session { web_issuer: "i".into(), web_subject: "s".into(), ..Session::default() };
     let key = AccessKey { session: Some(session), ..AccessKey::default() };
-    let tokens =
-        TrustedTokens { sealed_token: vec![1], key_set: "{}".into(), ..TrustedTokens::default() };
+    let tokens = TrustedTokens {
+        encrypted_token: vec![1],
+        key_set: "{}".into(),
+        ..TrustedTokens::default()
+    };
     let role = Role { trusted_tokens: Some(tokens), ..Role::default() };
     let attribution = Attribution { principal: "p".into(), ..Attribution::default() };
     vec![
@@ -151,7 +154,7 @@ fn operations() -> Vec<(&'static str, Operation)> {
         ),
         (
             "rewrap_named_key",
-            Operation::RewrapNamedKey { number: 1, former: vec![1], sealed_key: vec![2] },
+            Operation::RewrapNamedKey { number: 1, former: vec![1], encrypted_key: vec![2] },
         ),
         (
             "recover_backend",

@@ -41,7 +41,7 @@ pub fn check(golden: &mut Golden) {
     let webhook = Webhook {
         name: name(),
         url: "postgres://db".into(),
-        sealed_token: vec![1],
+        encrypted_token: vec![1],
         created: NOW,
         database,
         authority: String::new(),

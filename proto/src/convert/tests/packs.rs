@@ -1,7 +1,7 @@
 //! Samples of what came with packs in tiers, and with functions.
 
 use super::golden::Golden;
-use super::samples::{BUCKET, NOW, entry, location, sealed_blob};
+use super::samples::{BUCKET, NOW, encrypted_blob, entry, location};
 use crate::command::changes::BucketChange;
 use crate::command::packs::{PackBlobs, PackMember};
 use crate::command::{Operation, PutCopy};
@@ -26,7 +26,7 @@ pub fn check(golden: &mut Golden) {
         &BlobRow { size_bytes: 900, crc64nvme: 7, state: BlobState::Pack(usage) },
     );
     let extent = Extent { offset: 28, size_bytes: 100 };
-    let blob = |form| Blob { copies: vec![location().with_form(form)], ..sealed_blob() };
+    let blob = |form| Blob { copies: vec![location().with_form(form)], ..encrypted_blob() };
     let members = vec![PackMember {
         extent,
         crc64nvme: 7,

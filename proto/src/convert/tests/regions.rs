@@ -18,16 +18,18 @@ use crate::object::replication::ReplicationState;
 use crate::object::replication_status::ReplicationStatus;
 use crate::object::{Version, VersionEntry};
 use crate::region::{
-    self, FarBucket, FarMark, FarNote, RegionAnswer, RegionCall, RegionRequest, Replica, Verdict,
+    self, FarBucket, FarNote, RegionAnswer, RegionCall, RegionRequest, RemoteRecoveryPoint,
+    Replica, Verdict,
 };
 use crate::response::Response;
 use crate::row::lifecycle::LifecycleFilter;
 use crate::row::link::{
-    Backlog, Contact, Heard, Lane, Link, MarkerBrake, Pass, Taken, Unsent, UnsentPlace,
+    Backlog, Contact, Heard, Lane, Link, MarkerGuard, Pass, Taken, Unsent, UnsentPlace,
     UnsentPlaces,
 };
 use crate::row::replication::{
-    Mark, MarkNote, Receipt, Remote, Replication, ReplicationRule, ShardReplication, SharedBucket,
+    Receipt, RecoveryPoint, RecoveryPointNote, Remote, Replication, ReplicationRule,
+    ShardReplication, SharedBucket,
 };
 use crate::row::rules::BucketRules;
 use crate::row::tombstone::{Removal, RemovedElsewhere, Revival, Tombstone};
@@ -95,13 +97,13 @@ fn control_commands() -> Vec<(&'static str, Operation)> {
         name: us(),
         url: "https://s3.us.example.com".to_owned(),
         access_key: "AKEXAMPLE".to_owned(),
-        sealed_secret: vec![0x5e; 8],
+        encrypted_secret: vec![0x5e; 8],
         authority: "PEM".to_owned(),
         is_paused: true,
         foreign_region: Some("us-east-1".to_owned()),
         ..Remote::default()
     };
-    let note = MarkNote {
+    let note = RecoveryPointNote {
         sender: us(),
         cluster: CLUSTER,
         shard: GroupId(2),
@@ -109,9 +111,9 @@ fn control_commands() -> Vec<(&'static str, Operation)> {
         receipt: RECEIPT,
         sent_at: NOW,
         noted_at: NOW,
-        marks: vec![Mark { bucket: BUCKET, until: Some(NOW), except: 3 }],
+        recovery_points: vec![RecoveryPoint { bucket: BUCKET, until: Some(NOW), except: 3 }],
         lost_at: TimeMs(0),
-        put_back_at: TimeMs(0),
+        rolled_back_at: TimeMs(0),
         silent_from: TimeMs(0),
         silent_until: TimeMs(0),
     };
@@ -120,9 +122,9 @@ fn control_commands() -> Vec<(&'static str, Operation)> {
         ("put_remote", Operation::PutRemote(remote)),
         ("delete_remote", Operation::DeleteRemote { name: us() }),
         ("pause_remote", Operation::PauseRemote { name: us(), paused: true }),
-        ("note_marks", Operation::NoteMarks(note)),
+        ("note_marks", Operation::NoteRecoveryPoints(note)),
         ("change_bucket.replication", change(BucketChange::Replication(replication()))),
-        ("change_bucket.hand_over", change(BucketChange::HandOver(Some(NOW)))),
+        ("change_bucket.hand_over", change(BucketChange::BlockWrites(Some(NOW)))),
     ]
 }
 
@@ -156,14 +158,14 @@ fn shard_commands() -> Vec<(&'static str, Operation)> {
         cluster: CLUSTER,
         receipt: RECEIPT,
         at: NOW,
-        is_mending: true,
-        put_back_at: TimeMs(0),
+        is_repairing: true,
+        rolled_back_at: TimeMs(0),
     });
     let contact = Contact {
         remote: us(),
         heard,
         problem: "cut".to_owned(),
-        brake_percent: 10,
+        guard_percent: 10,
         ..Contact::default()
     };
     let deliveries = vec![Delivery {
@@ -217,7 +219,7 @@ fn rows(golden: &mut Golden) {
     let extras = BucketExtras { replication: replication(), ..BucketExtras::default() };
     golden.check("bucket_extras.with_replication", &extras);
     let rules =
-        BucketRules { has_replication: true, handed_over_until: Some(NOW), ..bucket_rules() };
+        BucketRules { has_replication: true, switchover_until: Some(NOW), ..bucket_rules() };
     golden.check("bucket_rules.with_replication", &rules);
     let shard_bucket = ShardBucket {
         spared_bytes: 0,
@@ -249,7 +251,7 @@ fn rows(golden: &mut Golden) {
         next: 20,
         new: backlog(1),
         existing: backlog(2),
-        parked: backlog(3),
+        failed: backlog(3),
         held: backlog(4),
         pass: Some(Pass {
             is_refill: true,
@@ -259,7 +261,7 @@ fn rows(golden: &mut Golden) {
             awaited: 15,
             ..Pass::default()
         }),
-        brake: MarkerBrake { ends_at: NOW, left: 342 },
+        deletion_guard: MarkerGuard { ends_at: NOW, left: 342 },
         problem: "full".to_owned(),
         is_disabled: false,
         skipped: 0,
@@ -335,8 +337,12 @@ fn requests() -> Vec<(&'static str, RegionRequest)> {
             erased_in: Vec::new(),
         }
     };
-    let marks =
-        vec![FarMark { bucket: bucket_name(), id: Some(BUCKET), until: Some(NOW), except: 3 }];
+    let recovery_points = vec![RemoteRecoveryPoint {
+        bucket: bucket_name(),
+        id: Some(BUCKET),
+        until: Some(NOW),
+        except: 3,
+    }];
     let version = version_id();
     vec![
         ("greet", RegionRequest::Greet),
@@ -360,7 +366,7 @@ fn requests() -> Vec<(&'static str, RegionRequest)> {
                 shards: 4,
                 receipt: RECEIPT,
                 sent_at: NOW,
-                marks,
+                recovery_points,
                 lost_at: TimeMs(0),
                 sources: Vec::new(),
             }),
@@ -397,7 +403,7 @@ fn answers() -> Vec<(&'static str, RegionAnswer)> {
             RegionAnswer::Noted {
                 cluster: CLUSTER,
                 receipt: RECEIPT,
-                is_mending: true,
+                is_repairing: true,
                 buckets: vec![5, 0],
                 taken: Vec::new(),
             },

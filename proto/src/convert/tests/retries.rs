@@ -1,9 +1,9 @@
 //! Samples of the rows and commands of level 23.
 
 use super::golden::Golden;
-use super::samples::{BUCKET, entry, location, sealed_blob, version_id};
-use crate::command::custody::{PermitChange, PermitMode};
+use super::samples::{BUCKET, encrypted_blob, entry, location, version_id};
 use crate::command::members::MemberChange;
+use crate::command::migration::{PermitChange, PermitMode};
 use crate::command::retries::{Attempt, LatestRetry, RetryScope};
 use crate::command::{CreateUpload, Operation, Preconditions, PutCopy, ReplaceMetadata, Target};
 use crate::id::{NodeId, RequestId, UserId};
@@ -24,7 +24,7 @@ pub fn check(golden: &mut Golden) {
     golden.check("join_token.admitted", &token);
     golden.check("join_token.creator", &JoinToken { creator: Some(UserId(1)), ..token });
 
-    golden.check("completed_call", &CompletedCall { sealed_response: vec![1, 2], expires_at });
+    golden.check("completed_call", &CompletedCall { encrypted_response: vec![1, 2], expires_at });
 
     let index = ManifestIndex { end_offsets: vec![700, 900], last_numbers: vec![32, 40] };
     golden.check("manifest_index", &index);
@@ -57,8 +57,8 @@ fn operations() -> [(&'static str, Operation); 11] {
     let create =
         CreateUpload { target, owner, attributes, checksum: None, policy_facts: String::new() };
 
-    let mut blob = sealed_blob();
-    blob.sealing.as_mut().unwrap().content_md5 = Some([6; 16]);
+    let mut blob = encrypted_blob();
+    blob.blob_encryption.as_mut().unwrap().content_md5 = Some([6; 16]);
     let copy = PutCopy { blob, beside: location(), replaces: false };
 
     let admit = MemberChange::Admit {
@@ -69,7 +69,7 @@ fn operations() -> [(&'static str, Operation); 11] {
     };
 
     let complete =
-        Operation::CompleteCall { call: RequestId([7; 16]), sealed_response: vec![1, 2] };
+        Operation::CompleteCall { call: RequestId([7; 16]), encrypted_response: vec![1, 2] };
 
     let keys = vec![ObjectKey::parse("a/b").unwrap()];
     let change = PermitChange::Grant { generation: 2, keys, mode: PermitMode::Exclusive };

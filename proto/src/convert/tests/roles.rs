@@ -99,7 +99,7 @@ fn session() -> AccessKey {
     AccessKey {
         access_key: "ASIA".into(),
         user: USER,
-        sealed_secret: vec![1, 2],
+        encrypted_secret: vec![1, 2],
         created: NOW,
         policies_changed: 0,
         session: Some(session),
@@ -111,14 +111,14 @@ fn named_key() -> NamedKey {
     let manager = KeyManager {
         url: "https://vault.example/v1/transit".into(),
         key: "s3".into(),
-        sealed_token: vec![3],
+        encrypted_token: vec![3],
         authority: "PEM".into(),
         endpoint: Default::default(),
     };
     NamedKey {
         name: "pay".into(),
         number: NUMBER_MIN + 5,
-        sealed_key: vec![4],
+        encrypted_key: vec![4],
         manager: Some(manager),
         created: NOW,
         is_deleted: true,

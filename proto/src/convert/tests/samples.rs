@@ -23,18 +23,18 @@ use crate::object::guards::{
 };
 use crate::object::selector::VersionSelector;
 use crate::object::{
-    Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, ContentHeaders,
-    DeleteMarker, Location, Part, Sealing, Version,
+    Attributes, Blob, BlobEncryption, Body, Checksum, ChecksumAlgorithm, ChecksumScope,
+    ContentHeaders, DeleteMarker, Location, Part, Version,
 };
 use crate::row::archive::ArchiveRules;
-use crate::row::events::{EventRule, Origin, ShardEvents, Webhook};
+use crate::row::events::{EventRule, Initiator, ShardEvents, Webhook};
 use crate::row::key_rules::KeyRules;
 use crate::row::lifecycle::{LifecycleFilter, LifecycleRule, LifecycleState, LifecycleTransition};
 use crate::row::quota::Quota;
 use crate::row::rules::{BucketRules, DefaultRetention, ObjectLock, ObjectOwnership};
 use crate::row::{
-    BackendState, BucketPhase, CopyPolicy, CorsRule, NodeRole, PublicAccessBlock, Settings, Spread,
-    Tier, Versioning,
+    BackendState, BucketPhase, CopyPolicy, CorsRule, FailureDomain, NodeRole, PublicAccessBlock,
+    Settings, Tier, Versioning,
 };
 use crate::time::TimeMs;
 
@@ -79,21 +79,21 @@ pub(super) fn blob() -> Blob {
         size_bytes,
         crc64nvme,
         copies: vec![location()],
-        sealing: None,
+        blob_encryption: None,
         compression: None,
         block_checksums: Vec::new(),
     }
 }
 
-pub(super) fn sealed_blob() -> Blob {
-    let sealing = Sealing {
+pub(super) fn encrypted_blob() -> Blob {
+    let blob_encryption = BlobEncryption {
         size_bytes: 1_047_456,
         crc64nvme: 0xfedc_ba98,
         ring_key: 2,
         salt: [0x5a; 32],
         content_md5: None,
     };
-    Blob { sealing: Some(sealing), ..blob() }
+    Blob { blob_encryption: Some(blob_encryption), ..blob() }
 }
 
 pub(super) fn acl() -> Acl {
@@ -129,7 +129,7 @@ pub(super) fn bucket_rules() -> BucketRules {
         keys: KeyRules::default(),
         compresses: false,
         packing: Default::default(),
-        handed_over_until: None,
+        switchover_until: None,
         site_blocked_until: None,
         stale_reads_until: None,
         adoption: None,
@@ -152,8 +152,8 @@ pub(super) fn shard_events() -> ShardEvents {
     ShardEvents { generation: 4, bucket: bucket_name(), owner: USER, rules }
 }
 
-pub(super) fn origin() -> Origin {
-    Origin {
+pub(super) fn initiator() -> Initiator {
+    Initiator {
         how: "Copy".to_owned(),
         user: Some(USER),
         address: "192.0.2.7".to_owned(),
@@ -165,7 +165,7 @@ pub(super) fn webhook() -> Webhook {
     Webhook {
         name: "thumbnails".to_owned(),
         url: "https://example.com/hook".to_owned(),
-        sealed_token: vec![0x5e; 8],
+        encrypted_token: vec![0x5e; 8],
         database: None,
         created: NOW,
         authority: String::new(),
@@ -368,7 +368,7 @@ pub(super) fn operations() -> Vec<(&'static str, Operation)> {
 fn events() -> Vec<(&'static str, Operation)> {
     let (bucket, name) = (BUCKET, webhook().name);
     let change = BucketChange::Events(vec![event_rule()]);
-    let reported = Reported { origin: origin(), operation: Box::new(put_version()) };
+    let reported = Reported { initiator: initiator(), operation: Box::new(put_version()) };
     vec![
         ("change_bucket.events", Operation::ChangeBucket { bucket, change }),
         ("configure_events", Operation::ConfigureEvents { bucket, events: shard_events() }),
@@ -415,7 +415,7 @@ fn guarded() -> Vec<(&'static str, Operation)> {
         etag: etag(),
         checksum: None,
         attributes: attributes.clone(),
-        blob: sealed_blob(),
+        blob: encrypted_blob(),
         condition: condition.clone(),
         digest: [0xd1; 16],
     };
@@ -432,7 +432,7 @@ fn guarded() -> Vec<(&'static str, Operation)> {
         number: 1,
         md5: [0x5a; 16],
         checksum: None,
-        blob: sealed_blob(),
+        blob: encrypted_blob(),
         digest: [0xd2; 16],
         ignores_quota: false,
     };
@@ -474,7 +474,7 @@ fn guarded() -> Vec<(&'static str, Operation)> {
         ("set_guard.acl", set(Guard::Acl(Some(acl())))),
         ("set_guard.retention", set(Guard::Retention(guards().retention))),
         ("set_guard.legal_hold", set(Guard::LegalHold(true))),
-        ("add_ring_key", Operation::AddRingKey { number: 2, sealed_key: vec![0x5e; 8] }),
+        ("add_ring_key", Operation::AddRingKey { number: 2, encrypted_key: vec![0x5e; 8] }),
         ("note_key_export", Operation::NoteKeyExport { number: 2 }),
         (
             "change_user_rules.user_policy",
@@ -507,12 +507,12 @@ fn control() -> Vec<(&'static str, Operation)> {
         rules: None,
     });
     let versioning = Versioning::Enabled;
-    let copies = Some(CopyPolicy { count: 3, spread: Spread::Zone });
+    let copies = Some(CopyPolicy { count: 3, failure_domain: FailureDomain::Zone });
     let access_key = "AKEXAMPLE".to_owned();
     let create_access_key = Operation::CreateAccessKey {
         user,
         access_key: access_key.clone(),
-        sealed_secret: vec![0x5e; 8],
+        encrypted_secret: vec![0x5e; 8],
     };
     let put_backend = |node| Operation::PutBackend {
         name: "local".to_owned(),
@@ -725,6 +725,6 @@ fn object() -> Vec<(&'static str, Operation)> {
             "adopt_forgotten_epoch",
             Operation::AdoptEpoch { generation: 1, node: NODE, epoch: EPOCH, is_forgotten: true },
         ),
-        ("begin_generation", Operation::BeginGeneration { generation: 2, survivor: NODE }),
+        ("begin_generation", Operation::BeginGeneration { generation: 2, recovered_node: NODE }),
     ]
 }

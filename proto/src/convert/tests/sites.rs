@@ -44,7 +44,7 @@ pub fn check(golden: &mut Golden) {
             agreement: Default::default(),
         }],
         is_restored: false,
-        sealed_private_key: Vec::new(),
+        encrypted_private_key: Vec::new(),
         is_filling: false,
         removed_keys: Vec::new(),
         removed_by: String::new(),
@@ -62,7 +62,7 @@ pub fn check(golden: &mut Golden) {
         public_key: Vec::new(),
     };
     for (name, change) in [
-        ("admit", SiteChange::Admit { member, sealed_secret: vec![3] }),
+        ("admit", SiteChange::Admit { member, encrypted_secret: vec![3] }),
         ("merge", SiteChange::Merge { entry: shared.clone() }),
     ] {
         let operation = Operation::ChangeSites(change);

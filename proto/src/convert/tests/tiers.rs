@@ -1,7 +1,7 @@
-//! Samples of relinked copies, parked moves, reserved numbers, listed disks and watermarks.
+//! Samples of relinked copies, suspended moves, reserved numbers, listed disks and watermarks.
 
 use super::golden::Golden;
-use super::samples::{BUCKET, entry, location, sealed_blob};
+use super::samples::{BUCKET, encrypted_blob, entry, location};
 use crate::command::disks::{MoveCopy, PutDisk};
 use crate::command::tiers::{BackendTier, FailedMove, RelinkCopy};
 use crate::command::{Operation, PutCopy};
@@ -13,12 +13,12 @@ use crate::row::{BackendRow, ClusterStatus, MoveFailures, Transition, Transition
 
 pub fn check(golden: &mut Golden, transition: Transition) {
     let failures =
-        MoveFailures { attempts: 4, paid_attempts: 3, is_parked: true, reason: "no".to_owned() };
+        MoveFailures { attempts: 4, paid_attempts: 3, is_suspended: true, reason: "no".to_owned() };
     golden.check("transition.parked", &Transition { failures: failures.clone(), ..transition });
-    golden.check("underway.parked", &TransitionTotals { objects: 2, size_bytes: 9, parked: 1 });
+    golden.check("underway.parked", &TransitionTotals { objects: 2, size_bytes: 9, suspended: 1 });
     golden.check("response.reserved", &Response::NumberReserved { number: 9 });
 
-    let found = PutCopy { blob: sealed_blob(), beside: location(), replaces: true };
+    let found = PutCopy { blob: encrypted_blob(), beside: location(), replaces: true };
     let tiers = vec![BackendTier {
         backend: location().backend,
         tier: "deep".to_owned(),
@@ -46,7 +46,7 @@ pub fn check_disks(golden: &mut Golden, backend: BackendRow) {
 
     let recovered = Some(location().backend);
     let put_disk = PutDisk { name: "hot.2".to_owned(), node: NodeId(3), disk, recovered };
-    let put = PutCopy { blob: sealed_blob(), beside: location(), replaces: true };
+    let put = PutCopy { blob: encrypted_blob(), beside: location(), replaces: true };
 
     for (name, operation) in [
         ("put_disk", Operation::PutDisk(put_disk)),

@@ -113,7 +113,7 @@ fn one_change_at_a_time() {
 }
 
 #[test]
-fn a_join_that_hangs_can_be_given_up() {
+fn a_join_that_hangs_can_be_abandoned() {
     let mut control = Control::new();
     control.invite(HASH);
     assert!(matches!(control.try_join(HASH, "two"), Response::Node(_)));

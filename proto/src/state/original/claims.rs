@@ -1,15 +1,15 @@
-//! Lets one worker at a time change a key at the origin. If nobody learns what came of its request, the next one
+//! Lets one worker at a time change a key at the source bucket. If nobody learns what came of its request, the next one
 //! waits until that can no longer be on its way.
 
 use super::KeyRows;
-use crate::command::custody::CLAIM_MS_MIN;
+use crate::command::migration::CLAIM_MS_MIN;
 use crate::etag::ETag;
 use crate::id::VersionId;
 use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
-use crate::row::custody::Fingerprint;
+use crate::row::migration::Fingerprint;
 use crate::state::context::Context;
-use crate::state::{deviation, upload, version};
+use crate::state::{pending_write_back, upload, version};
 
 impl KeyRows<'_> {
     pub(super) fn claim(
@@ -19,8 +19,10 @@ impl KeyRows<'_> {
         found: Option<&Fingerprint>,
         returning: Option<ETag>,
     ) -> Result<(), Rejection> {
-        let row =
-            self.deviation.as_ref().filter(|row| row.revision == revision && self.explains(found));
+        let row = self
+            .pending_write_back
+            .as_ref()
+            .filter(|row| row.revision == revision && self.explains(found));
         let row = row.ok_or(Rejection::Superseded)?;
         let is_allowed = match self.mode.is_going_home() {
             true => {
@@ -29,7 +31,8 @@ impl KeyRows<'_> {
             }
             false => {
                 let is_due = row.due <= context.now
-                    && deviation::totals(context.tables, self.bucket).strays == 0;
+                    && pending_write_back::totals(context.tables, self.bucket).out_of_band_writes
+                        == 0;
                 self.mode.is_owned() && returning.is_none() && !self.is_original() && is_due
             }
         };
@@ -37,11 +40,11 @@ impl KeyRows<'_> {
             return Err(Rejection::NotDue);
         }
         let due = context.now.plus_ms(context.settings.drain_ms.max(CLAIM_MS_MIN));
-        deviation::update(context, self.bucket, self.key, |row| {
+        pending_write_back::update(context, self.bucket, self.key, |row| {
             (row.claim, row.due) = (Some(revision), due);
             // Only the tags of an original go home.
             if !self.is_original() {
-                (row.remnant, row.returning) = (found.cloned(), returning);
+                (row.stale_object, row.returning) = (found.cloned(), returning);
             }
         });
         Ok(())
@@ -54,7 +57,7 @@ impl KeyRows<'_> {
         found: Option<&Fingerprint>,
         returned: Option<(VersionId, &[(String, String)])>,
     ) -> Result<(), Rejection> {
-        self.deviation
+        self.pending_write_back
             .as_ref()
             .filter(|row| row.claim == Some(claim))
             .ok_or(Rejection::Superseded)?;
@@ -66,9 +69,9 @@ impl KeyRows<'_> {
             self.follow(context, found, true);
             return Ok(());
         }
-        deviation::update(context, self.bucket, self.key, |row| {
+        pending_write_back::update(context, self.bucket, self.key, |row| {
             (row.claim, row.returning) = (None, None);
-            row.remnant = found.filter(|_| !self.is_original()).cloned();
+            row.stale_object = found.filter(|_| !self.is_original()).cloned();
         });
         Ok(())
     }

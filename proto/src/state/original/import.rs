@@ -1,6 +1,6 @@
 //! Creates and removes the rows of versions that are imported from a versioned source.
 //!
-//! Such a source is never changed after the cutover, so there are no deviations. The shard only records
+//! Such a source is never changed after the cutover, so there are no pending write-backs. The shard only records
 //! that clients have changed something, which ends the possibility of a rollback, and which imported
 //! versions they have removed, so that those do not come back.
 
@@ -18,11 +18,11 @@ use crate::object::{Body, DeleteMarker, Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::history::{HISTORY_VERSIONS_MAX, History, SourceVersion};
-use crate::row::origin::AdoptionMode;
+use crate::row::source_bucket::AdoptionMode;
 use crate::row::{ShardBucket, Versioning};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
-use crate::state::{alias, deviation, rows, shard, version};
+use crate::state::{alias, pending_write_back, rows, shard, version};
 use crate::tables::{Reader, scan};
 use crate::time::TimeMs;
 
@@ -153,7 +153,8 @@ pub(super) fn entries(reader: &dyn Reader, bucket: BucketId, key: &ObjectKey) ->
 
 /// The latest time at which an imported version sorts below every write, whatever the source's clock says.
 pub(super) fn latest_time(context: &Context<'_>, bucket: BucketId) -> TimeMs {
-    let first_write = deviation::totals(context.tables, bucket).first_change.unwrap_or(context.now);
+    let first_write =
+        pending_write_back::totals(context.tables, bucket).first_change.unwrap_or(context.now);
     TimeMs(first_write.min(CLOCK_MAX).0.saturating_sub(1))
 }
 
@@ -182,9 +183,11 @@ pub(super) fn discard(
 
 /// Records that a client has changed the bucket, if that is versioned and migrating.
 pub(crate) fn note_change(context: &mut Context<'_>, bucket: BucketId, row: &ShardBucket) {
-    if is_migrating(row) && deviation::totals(context.tables, bucket).first_change.is_none() {
+    if is_migrating(row)
+        && pending_write_back::totals(context.tables, bucket).first_change.is_none()
+    {
         let now = context.now;
-        deviation::count(context, bucket, |all| all.first_change = Some(now));
+        pending_write_back::count(context, bucket, |all| all.first_change = Some(now));
     }
 }
 
@@ -235,11 +238,11 @@ pub(super) fn purge_removals(context: &mut Context<'_>, bucket: BucketId) -> usi
 }
 
 fn is_migrating(row: &ShardBucket) -> bool {
-    row.versioning != Versioning::Off && row.adoption.is_some_and(AdoptionMode::tracks_origin)
+    row.versioning != Versioning::Off && row.adoption.is_some_and(AdoptionMode::tracks_source)
 }
 
 fn count(context: &mut Context<'_>, bucket: BucketId, entry: &VersionEntry, change: i64) {
-    deviation::count(context, bucket, |all| {
+    pending_write_back::count(context, bucket, |all| {
         let counter = match entry {
             VersionEntry::Object(_) => &mut all.versions,
             VersionEntry::DeleteMarker(_) => &mut all.delete_markers,

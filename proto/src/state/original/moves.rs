@@ -2,16 +2,16 @@
 
 use super::{KeyRows, drop_parts, forget, target};
 use crate::command::CreateUpload;
-use crate::command::custody::upload_of_move;
+use crate::command::migration::upload_of_move;
 use crate::object::archived::Archived;
 use crate::object::guards::Guards;
 use crate::object::{Attributes, Body, Checksum, Part, Version};
 use crate::rejection::Rejection;
 use crate::row::BlobOwner;
-use crate::row::custody::Fingerprint;
-use crate::row::origin::AdoptionMode;
+use crate::row::migration::Fingerprint;
+use crate::row::source_bucket::AdoptionMode;
 use crate::state::context::Context;
-use crate::state::{blob, deviation, guard, underway, upload, version};
+use crate::state::{blob, guard, pending_write_back, underway, upload, version};
 
 impl KeyRows<'_> {
     /// The original, if this transition is its last.
@@ -53,7 +53,7 @@ impl KeyRows<'_> {
         Ok(())
     }
 
-    /// The moving original with all that was read of it at the origin, but for its bytes.
+    /// The moving original with all that was read of it at the source bucket, but for its bytes.
     pub(super) fn described(
         &self,
         transition: u64,
@@ -62,7 +62,7 @@ impl KeyRows<'_> {
         archive: Option<&str>,
     ) -> Option<Version> {
         let original = self.moving(transition).ok().filter(|_| self.mode == AdoptionMode::Owned)?;
-        let tags = if deviation::deviates(original) {
+        let tags = if pending_write_back::needs_write_back(original) {
             &original.attributes.tags
         } else {
             &attributes.tags
@@ -107,10 +107,10 @@ impl KeyRows<'_> {
         moved.replication.manifest = version::manifest_name(context, moved.id, &moved.body);
         underway::end(context, &moved);
         version::update(context, bucket, key, &moved);
-        let remnant = forget(context, bucket, key, &original);
-        if let Some(remnant) = remnant.filter(|_| !self.is_versioned) {
-            deviation::leave(context, bucket, key, remnant);
-            deviation::update(context, bucket, key, |row| row.is_moved = true);
+        let stale_object = forget(context, bucket, key, &original);
+        if let Some(stale_object) = stale_object.filter(|_| !self.is_versioned) {
+            pending_write_back::leave(context, bucket, key, stale_object);
+            pending_write_back::update(context, bucket, key, |row| row.is_moved = true);
         }
         Ok(())
     }
@@ -145,7 +145,7 @@ impl KeyRows<'_> {
         Ok(version::body_of_parts(context, parts))
     }
 
-    /// Undoes a move. Only an owned bucket allows it, since one that is finishing takes no new originals.
+    /// Undoes a move. Only a migrating bucket allows it, since one that is finishing takes no new originals.
     pub(super) fn revert(
         &self,
         context: &mut Context<'_>,
@@ -153,14 +153,15 @@ impl KeyRows<'_> {
         found: &Fingerprint,
     ) -> Result<(), Rejection> {
         let Self { bucket, key, .. } = *self;
-        let (Some(moved), Some(row)) = (&self.head, &self.deviation) else {
+        let (Some(moved), Some(row)) = (&self.head, &self.pending_write_back) else {
             return Err(Rejection::Superseded);
         };
-        let is_remnant = row.remnant.as_ref().is_some_and(|remnant| remnant.is_same(found));
-        if row.revision != revision || !row.is_moved || !is_remnant {
+        let is_stale_object =
+            row.stale_object.as_ref().is_some_and(|stale_object| stale_object.is_same(found));
+        if row.revision != revision || !row.is_moved || !is_stale_object {
             return Err(Rejection::Superseded);
         }
-        // While the key is claimed, a DELETE may still reach the origin.
+        // While the key is claimed, a DELETE may still reach the source bucket.
         if self.mode != AdoptionMode::Owned || row.is_claimed(context.now) {
             return Err(Rejection::NotDue);
         }
@@ -172,10 +173,10 @@ impl KeyRows<'_> {
             original.attributes.tags.clone_from(&moved.attributes.tags);
             original.body = Body::Original { is_retagged: true, has_unread_locks: false };
             version::set_head(context, bucket, key, Some(&original));
-            deviation::update(context, bucket, key, |_| {});
+            pending_write_back::update(context, bucket, key, |_| {});
         }
 
-        deviation::count(context, bucket, |all| {
+        pending_write_back::count(context, bucket, |all| {
             all.refusals = all.refusals.saturating_add(1);
             all.refusal = format!("{:?}: its copy here was damaged; move it again", key.as_str());
         });
@@ -193,7 +194,7 @@ impl KeyRows<'_> {
         underway::end(context, original);
         let unsent = Version { tiered: None, ..original.clone() };
         version::update(context, self.bucket, self.key, &unsent);
-        deviation::count(context, self.bucket, |all| {
+        pending_write_back::count(context, self.bucket, |all| {
             all.refusals = all.refusals.saturating_add(1);
             all.refusal = format!("{:?}: {reason}", self.key.as_str());
         });

@@ -1,14 +1,14 @@
-//! What becomes of an object that was seen at the origin, or missed there.
+//! What becomes of an object that was seen at the source bucket, or missed there.
 
 use super::KeyRows;
-use crate::command::custody::Occasion;
+use crate::command::migration::Occasion;
 use crate::etag::ETag;
 use crate::id::VersionId;
 use crate::rejection::Rejection;
-use crate::row::custody::{self, Deviation, Fingerprint, Stray};
-use crate::row::origin::AdoptionMode;
+use crate::row::migration::{self, Fingerprint, OutOfBandWrite, PendingWriteBack};
+use crate::row::source_bucket::AdoptionMode;
 use crate::state::context::Context;
-use crate::state::{deviation, version};
+use crate::state::{pending_write_back, version};
 
 impl KeyRows<'_> {
     pub(super) fn check_unchanged(
@@ -18,13 +18,13 @@ impl KeyRows<'_> {
     ) -> Result<(), Rejection> {
         let now = (
             self.head.as_ref().map(|head| head.id),
-            self.deviation.as_ref().map(|row| row.revision),
+            self.pending_write_back.as_ref().map(|row| row.revision),
         );
         if now == (head, revision) { Ok(()) } else { Err(Rejection::Superseded) }
     }
 
     pub(super) fn explains(&self, found: Option<&Fingerprint>) -> bool {
-        custody::is_explained(self.head.as_ref(), self.deviation.as_ref(), found)
+        migration::is_explained(self.head.as_ref(), self.pending_write_back.as_ref(), found)
     }
 
     pub(super) fn sight(
@@ -49,15 +49,15 @@ impl KeyRows<'_> {
         if self.explains(found) {
             return self.refresh_class(context, found);
         }
-        let is_forwarded = self.mode == AdoptionMode::Indexing && self.deviation.is_none();
+        let is_forwarded = self.mode == AdoptionMode::Indexing && self.pending_write_back.is_none();
         if is_forwarded || self.is_original() {
             self.follow(context, found, false);
         }
         if !is_forwarded {
-            deviation::put_stray(
+            pending_write_back::put_out_of_band_write(
                 context,
                 self.bucket,
-                &Stray { key: self.key.clone(), found: found.cloned() },
+                &OutOfBandWrite { key: self.key.clone(), found: found.cloned() },
             );
         }
     }
@@ -80,25 +80,27 @@ impl KeyRows<'_> {
         etag: Option<ETag>,
     ) {
         let is_written = |found: Option<&Fingerprint>| found.map(|found| found.etag) == etag;
-        if deviation::stray(context.tables, self.bucket, self.key)
+        if pending_write_back::out_of_band_write(context.tables, self.bucket, self.key)
             .is_some_and(|row| is_written(row.found.as_ref()))
         {
-            deviation::remove_stray(context, self.bucket, self.key);
+            pending_write_back::remove_out_of_band_write(context, self.bucket, self.key);
         }
         if self.explains(found) {
             return;
         }
-        if self.is_original() || self.deviation.is_none() && self.mode != AdoptionMode::Parting {
+        if self.is_original()
+            || self.pending_write_back.is_none() && self.mode != AdoptionMode::Parting
+        {
             return self.follow(context, found, false);
         }
         match found.filter(|_| is_written(found)) {
-            Some(found) => deviation::leave(context, self.bucket, self.key, found.clone()),
+            Some(found) => pending_write_back::leave(context, self.bucket, self.key, found.clone()),
             None => self.doubt(context, found),
         }
     }
 
     /// Makes the rows what they would be if the object had been indexed: it is current, unless a client has
-    /// replaced it. Whatever the rows already know of the origin stays, so nothing deleted comes back.
+    /// replaced it. Whatever the rows already know of the source bucket stays, so nothing deleted comes back.
     fn take_unlisted(
         &self,
         context: &mut Context<'_>,
@@ -109,12 +111,13 @@ impl KeyRows<'_> {
         }
 
         let is_known = self.is_original()
-            || self.deviation.as_ref().is_some_and(Deviation::has_remains)
-            || deviation::stray(context.tables, self.bucket, self.key).is_some();
+            || self.pending_write_back.as_ref().is_some_and(PendingWriteBack::has_remains)
+            || pending_write_back::out_of_band_write(context.tables, self.bucket, self.key)
+                .is_some();
         match found.filter(|_| !is_known) {
             None => {}
             Some(found) if self.head.is_some() => {
-                deviation::leave(context, self.bucket, self.key, found.clone());
+                pending_write_back::leave(context, self.bucket, self.key, found.clone());
             }
             Some(_) => self.follow(context, found, false),
         }
@@ -128,20 +131,24 @@ impl KeyRows<'_> {
         found: Option<&Fingerprint>,
         decision: Occasion,
     ) -> Result<(), Rejection> {
-        let Some(stray) = deviation::stray(context.tables, self.bucket, self.key) else {
+        let Some(out_of_band_write) =
+            pending_write_back::out_of_band_write(context.tables, self.bucket, self.key)
+        else {
             return Ok(());
         };
-        let is_claimed = self.deviation.as_ref().is_some_and(|row| row.is_claimed(context.now));
+        let is_claimed =
+            self.pending_write_back.as_ref().is_some_and(|row| row.is_claimed(context.now));
         if is_claimed || self.mode == AdoptionMode::Parting {
             return Err(Rejection::NotDue);
         }
-        deviation::remove_stray(context, self.bucket, self.key);
-        let reported =
-            found.filter(|found| stray.found.is_some_and(|reported| reported.is_same(found)));
+        pending_write_back::remove_out_of_band_write(context, self.bucket, self.key);
+        let reported = found.filter(|found| {
+            out_of_band_write.found.is_some_and(|reported| reported.is_same(found))
+        });
         match reported.filter(|_| !self.explains(found) && !self.is_original()) {
             None => self.doubt(context, found),
             Some(_) if decision == Occasion::StoreWins => self.follow(context, found, false),
-            Some(found) => deviation::leave(context, self.bucket, self.key, found.clone()),
+            Some(found) => pending_write_back::leave(context, self.bucket, self.key, found.clone()),
         }
         Ok(())
     }

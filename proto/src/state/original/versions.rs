@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 
 use super::import::{self, Import};
 use super::{KeyRows, count_new};
-use crate::command::custody::{Occasion, VersionsChange};
+use crate::command::migration::{Occasion, VersionsChange};
 use crate::id::VersionId;
 use crate::id::order::RANK_MAX;
 use crate::object::guards::Retention;
 use crate::object::replication::ReplicationState;
 use crate::object::{Body, Version, VersionEntry};
 use crate::rejection::Rejection;
-use crate::row::custody::Stray;
 use crate::row::history::{self, SourceVersion};
-use crate::row::origin::AdoptionMode;
+use crate::row::migration::OutOfBandWrite;
+use crate::row::source_bucket::AdoptionMode;
 use crate::state::context::Context;
-use crate::state::{deviation, key, lock, rows, version};
+use crate::state::{key, lock, pending_write_back, rows, version};
 use crate::time::TimeMs;
 
 /// How a history at the source differs from the rows.
@@ -97,7 +97,8 @@ impl KeyRows<'_> {
     ) -> Result<(), Rejection> {
         import::check_history(found)?;
         let difference = self.difference(context, found);
-        let is_stray = deviation::stray(context.tables, self.bucket, self.key).is_some();
+        let is_out_of_band =
+            pending_write_back::out_of_band_write(context.tables, self.bucket, self.key).is_some();
         // A bucket that is finishing takes no new originals.
         let is_finishing = self.mode == AdoptionMode::Parting;
 
@@ -105,11 +106,11 @@ impl KeyRows<'_> {
             Occasion::Doubt | Occasion::Forwarded { .. } => self.report(context, &difference),
             Occasion::Unlisted if difference.unknown.is_empty() => {}
             Occasion::Unlisted
-                if is_stray || self.is_changed_directly(context, found, &difference) =>
+                if is_out_of_band || self.is_changed_directly(context, found, &difference) =>
             {
                 self.report(context, &difference);
             }
-            Occasion::StoreWins | Occasion::ClusterWins if !is_stray => {}
+            Occasion::StoreWins | Occasion::ClusterWins if !is_out_of_band => {}
             Occasion::Unlisted | Occasion::StoreWins | Occasion::ClusterWins if is_finishing => {
                 return Err(Rejection::NotDue);
             }
@@ -169,7 +170,7 @@ impl KeyRows<'_> {
 
     /// False for a delete marker, because a HEAD may not return its date.
     fn is_after_cutover(&self, context: &Context<'_>, listed: &SourceVersion) -> bool {
-        let cutover = deviation::totals(context.tables, self.bucket).cutover;
+        let cutover = pending_write_back::totals(context.tables, self.bucket).cutover;
         listed.fingerprint().zip(cutover).is_some_and(|(object, time)| !object.is_older_than(time))
     }
 
@@ -180,11 +181,15 @@ impl KeyRows<'_> {
 
     fn report(&self, context: &mut Context<'_>, difference: &Difference<'_>) {
         if difference.unknown.is_empty() && difference.missing.is_empty() {
-            return deviation::remove_stray(context, self.bucket, self.key);
+            return pending_write_back::remove_out_of_band_write(context, self.bucket, self.key);
         }
 
         let found = difference.unknown.first().and_then(|newest| newest.fingerprint());
-        deviation::put_stray(context, self.bucket, &Stray { key: self.key.clone(), found });
+        pending_write_back::put_out_of_band_write(
+            context,
+            self.bucket,
+            &OutOfBandWrite { key: self.key.clone(), found },
+        );
     }
 
     /// Adds versions that the source does not list, below everything that clients have written.
@@ -250,12 +255,12 @@ impl KeyRows<'_> {
         Ok(())
     }
 
-    /// Resolves a stray. The bytes of a missing original exist nowhere, whichever side is kept.
+    /// Resolves an out-of-band write. The bytes of a missing original exist nowhere, whichever side is kept.
     fn drop_missing(&self, context: &mut Context<'_>, difference: &Difference<'_>) {
         for entry in &difference.missing {
             import::discard(context, self.bucket, self.key, entry);
         }
-        deviation::remove_stray(context, self.bucket, self.key);
+        pending_write_back::remove_out_of_band_write(context, self.bucket, self.key);
     }
 
     /// The version keeps its tags and locks, which clients may have changed since the move.
@@ -282,7 +287,7 @@ impl KeyRows<'_> {
         version::update(context, bucket, key, &original);
         count_new(context, bucket, 1, original.size_bytes);
 
-        deviation::count(context, bucket, |all| {
+        pending_write_back::count(context, bucket, |all| {
             all.refusals = all.refusals.saturating_add(1);
             all.refusal = format!("{:?}: its copy here was damaged; move it again", key.as_str());
         });

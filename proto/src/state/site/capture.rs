@@ -242,7 +242,7 @@ fn record_bucket(context: &Context<'_>, entry: &mut SiteEntry, stamp: Stamp, fie
     }
 }
 
-/// The join has checked that both sides have the same secret. Sessions end if its sealed form changes.
+/// The join has checked that both sides have the same secret. Sessions end if its encrypted form changes.
 fn keep_local_secret(entry: &mut SiteEntry, fields: &Fields) {
     let secrets = entry.registers.iter_mut().filter(|register| register.field == field::SECRET);
     for one in secrets.flat_map(|register| &mut register.values) {

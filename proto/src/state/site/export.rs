@@ -93,7 +93,10 @@ fn of_key(reader: &dyn Reader, id: &str) -> Option<Fields> {
     let mut fields = Fields::default();
     fields.set_row(field::OWNER, &owner);
     fields.set_row(field::LIMITS, &limits);
-    fields.set_row(field::SECRET, &SiteSecret { purpose: id.to_owned(), bytes: row.sealed_secret });
+    fields.set_row(
+        field::SECRET,
+        &SiteSecret { purpose: id.to_owned(), bytes: row.encrypted_secret },
+    );
     fields.set_flag(field::DISABLED, row.is_inactive);
     fields.set_number(field::SESSIONS_REVOKED, row.sessions_revoked);
     Some(fields)
@@ -113,17 +116,17 @@ fn of_role(reader: &dyn Reader, name: &str) -> Option<Fields> {
     }
 
     let tokens = role.trusted_tokens.unwrap_or_default();
-    let secret = if tokens.sealed_token.is_empty() {
+    let secret = if tokens.encrypted_token.is_empty() {
         SiteSecret::default()
     } else {
-        SiteSecret { purpose: token_purpose(&tokens.issuer), bytes: tokens.sealed_token.clone() }
+        SiteSecret { purpose: token_purpose(&tokens.issuer), bytes: tokens.encrypted_token.clone() }
     };
     fields.set_row(field::SECRET, &secret);
-    fields.set_row(field::PROVIDER, &TrustedTokens { sealed_token: Vec::new(), ..tokens });
+    fields.set_row(field::PROVIDER, &TrustedTokens { encrypted_token: Vec::new(), ..tokens });
     Some(fields)
 }
 
-/// What the node seals the bearer token of an identity provider for.
+/// What the node encrypts the bearer token of an identity provider for.
 pub(super) fn token_purpose(issuer: &str) -> String {
     format!("ticket/issuer/{issuer}")
 }

@@ -270,7 +270,7 @@ pub(super) fn apply_key(context: &mut Context<'_>, entry: &mut SiteEntry) -> Eff
         let row = AccessKey {
             access_key: id.clone(),
             user: user.id,
-            sealed_secret: entry.secret().unwrap_or_default().bytes,
+            encrypted_secret: entry.secret().unwrap_or_default().bytes,
             created: context.now,
             is_inactive,
             ..wanted.decoded(field::LIMITS).unwrap_or_default()
@@ -352,7 +352,7 @@ fn trusted_tokens(fields: &Fields) -> Option<TrustedTokens> {
     let tokens: TrustedTokens = fields.decoded(field::PROVIDER)?;
     let secret = fields.decoded::<SiteSecret>(field::SECRET);
     let secret = secret.filter(|secret| secret.purpose == export::token_purpose(&tokens.issuer));
-    Some(TrustedTokens { sealed_token: secret.unwrap_or_default().bytes, ..tokens })
+    Some(TrustedTokens { encrypted_token: secret.unwrap_or_default().bytes, ..tokens })
 }
 
 /// Repeats a revocation of temporary credentials. With `changes_status`, the user was disabled at the

@@ -4,7 +4,7 @@ use crate::region::REMOTE_POLICY;
 use crate::rejection::Rejection;
 use crate::row::AccessKey;
 use crate::row::identity::Entity;
-use crate::row::replication::{MarkNote, Remote, USER_PREFIX};
+use crate::row::replication::{RecoveryPointNote, Remote, USER_PREFIX};
 use crate::row::rules::UserRules;
 use crate::site::digest::Agreement;
 use crate::site::entry::{INVITATION_USER, LocalState, SiteEntry};
@@ -25,7 +25,7 @@ const REMOVED_KEYS_MAX: usize = 32;
 pub(super) fn begin(
     context: &mut Context<'_>,
     member: &SiteMember,
-    sealed_private_key: &[u8],
+    encrypted_private_key: &[u8],
     known: &[SiteEntry],
     is_empty: bool,
 ) {
@@ -38,7 +38,7 @@ pub(super) fn begin(
         sequence: 0,
         peers: Vec::new(),
         is_restored: false,
-        sealed_private_key: sealed_private_key.to_vec(),
+        encrypted_private_key: encrypted_private_key.to_vec(),
         is_filling: is_empty,
         removed_keys: Vec::new(),
         removed_by: String::new(),
@@ -66,7 +66,7 @@ pub(super) fn begin(
 pub(super) fn admit(
     context: &mut Context<'_>,
     member: &SiteMember,
-    sealed_secret: &[u8],
+    encrypted_secret: &[u8],
 ) -> Result<(), Rejection> {
     let mut entry = store::get_or_new(context.tables, &SubjectKind::Member.named(&member.name));
     if entry.member().is_some_and(|holder| !holder.is_pending) {
@@ -80,7 +80,7 @@ pub(super) fn admit(
         entry.write(field::MEMBER, store::stamp(context), pending.encode());
         put_into_effect(context, entry);
     }
-    accept_key(context, &member.access_key, sealed_secret)
+    accept_key(context, &member.access_key, encrypted_secret)
 }
 
 pub(super) fn remove(context: &mut Context<'_>, name: &str) -> Result<(), Rejection> {
@@ -203,13 +203,13 @@ fn remember_removal(context: &mut Context<'_>, access_key: String) {
 pub(super) fn accept_key(
     context: &mut Context<'_>,
     id: &str,
-    sealed_secret: &[u8],
+    encrypted_secret: &[u8],
 ) -> Result<(), Rejection> {
     let member = store::peers(context.tables).into_iter().find(|peer| peer.access_key == id);
     let member = member.ok_or(Rejection::NoSuchRemote)?;
     let mut entry = store::get_or_new(context.tables, &SubjectKind::Member.named(&member.name));
 
-    entry.local.problem = create_key(context, &member, sealed_secret).err().map(Problem::from);
+    entry.local.problem = create_key(context, &member, encrypted_secret).err().map(Problem::from);
     store::put(context, entry);
     set_expiry(context, &member);
     Ok(())
@@ -218,7 +218,7 @@ pub(super) fn accept_key(
 fn create_key(
     context: &mut Context<'_>,
     member: &SiteMember,
-    sealed_secret: &[u8],
+    encrypted_secret: &[u8],
 ) -> Result<(), Rejection> {
     if context.tables.get(&key::access_key(&member.access_key)).is_some() {
         return Ok(());
@@ -235,7 +235,7 @@ fn create_key(
     let row = AccessKey {
         access_key: member.access_key.clone(),
         user: user.id,
-        sealed_secret: sealed_secret.to_vec(),
+        encrypted_secret: encrypted_secret.to_vec(),
         description: "site replication".to_owned(),
         ..AccessKey::default()
     };
@@ -291,8 +291,10 @@ fn leave(context: &mut Context<'_>) {
 /// Notes without a remote show that a cluster has outlasted the other regions. A site that leaves them has not.
 fn forget_former_senders(context: &mut Context<'_>) {
     for note in remote::notes(context.tables) {
-        if note.marks.is_empty() && context.tables.get(&key::remote(&note.sender)).is_none() {
-            context.tables.delete(&key::mark_note(&note.sender, note.shard));
+        if note.recovery_points.is_empty()
+            && context.tables.get(&key::remote(&note.sender)).is_none()
+        {
+            context.tables.delete(&key::recovery_point_note(&note.sender, note.shard));
         }
     }
 }
@@ -333,8 +335,12 @@ fn erase_key(context: &mut Context<'_>, id: String) {
 fn delete_remote(context: &mut Context<'_>, name: &str) {
     // The recovery points of buckets must not wait for a site that no longer sends.
     for note in remote::notes(context.tables).into_iter().filter(|note| note.sender == name) {
-        let row_key = key::mark_note(name, note.shard);
-        rows::put(context.tables, row_key, &MarkNote { marks: Vec::new(), ..note });
+        let row_key = key::recovery_point_note(name, note.shard);
+        rows::put(
+            context.tables,
+            row_key,
+            &RecoveryPointNote { recovery_points: Vec::new(), ..note },
+        );
     }
 
     let row: Option<Remote> = rows::get(context.tables, &key::remote(name));

@@ -6,7 +6,7 @@ use crate::object::selector::VersionSelector;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::Versioning;
-use crate::row::events::{EventRule, Origin, Outbox, PendingEvent, ShardEvents};
+use crate::row::events::{EventRule, Initiator, Outbox, PendingEvent, ShardEvents};
 use crate::state::events::{outboxes, pending};
 use crate::state::tests::shard::{BUCKET, Shard, USER};
 
@@ -28,8 +28,8 @@ fn configure(shard: &mut Shard, generation: u64, rules: Vec<EventRule>) {
 }
 
 fn reported(how: &str, operation: Operation) -> Operation {
-    let origin = Origin { how: how.to_owned(), ..Origin::default() };
-    Operation::Reported(Reported { origin, operation: Box::new(operation) })
+    let initiator = Initiator { how: how.to_owned(), ..Initiator::default() };
+    Operation::Reported(Reported { initiator, operation: Box::new(operation) })
 }
 
 fn put(shard: &mut Shard, key: &str) -> Response {
@@ -136,7 +136,7 @@ fn a_retry_of_the_same_request_is_reported_once() {
     let delete = shard.delete("k", None);
     let request = crate::id::RequestId([7; 16]);
     let first = shard.apply_as(request, reported("", delete.clone()));
-    // Another node took the retry, so that its origin differs.
+    // Another node took the retry, so that its source bucket differs.
     assert_eq!(shard.apply_as(request, reported("x", delete)), first);
     assert_eq!(names(&shard).len(), 1);
 }

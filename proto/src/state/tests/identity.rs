@@ -43,7 +43,7 @@ impl Control {
         self.accepts(Operation::CreateAccessKey {
             user,
             access_key: name.into(),
-            sealed_secret: vec![1],
+            encrypted_secret: vec![1],
         });
         user
     }
@@ -164,7 +164,7 @@ fn a_replaced_key_loses_its_sessions_and_keeps_its_status() {
         let key = AccessKey {
             access_key: id.into(),
             user,
-            sealed_secret: vec![1],
+            encrypted_secret: vec![1],
             limits,
             ..AccessKey::default()
         };

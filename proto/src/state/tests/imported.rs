@@ -2,7 +2,7 @@
 
 use crate::catalog::{ListItem, ListVersions, ListedVersion};
 use crate::command::changes::{Guard, SetGuard};
-use crate::command::custody::{Occasion, OriginalChange, VersionsChange};
+use crate::command::migration::{Occasion, OriginalChange, VersionsChange};
 use crate::command::{ConfigureBucket, Operation, SendToTier};
 use crate::etag::ETag;
 use crate::name::ObjectKey;
@@ -11,12 +11,12 @@ use crate::object::{Attributes, Part, Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::history::{self, History, SourceVersion};
-use crate::row::origin::AdoptionMode;
+use crate::row::source_bucket::AdoptionMode;
 use crate::row::{BucketPhase, Versioning};
 use crate::state::key::{self, Prefix};
 use crate::state::query::merge::Listing;
 use crate::state::tests::shard::{BUCKET, Shard, USER};
-use crate::state::{deviation, invariants, version};
+use crate::state::{invariants, pending_write_back, version};
 use crate::tables::scan;
 use crate::time::TimeMs;
 
@@ -138,8 +138,8 @@ fn move_with(shard: &mut Shard, letter: char, attributes: Attributes) {
     assert_eq!(change(shard, moved), Response::Done);
 }
 
-fn strays(shard: &Shard) -> u64 {
-    deviation::totals(&shard.tables, BUCKET).strays
+fn out_of_band_writes(shard: &Shard) -> u64 {
+    pending_write_back::totals(&shard.tables, BUCKET).out_of_band_writes
 }
 
 #[test]
@@ -167,12 +167,12 @@ fn the_rows_follow_the_source_only_from_what_was_read() {
     assert_eq!(stale, Response::Rejected(Rejection::Superseded));
 
     assert_eq!((shown(&shard).as_str(), entry(&shard, 'b')), ("nMca", None));
-    let totals = deviation::totals(&shard.tables, BUCKET);
+    let totals = pending_write_back::totals(&shard.tables, BUCKET);
     assert_eq!((totals.versions, totals.delete_markers, totals.first_change), (3, 1, None));
 }
 
 #[test]
-fn a_deleted_version_is_no_stray_and_does_not_return() {
+fn a_deleted_version_is_no_out_of_band_write_and_does_not_return() {
     let mut shard = owned("Mba", false);
     delete(&mut shard, 'M');
     delete(&mut shard, 'b');
@@ -180,7 +180,7 @@ fn a_deleted_version_is_no_stray_and_does_not_return() {
 
     compare(&mut shard, "Mba", Occasion::Doubt);
     compare(&mut shard, "Mba", Occasion::Unlisted);
-    assert_eq!((shown(&shard).as_str(), strays(&shard)), ("a", 0));
+    assert_eq!((shown(&shard).as_str(), out_of_band_writes(&shard)), ("a", 0));
 }
 
 #[test]
@@ -197,24 +197,24 @@ fn an_unlisted_version_sorts_below_what_clients_wrote() {
 }
 
 #[test]
-fn an_unlisted_version_that_is_newer_than_the_cutover_is_a_stray() {
+fn an_unlisted_version_that_is_newer_than_the_cutover_is_an_out_of_band_write() {
     for (decision, expected) in [(Occasion::StoreWins, "ba"), (Occasion::ClusterWins, "")] {
         let mut shard = owned("", false);
         shard.now = shard.now.plus_ms(5);
         compare(&mut shard, "b", Occasion::Unlisted);
-        assert_eq!((shown(&shard).as_str(), strays(&shard)), ("", 1));
+        assert_eq!((shown(&shard).as_str(), out_of_band_writes(&shard)), ("", 1));
 
         compare(&mut shard, "b", decision);
         compare(&mut shard, "ba", Occasion::Unlisted);
-        assert_eq!((shown(&shard).as_str(), strays(&shard)), (expected, 0));
+        assert_eq!((shown(&shard).as_str(), out_of_band_writes(&shard)), (expected, 0));
     }
 }
 
 #[test]
-fn a_new_delete_marker_of_an_unlisted_key_is_a_stray() {
+fn a_new_delete_marker_of_an_unlisted_key_is_an_out_of_band_write() {
     let mut shard = owned("a", false);
     compare(&mut shard, "Ma", Occasion::Unlisted);
-    assert_eq!((shown(&shard).as_str(), strays(&shard)), ("a", 1));
+    assert_eq!((shown(&shard).as_str(), out_of_band_writes(&shard)), ("a", 1));
 }
 
 #[test]
@@ -230,16 +230,16 @@ fn an_unknown_marker_lists_its_key_again_only_where_it_can_be_a_deleted_alias() 
 }
 
 #[test]
-fn a_direct_change_is_a_stray_until_a_side_is_kept() {
+fn a_direct_change_is_an_out_of_band_write_until_a_side_is_kept() {
     for (decision, expected) in [(Occasion::StoreWins, "dca"), (Occasion::ClusterWins, "a")] {
         let mut shard = owned("ba", false);
         shard.now = shard.now.plus_ms(5);
         compare(&mut shard, "dca", Occasion::Doubt);
-        assert_eq!((shown(&shard).as_str(), strays(&shard)), ("ba", 1));
+        assert_eq!((shown(&shard).as_str(), out_of_band_writes(&shard)), ("ba", 1));
 
         compare(&mut shard, "dca", decision);
         compare(&mut shard, "dca", Occasion::Doubt);
-        assert_eq!((shown(&shard).as_str(), strays(&shard)), (expected, 0));
+        assert_eq!((shown(&shard).as_str(), out_of_band_writes(&shard)), (expected, 0));
     }
 }
 
@@ -312,14 +312,14 @@ fn unread_locks_protect_and_a_move_keeps_later_changes() {
 
     assert_eq!(object(&shard, 'a').attributes, Attributes { tags, ..Attributes::default() });
     assert_eq!(object(&shard, 'b').attributes, at_source);
-    assert_eq!(deviation::totals(&shard.tables, BUCKET).originals, 0);
+    assert_eq!(pending_write_back::totals(&shard.tables, BUCKET).originals, 0);
 }
 
 #[test]
 fn a_rollback_drops_moved_versions_but_no_change() {
     let mut shard = owned("Mba", false);
     move_with(&mut shard, 'a', Attributes::default());
-    let purge = Operation::PurgeOrigin { bucket: BUCKET };
+    let purge = Operation::PurgeSource { bucket: BUCKET };
 
     let mut changed = shard.clone();
     delete(&mut changed, 'M');

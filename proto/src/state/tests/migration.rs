@@ -1,8 +1,8 @@
 //! The fence of a cutover, and what else a migration decides in `apply`.
 
 use crate::command::changes::BucketChange;
-use crate::command::custody::{
-    CustodyChange, Occasion, OriginalChange, PERMIT_MS, PermitChange, PermitMode,
+use crate::command::migration::{
+    MigrationChange, Occasion, OriginalChange, PERMIT_MS, PermitChange, PermitMode,
 };
 use crate::command::{ConfigureBucket, Operation};
 use crate::etag::ETag;
@@ -11,14 +11,14 @@ use crate::name::{BucketName, ObjectKey};
 use crate::object::Version;
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::custody::{Audit, Fingerprint, WritePermit};
 use crate::row::key_rules::KeyRules;
-use crate::row::origin::{AdoptionMode, OriginBucket};
+use crate::row::migration::{Audit, Fingerprint, WritePermit};
+use crate::row::source_bucket::{AdoptionMode, SourceBucket};
 use crate::row::{Bucket, BucketPhase, Versioning};
 use crate::state::key::Prefix;
 use crate::state::tests::control::Control;
 use crate::state::tests::shard::{BUCKET, Shard, USER};
-use crate::state::{bucket, deviation, invariants, user, version};
+use crate::state::{bucket, invariants, pending_write_back, user, version};
 use crate::time::TimeMs;
 
 fn key() -> ObjectKey {
@@ -51,7 +51,7 @@ fn grant(number: u8, generation: u64) -> Operation {
 }
 
 fn permits(shard: &Shard) -> Vec<WritePermit> {
-    deviation::page(&shard.tables, (Prefix::WritePermit, BUCKET), "", usize::MAX)
+    pending_write_back::page(&shard.tables, (Prefix::WritePermit, BUCKET), "", usize::MAX)
 }
 
 fn settled(control: &mut Control, operation: Operation) -> Bucket {
@@ -63,8 +63,8 @@ fn settled(control: &mut Control, operation: Operation) -> Bucket {
     settled(control, Operation::SettleBucket { bucket, generation, empty: true })
 }
 
-fn custody(bucket: BucketId, change: CustodyChange) -> Operation {
-    Operation::ChangeCustody { bucket, change }
+fn migration(bucket: BucketId, change: MigrationChange) -> Operation {
+    Operation::ChangeMigration { bucket, change }
 }
 
 /// A bucket that is being indexed, and an audit of it that has found no difference.
@@ -74,30 +74,30 @@ fn indexed() -> (Control, Bucket, Audit) {
     let adopt = Operation::AdoptBucket {
         name: BucketName::parse("photos").unwrap(),
         owner: user::by_name(&control.tables, "ann").unwrap().id,
-        origin: OriginBucket::default(),
+        source_bucket: SourceBucket::default(),
         mode: AdoptionMode::Shared,
     };
     let row = settled(&mut control, adopt);
 
-    let index = CustodyChange::BeginIndexing {
+    let index = MigrationChange::BeginIndexing {
         generation: row.generation,
         keys: KeyRules::ALL,
         versions: None,
     };
-    let row = settled(&mut control, custody(row.id, index));
+    let row = settled(&mut control, migration(row.id, index));
 
-    let audit = bucket::extras(&control.tables, row.id).custody.audit.unwrap();
+    let audit = bucket::extras(&control.tables, row.id).migration.audit.unwrap();
     (control, row, Audit { attempt: 1, ..audit })
 }
 
 #[test]
 fn a_fence_holds_writes_under_a_new_generation() {
     let (mut control, row, audit) = indexed();
-    let fence = custody(row.id, CustodyChange::Fence { audit });
+    let fence = migration(row.id, MigrationChange::Fence { audit });
 
     let fenced = settled(&mut control, fence.clone());
     assert!(fenced.generation > row.generation);
-    assert!(bucket::extras(&control.tables, row.id).custody.audit.unwrap().holds_writes);
+    assert!(bucket::extras(&control.tables, row.id).migration.audit.unwrap().holds_writes);
 
     assert_eq!(control.run(fence), Response::Rejected(Rejection::Superseded), "a twin's fence");
 }
@@ -145,12 +145,13 @@ fn key_rules_are_fixed_while_there_are_rows_and_end_with_a_rollback() {
     assert_eq!(row.rules.keys, KeyRules::ALL);
 
     let keys = KeyRules::default();
-    let change = CustodyChange::BeginIndexing { generation: row.generation, keys, versions: None };
-    assert_eq!(control.run(custody(row.id, change)), Response::Rejected(Rejection::StaleConfig));
+    let change =
+        MigrationChange::BeginIndexing { generation: row.generation, keys, versions: None };
+    assert_eq!(control.run(migration(row.id, change)), Response::Rejected(Rejection::StaleConfig));
 
     for mode in [AdoptionMode::Clearing, AdoptionMode::Shared] {
-        let change = CustodyChange::Mode { generation: row.generation, mode: Some(mode) };
-        row = settled(&mut control, custody(row.id, change));
+        let change = MigrationChange::Mode { generation: row.generation, mode: Some(mode) };
+        row = settled(&mut control, migration(row.id, change));
     }
     assert!(row.rules.keys.is_exact());
 }
@@ -167,14 +168,14 @@ fn head(shard: &Shard) -> Option<Version> {
 fn report_unlisted(shard: &mut Shard) -> Response {
     let change = OriginalChange::Sighting {
         head: head(shard).map(|head| head.id),
-        revision: deviation::find(&shard.tables, BUCKET, &key()).map(|row| row.revision),
+        revision: pending_write_back::find(&shard.tables, BUCKET, &key()).map(|row| row.revision),
         found: Some(hidden()),
         occasion: Occasion::Unlisted,
     };
     let response =
         shard.apply(Operation::ChangeOriginal { bucket: BUCKET, owner: USER, key: key(), change });
 
-    invariants::i11_deviations_are_exact(&shard.tables).unwrap();
+    invariants::i11_pending_write_backs_are_exact(&shard.tables).unwrap();
     response
 }
 
@@ -183,7 +184,7 @@ fn an_unlisted_object_is_indexed_and_stays_deleted() {
     let mut shard = shard_in(AdoptionMode::Owned);
     assert_eq!(report_unlisted(&mut shard), Response::Done);
     assert_eq!(Fingerprint::of(&head(&shard).unwrap()), Some(hidden()));
-    assert_eq!(deviation::totals(&shard.tables, BUCKET).strays, 0);
+    assert_eq!(pending_write_back::totals(&shard.tables, BUCKET).out_of_band_writes, 0);
 
     shard.apply(shard.delete(key().as_str(), None));
     assert_eq!(report_unlisted(&mut shard), Response::Done);
@@ -199,7 +200,10 @@ fn an_unlisted_object_does_not_replace_what_a_client_wrote() {
 
     assert_eq!(report_unlisted(&mut shard), Response::Done);
     assert_eq!(head(&shard), Some(written));
-    assert_eq!(deviation::find(&shard.tables, BUCKET, &key()).unwrap().remnant, Some(hidden()));
+    assert_eq!(
+        pending_write_back::find(&shard.tables, BUCKET, &key()).unwrap().stale_object,
+        Some(hidden())
+    );
 }
 
 #[test]
@@ -228,7 +232,7 @@ fn an_owned_bucket_takes_settings_once_every_node_does() {
     indexing.run(Operation::RaiseKinds { kinds: 22 });
     assert_eq!(indexing.run(events.clone()), refused);
 
-    settled(&mut control, custody(row.id, CustodyChange::Audited { audit, is_over: true }));
+    settled(&mut control, migration(row.id, MigrationChange::Audited { audit, is_over: true }));
     assert_eq!(control.run(events.clone()), refused);
 
     control.run(Operation::RaiseKinds { kinds: 22 });

@@ -1,6 +1,6 @@
 //! Three regions that replicate one bucket to each other, in random sequences: writes, deletes, tags,
 //! removals and expiries under wrong clocks, and transfers that are late, repeated, refused or lost. In some
-//! sequences regions are put back to copies of their files.
+//! sequences regions are rolled back to copies of their files.
 
 mod cases;
 mod gaps;
@@ -34,7 +34,7 @@ const ROUNDS_MAX: usize = 6;
 
 type Named = (&'static str, VersionId);
 
-/// A region, and what the test knows of its past. That is put back with it.
+/// A region, and what the test knows of its past. That is rolled back with it.
 #[derive(Clone)]
 struct Region {
     site: Site,
@@ -51,7 +51,7 @@ struct Way {
     deliveries: Vec<Delivery>,
     /// The command of a former leader, which may still come.
     late: Option<Operation>,
-    /// One end was put back, and they have not spoken since.
+    /// One end was rolled back, and they have not spoken since.
     is_unaware: bool,
 }
 
@@ -93,7 +93,7 @@ impl World {
             8..=10 if self.removes => self.remove(from, key),
             11..=13 => self.set_clock(from),
             14 if self.puts_back => self.copies[from] = self.regions[from].clone(),
-            15 if self.puts_back && self.random.one_in(2) => self.put_back(from),
+            15 if self.puts_back && self.random.one_in(2) => self.rollback(from),
             16 => {
                 let change =
                     *self.random.pick(&[LinkChange::BeginPass, LinkChange::Retry]).unwrap();
@@ -106,7 +106,7 @@ impl World {
         for number in [from, to] {
             self.regions[number].check();
         }
-        WAYS.into_iter().for_each(|(from, to)| self.check_marks(from, to));
+        WAYS.into_iter().for_each(|(from, to)| self.check_recovery_points(from, to));
     }
 
     fn write(&mut self, number: usize, key: &'static str) {
@@ -159,10 +159,10 @@ impl World {
     }
 
     /// That breaks its connections, and takes some time.
-    fn put_back(&mut self, number: usize) {
+    fn rollback(&mut self, number: usize) {
         let mut site = self.regions[number].site.clone();
         site.shard.now = site.shard.now.max(dedupe::clock(&site.shard.tables).0).plus_ms(1000);
-        site.put_back(&self.copies[number].site);
+        site.rollback(&self.copies[number].site);
         self.regions[number] = Region { site, ..self.copies[number].clone() };
         for ((from, to), way) in &mut self.ways {
             if number == *from || number == *to {
@@ -196,7 +196,7 @@ impl World {
         if way.is_unaware || sender.site.link(NAMES[to]).destination_id.is_none() {
             return self.note(from, to);
         }
-        let lanes = [Lane::New, Lane::Existing, Lane::Parked];
+        let lanes = [Lane::New, Lane::Existing, Lane::Failed];
         let waiting = lanes.map(|lane| sender.site.parcels(NAMES[to], lane)).concat();
         way.parcels.extend(self.random.pick(&waiting).cloned());
         if way.parcels.is_empty() || self.random.one_in(4) {
@@ -229,12 +229,12 @@ impl World {
         KEYS.into_iter().map(missing_of).sum()
     }
 
-    fn check_marks(&self, from: usize, to: usize) {
+    fn check_recovery_points(&self, from: usize, to: usize) {
         let (sender, receiver) = (&self.regions[from].site, &self.regions[to].site);
         if self.ways[&(from, to)].is_unaware {
             return;
         }
-        if let Some(until) = sender.mark(receiver.name) {
+        if let Some(until) = sender.recovery_point(receiver.name) {
             // The sender's mark does not wait for versions from before the rule.
             let counts =
                 |entry: &VersionEntry| entry.modified() <= until && entry.id().time().is_some();
@@ -244,9 +244,14 @@ impl World {
                 "{until} is too late: {link:?}"
             );
         }
-        if let Some(mark) = receiver.mark_from(sender.name) {
-            let missing = self.missing(from, to, |entry| Some(entry.modified()) <= mark.until);
-            assert!(missing <= mark.except, "{} lacks {missing} despite {mark:?}", receiver.name);
+        if let Some(recovery_point) = receiver.recovery_point_from(sender.name) {
+            let missing =
+                self.missing(from, to, |entry| Some(entry.modified()) <= recovery_point.until);
+            assert!(
+                missing <= recovery_point.except,
+                "{} lacks {missing} despite {recovery_point:?}",
+                receiver.name
+            );
         }
     }
 
@@ -287,7 +292,10 @@ impl World {
                     sender.site.name, receiver.site.name
                 );
             }
-            let until = receiver.site.mark_from(sender.site.name).and_then(|mark| mark.until);
+            let until = receiver
+                .site
+                .recovery_point_from(sender.site.name)
+                .and_then(|recovery_point| recovery_point.until);
             assert!(until.is_some(), "the mark of {} does not return", sender.site.name);
         }
         for key in KEYS {
@@ -361,7 +369,7 @@ impl Region {
 }
 
 #[test]
-fn three_regions_agree_and_no_mark_is_ahead_of_the_truth() {
+fn three_regions_agree_and_no_recovery_point_is_ahead_of_the_truth() {
     run_seeds(SEQUENCES, |seed| {
         let mut world = World::new(seed);
         (0..STEPS).for_each(|_| world.step());

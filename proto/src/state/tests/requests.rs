@@ -47,7 +47,7 @@ impl Script {
             size_bytes: if compression.is_some() { size_bytes / 2 } else { size_bytes },
             crc64nvme: self.seq,
             copies: vec![Location { backend: BACKEND, key }],
-            sealing: None,
+            blob_encryption: None,
             compression,
             block_checksums: Vec::new(),
         }

@@ -132,7 +132,7 @@ impl Shard {
             size_bytes: 10,
             crc64nvme: seq,
             copies,
-            sealing: None,
+            blob_encryption: None,
             compression: None,
             block_checksums: Vec::new(),
         }

@@ -1,4 +1,4 @@
-//! Tells from an origin's response which bytes it contains, and whether they may be cached.
+//! Tells from a source bucket's response which bytes it contains, and whether they may be cached.
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! What the last response of an origin said about each object, and which misses are waiting for one. It
+//! What the last response of a source bucket said about each object, and which misses are waiting for one. It
 //! only predicts whether a revalidation will succeed, and no response relies on it being current.
 
 use std::collections::HashMap;
@@ -10,7 +10,7 @@ use quick_cache::sync::Cache;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use vaultaire_proto::BucketId;
-use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_proto::row::source_bucket::SourceBucket;
 use vaultaire_storage::cache::piece::Content;
 use vaultaire_storage::cache::{JOIN_WAIT_MAX, ReadCache};
 
@@ -27,11 +27,16 @@ const OBJECTS_MAX: u64 = 4 * 1024 * 1024;
 pub(super) struct ObjectName(pub [u8; 16]);
 
 impl ObjectName {
-    pub fn new(bucket: BucketId, origin: &OriginBucket, key: &str, version: Option<&str>) -> Self {
+    pub fn new(
+        bucket: BucketId,
+        source_bucket: &SourceBucket,
+        key: &str,
+        version: Option<&str>,
+    ) -> Self {
         let mut fields = FieldHasher::default();
         fields.number(bucket.0);
-        fields.text(&origin.url);
-        fields.text(&origin.name);
+        fields.text(&source_bucket.url);
+        fields.text(&source_bucket.name);
         fields.text(key);
         fields.text(version.unwrap_or_default());
         Self(fields.digest())
@@ -54,7 +59,7 @@ pub(super) enum Knowledge {
 #[derive(Debug)]
 pub struct KnownObjects {
     objects: Cache<ObjectName, Knowledge>,
-    /// By a digest of object and range. The channel closes when the origin has responded.
+    /// By a digest of object and range. The channel closes when the source bucket has responded.
     misses: Mutex<HashMap<[u8; 16], watch::Receiver<()>>>,
 }
 

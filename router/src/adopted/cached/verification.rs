@@ -1,4 +1,4 @@
-//! Compares a whole object that enters the cache with the origin's own digest of it. Without that, one
+//! Compares a whole object that enters the cache with the source bucket's own digest of it. Without that, one
 //! corrupt response would be served to every retry, and to every read that shares it.
 
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 
 use super::known::{KnownObjects, ObjectName};
 use crate::checksum::{self, AnnouncedChecksum};
-use crate::custody::etag_in;
+use crate::migration::etag_in;
 
 const CHECKSUM_TYPE: &str = "x-amz-checksum-type";
 

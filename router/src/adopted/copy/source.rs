@@ -6,7 +6,7 @@ use http::header::{DATE, LAST_MODIFIED};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use s3s::{Body, dto};
 use vaultaire_proto::object::access::source_digest;
-use vaultaire_storage::origin::VIA;
+use vaultaire_storage::source_bucket::VIA;
 
 use super::SourceChecksum;
 use crate::access::{self, facts, rules};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::time::{sleep, timeout};
 use vaultaire_proto::object::{Blob, Body, Part, Version};
 use vaultaire_proto::{BackendId, BucketId, ObjectKey};
-use vaultaire_storage::pipeline::seal::MasterKey;
+use vaultaire_storage::pipeline::encrypt::MasterKey;
 
 use crate::caching::Caching;
 use crate::call::Context;
@@ -202,7 +202,7 @@ fn stored_segment(body: &Body, place: usize) -> Result<Segment, Error> {
     };
     let blob = blob.ok_or_else(|| Error::new(Code::InvalidPartNumber))?;
 
-    let stored = Blob { sealing: None, compression: None, ..blob.clone() };
+    let stored = Blob { blob_encryption: None, compression: None, ..blob.clone() };
     Ok(Segment { blob: stored, range: 0..blob.size_bytes })
 }
 
@@ -243,7 +243,7 @@ mod tests {
                 size_bytes,
                 crc64nvme: u64::from(number),
                 copies: Vec::new(),
-                sealing: None,
+                blob_encryption: None,
                 compression: None,
                 block_checksums: Vec::new(),
             },

@@ -55,7 +55,7 @@ async fn world(backends: Vec<(Arc<dyn Backend>, Bytes)>, bytes: Bytes) -> World 
         size_bytes: bytes.len() as u64,
         crc64nvme,
         copies,
-        sealing: None,
+        blob_encryption: None,
         compression: None,
         block_checksums: Vec::new(),
     };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::row::replication::{self, MarkNote};
+use vaultaire_proto::row::replication::{self, RecoveryPointNote};
 use vaultaire_proto::time::Clock;
 use vaultaire_proto::{BucketId, Catalog, Consistency, TimeMs, shard_commands};
 
@@ -30,7 +30,12 @@ pub async fn wait_until_complete(
     rules.retain(|rule| rule.is_of_site());
 
     for site in rules.iter().map(|rule| rule.remote.as_str()) {
-        while !has_all_of(site, &queries::mark_notes(catalog, FRESH).await?, bucket.id, began) {
+        while !has_all_of(
+            site,
+            &queries::recovery_point_notes(catalog, FRESH).await?,
+            bucket.id,
+            began,
+        ) {
             if Instant::now() >= deadline {
                 let message = format!(
                     "Site {site} may have objects in this bucket that have not arrived here; try again when `vaultaire site status` shows no backlog."
@@ -54,15 +59,18 @@ pub async fn wait_until_complete(
     Ok(())
 }
 
-fn has_all_of(site: &str, notes: &[MarkNote], bucket: BucketId, began: TimeMs) -> bool {
-    let mut marks = replication::marks(notes).into_iter();
-    let mark = marks.find(|(sender, mark)| *sender == site && mark.bucket == bucket);
-    let Some(until) = mark.filter(|(_, mark)| mark.except == 0).and_then(|(_, mark)| mark.until)
+fn has_all_of(site: &str, notes: &[RecoveryPointNote], bucket: BucketId, began: TimeMs) -> bool {
+    let mut recovery_points = replication::recovery_points(notes).into_iter();
+    let recovery_point = recovery_points
+        .find(|(sender, recovery_point)| *sender == site && recovery_point.bucket == bucket);
+    let Some(until) = recovery_point
+        .filter(|(_, recovery_point)| recovery_point.except == 0)
+        .and_then(|(_, recovery_point)| recovery_point.until)
     else {
         return false;
     };
 
-    // The mark is by the other site's clock. Its latest note tells how the two clocks differ.
+    // The recovery point is by the other site's clock. Its latest note tells how the two clocks differ.
     let latest = notes.iter().filter(|note| note.sender == site).max_by_key(|note| note.noted_at);
     latest.is_some_and(|note| {
         note.noted_at >= began && note.sent_at.since_ms(until) <= note.noted_at.since_ms(began)

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::region::{FarMark, FarNote, RegionAnswer, TierPrice};
+use vaultaire_proto::region::{FarNote, RegionAnswer, RemoteRecoveryPoint, TierPrice};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::link::{Link, Links, Taken};
-use vaultaire_proto::row::replication::{Mark, MarkNote};
+use vaultaire_proto::row::replication::{RecoveryPoint, RecoveryPointNote};
 use vaultaire_proto::{
     BucketName, ClusterId, Consistency, GroupId, Operation, Response, TimeMs, shard_commands,
 };
@@ -83,21 +83,29 @@ pub async fn greet(
 pub async fn note(
     ctx: &Context,
     sender: Sender<'_>,
-    FarNote { shard, shards, receipt, sent_at, marks: far_marks, lost_at, sources }: FarNote,
+    FarNote {
+        shard,
+        shards,
+        receipt,
+        sent_at,
+        recovery_points: remote_recovery_points,
+        lost_at,
+        sources,
+    }: FarNote,
 ) -> Result<RegionAnswer, Error> {
     check_is_another(ctx, sender)?;
     // The key of the request was read behind a barrier, so this node's rows are new enough.
     let (catalog, stale) = (&*ctx.catalog, Consistency::Stale);
-    let is_mending = regions::mending::is_mending(ctx).await?;
-    let (mut marks, mut buckets) = (Vec::new(), Vec::new());
-    for FarMark { bucket, id, until, except } in far_marks {
+    let is_repairing = regions::repairing::is_repairing(ctx).await?;
+    let (mut recovery_points, mut buckets) = (Vec::new(), Vec::new());
+    for RemoteRecoveryPoint { bucket, id, until, except } in remote_recovery_points {
         let found = queries::bucket(catalog, stale, bucket).await?.map(|bucket| bucket.id);
         buckets.push(found.unwrap_or_default().0);
-        let until = until.filter(|_| found == id && !is_mending);
-        marks.extend(found.map(|bucket| Mark { bucket, until, except }));
+        let until = until.filter(|_| found == id && !is_repairing);
+        recovery_points.extend(found.map(|bucket| RecoveryPoint { bucket, until, except }));
     }
     let (sender, cluster, noted_at) = (sender.name.to_owned(), sender.cluster, TimeMs(0));
-    let note = MarkNote {
+    let note = RecoveryPointNote {
         sender,
         cluster,
         shard,
@@ -105,17 +113,17 @@ pub async fn note(
         receipt,
         sent_at,
         noted_at,
-        marks,
+        recovery_points,
         lost_at,
-        put_back_at: TimeMs(0),
+        rolled_back_at: TimeMs(0),
         silent_from: TimeMs(0),
         silent_until: TimeMs(0),
     };
-    match commit::control(ctx, request_id::fresh(), Operation::NoteMarks(note)).await? {
+    match commit::control(ctx, request_id::fresh(), Operation::NoteRecoveryPoints(note)).await? {
         Response::Noted { receipt } => Ok(RegionAnswer::Noted {
             cluster: catalog.cluster().cluster,
             receipt,
-            is_mending,
+            is_repairing,
             buckets,
             taken: taken(ctx, sources.into_iter().collect()).await?,
         }),

@@ -315,7 +315,7 @@ async fn store(
     let tier = to.tier(class).await?;
     let version = version.in_tier(tier.as_deref());
     if version.has_customer_key() {
-        return version.write_sealed(to.ctx, part_label, source, described).await;
+        return version.write_encrypted(to.ctx, part_label, source, described).await;
     }
 
     let mut written = version.write_part(to.ctx, part_label, source).await?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use vaultaire_proto::row::{CopyPolicy, Spread};
+use vaultaire_proto::row::{CopyPolicy, FailureDomain};
 use vaultaire_proto::{BackendId, NodeId};
 use vaultaire_storage::space::Space;
 
@@ -326,7 +326,8 @@ impl Pool {
 
         for at in 0..self.blobs.len() {
             let (size_bytes, held) = self.blobs[at].clone();
-            let Some((from, to)) = balance.plan(&held, &held, Spread::Node, size_bytes) else {
+            let Some((from, to)) = balance.plan(&held, &held, FailureDomain::Node, size_bytes)
+            else {
                 continue;
             };
             self.blobs[at].1.retain(|id| *id != from);
@@ -403,10 +404,11 @@ fn nothing_moves_to_a_disk_that_other_files_fill_with_or_without_lists() {
 
 fn layouts() -> impl Strategy<Value = (Vec<Candidate>, CopyPolicy)> {
     let directories = prop::collection::vec((1_u32..5, 1_u32..4), 1..10);
-    let spread = prop::sample::select(vec![Spread::Node, Spread::Zone]);
+    let failure_domain = prop::sample::select(vec![FailureDomain::Node, FailureDomain::Zone]);
 
-    (directories, 1_u32..6, spread)
-        .prop_map(|(all, count, spread)| (listed(&all), CopyPolicy { count, spread }))
+    (directories, 1_u32..6, failure_domain).prop_map(|(all, count, failure_domain)| {
+        (listed(&all), CopyPolicy { count, failure_domain })
+    })
 }
 
 proptest! {
@@ -446,7 +448,7 @@ proptest! {
 
         for from in &held {
             let mut balance = Balance::new(&all, |_| Health::Well, used_bytes);
-            let Some((_, to)) = balance.plan(&[*from], &held, copies.spread, 1) else { continue };
+            let Some((_, to)) = balance.plan(&[*from], &held, copies.failure_domain, 1) else { continue };
             let after: Vec<BackendId> =
                 held.iter().map(|id| if id == from { to } else { *id }).collect();
             prop_assert_eq!(safety(&all, &after, copies), safety(&all, &held, copies));

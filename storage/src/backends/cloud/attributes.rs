@@ -15,9 +15,9 @@ const KEY: &str = "vaultaire-key-base64";
 const VERSION: &str = "vaultaire-version";
 const SIZE: &str = "vaultaire-size";
 const ENVELOPE: &str = "vaultaire-envelope";
-const SEALED_NAME: &str = "vaultaire-sealed-name";
+const ENCRYPTED_NAME: &str = "vaultaire-sealed-name";
 
-/// All user metadata of a blob must stay below 2 KB; a key of 1,024 bytes still fits, also sealed.
+/// All user metadata of a blob must stay below 2 KB; a key of 1,024 bytes still fits, also encrypted.
 const VALUE_BYTES_MAX: usize = 1700;
 
 /// Names of metadata at Azure are words of programs, without hyphens.
@@ -44,8 +44,9 @@ pub fn to_metadata(attributes: &BlobAttributes, kind: BackendKind) -> object_sto
     // Releases that know no envelope read only plain names.
     if let Some(envelope) = attributes.envelope {
         insert(ENVELOPE, URL_SAFE_NO_PAD.encode(envelope.encode()));
-        if let Some(sealed) = attributes.sealed_name.as_ref().filter(|name| !name.is_empty()) {
-            insert(SEALED_NAME, URL_SAFE_NO_PAD.encode(sealed));
+        if let Some(encrypted) = attributes.encrypted_name.as_ref().filter(|name| !name.is_empty())
+        {
+            insert(ENCRYPTED_NAME, URL_SAFE_NO_PAD.encode(encrypted));
             return metadata;
         }
     }
@@ -76,7 +77,7 @@ pub fn from_metadata(metadata: &object_store::Attributes) -> BlobAttributes {
         version: text(VERSION),
         size_bytes: text(SIZE).parse().ok(),
         content_type: metadata.get(&Attribute::ContentType).map(|value| value.as_ref().to_owned()),
-        sealed_name: bytes(SEALED_NAME),
+        encrypted_name: bytes(ENCRYPTED_NAME),
         envelope: bytes(ENVELOPE).and_then(|bytes| Envelope::decode(&bytes)),
     }
 }
@@ -89,7 +90,7 @@ mod tests {
 
     use super::*;
     use crate::label;
-    use crate::pipeline::seal::MasterKey;
+    use crate::pipeline::encrypt::MasterKey;
 
     proptest! {
         #[test]
@@ -100,7 +101,7 @@ mod tests {
                 version: "01".to_owned(),
                 size_bytes: size,
                 content_type: Some("text/plain".to_owned()),
-                sealed_name: None,
+                encrypted_name: None,
                 envelope: None,
             };
             for kind in [BackendKind::S3, BackendKind::Azure, BackendKind::Google] {
@@ -114,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_gets_only_the_sealed_name_of_an_encrypted_object() {
+    fn a_store_gets_only_the_encrypted_name_of_an_encrypted_object() {
         let master = MasterKey::new(1, [7; 32]);
         let names = BlobAttributes {
             bucket: "b".repeat(63),
@@ -125,12 +126,12 @@ mod tests {
             ..BlobAttributes::default()
         };
 
-        let sealed = label::seal(&names, &master, &[3; 32]);
-        let stored = from_metadata(&to_metadata(&sealed, BackendKind::S3));
+        let encrypted = label::encrypt(&names, &master, &[3; 32]);
+        let stored = from_metadata(&to_metadata(&encrypted, BackendKind::S3));
         assert!(stored.key.is_empty() && stored.bucket.is_empty());
         assert_eq!(stored.envelope, names.envelope);
 
-        let opened = label::open(&stored.sealed_name.unwrap(), &master, &[3; 32]).unwrap();
+        let opened = label::open(&stored.encrypted_name.unwrap(), &master, &[3; 32]).unwrap();
         assert_eq!(opened.key, names.key);
     }
 

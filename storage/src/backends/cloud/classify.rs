@@ -1,6 +1,6 @@
 //! Classifies an endpoint's failed responses, in one table for all operations. It tells a missing
 //! blob from a missing bucket, a conflict from a refusal, and a write without a response from one
-//! that was refused. What an operator has to mend is named, with the endpoint's own word for it.
+//! that was refused. What an operator has to repair is named, with the endpoint's own word for it.
 
 use vaultaire_proto::{BackendId, BackendKey};
 
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_operator_has_to_mend_is_named() {
+    fn what_an_operator_has_to_repair_is_named() {
         for (status, code, expected, named) in [
             (301, "PermanentRedirect", Class::Operator, "region eu-central-1"),
             (400, "AuthorizationHeaderMalformed", Class::Operator, "region eu-central-1"),

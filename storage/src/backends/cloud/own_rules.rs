@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::Cloud;
 use crate::backend::BackendKind;
 use crate::error::Error;
-use crate::origin::lifecycle;
 use crate::outbound::observe::watch;
+use crate::source_bucket::lifecycle;
 
 /// Classes whose objects cannot be read at once.
 const ARCHIVES: [&str; 2] = ["GLACIER", "DEEP_ARCHIVE"];

@@ -49,11 +49,11 @@ async fn later(fake: &Arc<FakeEndpoint>, generation: u32) -> Result<Cloud, Error
 async fn survived(
     fake: &Arc<FakeEndpoint>,
     generation: u32,
-    survivor: Option<u64>,
+    recovered_node: Option<u64>,
 ) -> Result<Cloud, Error> {
     let (name, cluster, expect) = ("warm".to_owned(), "c".to_owned(), ExpectedIdentity::Ours);
     let opening = Opening { id: BackendId(1), name, cluster, generation, expect };
-    open_with(fake, opening.of_survivor(survivor.map(NodeId)), &config("p", true)).await
+    open_with(fake, opening.of_recovered_node(recovered_node.map(NodeId)), &config("p", true)).await
 }
 
 /// A new backend at the prefix `p`.

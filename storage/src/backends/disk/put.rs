@@ -142,7 +142,7 @@ async fn write_batches(
             let written = writing.await?;
             return match length.check(received_bytes) {
                 Ok(()) => Ok(written),
-                Err(error) => Err(give_up(root, written, error).await),
+                Err(error) => Err(abandon(root, written, error).await),
             };
         }
         let reading = Box::pin(next_batch(&mut body));
@@ -160,7 +160,7 @@ async fn write_batches(
         });
         match checked {
             Ok(next) => (upload, batch) = (Some(written), next),
-            Err(error) => return Err(give_up(root, written, error).await),
+            Err(error) => return Err(abandon(root, written, error).await),
         }
     }
 }
@@ -180,7 +180,7 @@ async fn write_batch(
 }
 
 /// Removes the unfinished file before the error is reported.
-async fn give_up(root: &Arc<DiskRoot>, upload: Upload, error: Error) -> Error {
+async fn abandon(root: &Arc<DiskRoot>, upload: Upload, error: Error) -> Error {
     let removed = root.blocking(IoKind::Write, "put", move |_root| {
         upload.discard();
         Ok(())
@@ -220,7 +220,7 @@ mod tests {
 
     /// Its caller has stored the blob elsewhere meanwhile, and nobody would know this one.
     #[tokio::test]
-    async fn a_put_that_was_given_up_leaves_nothing_when_the_disk_goes_on() {
+    async fn a_put_that_was_abandoned_leaves_nothing_when_the_disk_goes_on() {
         let folder = tempfile::tempdir().unwrap();
         let settings = Settings::of_test(folder.path(), ExpectedIdentity::FreshOrOurs);
         let mut root = DiskRoot::open(folder.path(), &settings.into()).unwrap();

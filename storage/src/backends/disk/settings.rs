@@ -6,7 +6,7 @@ use vaultaire_proto::BackendId;
 
 use crate::identity::{Claim, ExpectedIdentity};
 
-/// Where a disk is, and which backend it should be, in a cluster without a survivor.
+/// Where a disk is, and which backend it should be, in a cluster without a recovered node.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub id: BackendId,
@@ -24,7 +24,7 @@ pub struct Settings {
 impl From<Settings> for Claim {
     fn from(settings: Settings) -> Self {
         let Settings { id, name, cluster, generation, expect, .. } = settings;
-        Self { id, name, cluster, generation, survivor: None, expect }
+        Self { id, name, cluster, generation, recovered_node: None, expect }
     }
 }
 

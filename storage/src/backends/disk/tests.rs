@@ -253,7 +253,7 @@ async fn a_disk_whose_writes_hang_says_so_and_is_read_on() {
 }
 
 #[tokio::test]
-async fn a_write_is_given_up_if_the_disk_hangs_and_not_if_it_is_slow() {
+async fn a_write_is_abandoned_if_the_disk_hangs_and_not_if_it_is_slow() {
     let (folder, mut disk) = fresh().await;
     let hangs_after = Duration::from_millis(200);
     Arc::get_mut(&mut disk.root).unwrap().write_probe.hangs_after = hangs_after;
@@ -269,14 +269,14 @@ async fn a_write_is_given_up_if_the_disk_hangs_and_not_if_it_is_slow() {
         let _thawed = frozen.recv();
         Ok(())
     });
-    let given_up = hanging.await.unwrap_err();
-    assert!(matches!(given_up, Error::Io { .. }), "{given_up:?}");
+    let abandoned = hanging.await.unwrap_err();
+    assert!(matches!(abandoned, Error::Io { .. }), "{abandoned:?}");
     drop(thaw);
     let _other_end = File::open(folder.path().join("incoming/probe")).unwrap();
 }
 
 #[tokio::test]
-async fn a_read_that_hangs_is_given_up_and_no_other_waits_for_a_hung_disk() {
+async fn a_read_that_hangs_is_abandoned_and_no_other_waits_for_a_hung_disk() {
     let limit = Duration::from_secs(120);
     tokio::time::timeout(limit, hang_reads_and_writes()).await.expect("a loop did not end");
 }
@@ -310,8 +310,8 @@ async fn hang_reads_and_writes() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 
-    let given_up = hanging_read().await;
-    assert!(matches!(given_up, Error::Unavailable { .. }), "{given_up:?}");
+    let abandoned = hanging_read().await;
+    assert!(matches!(abandoned, Error::Unavailable { .. }), "{abandoned:?}");
     assert!(disk.identify().now_or_never().unwrap().is_err());
 
     let _other_end = File::open(&probe).unwrap();

@@ -44,7 +44,7 @@ pub enum Charged {
 pub struct Bill {
     pub requests: ExactAmount,
     pub storage: ExactAmount,
-    /// The rest of minimum stays that were cut short.
+    /// The rest of minimum storage duration that were cut short.
     pub early: ExactAmount,
     pub restores: ExactAmount,
     /// Restored copies, which cost what the hot tier does.
@@ -111,7 +111,7 @@ impl<'book> Account<'book> {
                 self.end_copy(&entry.key, at_s);
                 if let Some(stay) = self.stays.remove(&entry.key) {
                     self.bill.storage += self.rent(stay, stay.since_s, at_s);
-                    let bound_s = stay.since_s + u64::from(tier.stay_days_min) * DAY_S;
+                    let bound_s = stay.since_s + u64::from(tier.min_duration_days) * DAY_S;
                     self.bill.early += self.rent(stay, at_s, bound_s);
                 }
             }

@@ -4,7 +4,7 @@ use futures::executor::block_on;
 use futures::{StreamExt, stream};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use vaultaire_proto::object::{Compression, Sealing};
+use vaultaire_proto::object::{BlobEncryption, Compression};
 use vaultaire_proto::{BackendId, BlobKey};
 
 use super::*;
@@ -56,14 +56,20 @@ impl StoredBlob {
         Self { blob, bytes, key: None, tables: FrameTables::default() }
     }
 
-    fn sealed(self) -> Self {
+    fn encrypted(self) -> Self {
         let (key, salt) = (MasterKey::new(1, [7; 32]), [9; 32]);
         let bytes =
-            block_on(collect(seal::sealed(chunked(&self.bytes, 50_000), &key, &salt).0)).unwrap();
+            block_on(collect(encrypt::encrypted(chunked(&self.bytes, 50_000), &key, &salt).0))
+                .unwrap();
         let Blob { size_bytes, crc64nvme, .. } = self.blob;
-        let sealing = Some(Sealing { size_bytes, crc64nvme, ring_key: 1, salt, content_md5: None });
-        let blob =
-            Blob { size_bytes: bytes.len() as u64, crc64nvme: crc(&bytes), sealing, ..self.blob };
+        let blob_encryption =
+            Some(BlobEncryption { size_bytes, crc64nvme, ring_key: 1, salt, content_md5: None });
+        let blob = Blob {
+            size_bytes: bytes.len() as u64,
+            crc64nvme: crc(&bytes),
+            blob_encryption,
+            ..self.blob
+        };
         Self { blob, bytes, key: Some(key), ..self }
     }
 
@@ -110,7 +116,7 @@ proptest! {
     fn every_range_comes_back_and_no_damaged_one(
         mut ends in [position(), position(), position()],
         chunk in prop_oneof![100..5000_usize, 5000..600_000_usize],
-        (is_sealed, is_recorded, flipped) in any::<(bool, bool, prop::sample::Index)>(),
+        (is_encrypted, is_recorded, flipped) in any::<(bool, bool, prop::sample::Index)>(),
     ) {
         ends.sort_unstable();
         let [start, end, size] = ends;
@@ -118,7 +124,7 @@ proptest! {
         let content = lines(size);
         let stored = StoredBlob::of(&content, chunk);
         prop_assert!(zstd::decode_all(&stored.bytes[..]).unwrap() == content);
-        let stored = if is_sealed { stored.sealed() } else { stored };
+        let stored = if is_encrypted { stored.encrypted() } else { stored };
         let stored = if is_recorded { stored } else { stored.unrecorded() };
         let mut bytes = stored.bytes.to_vec();
         *flipped.get_mut(&mut bytes) ^= 16;
@@ -143,8 +149,9 @@ fn the_same_content_always_gives_the_same_bytes() {
 
 #[test]
 fn what_is_small_or_begins_with_noise_stays_as_it_came() {
-    let noise =
-        StoredBlob { bytes: lines(FRAME_BYTES), ..StoredBlob::of(&Bytes::new(), 1) }.sealed().bytes;
+    let noise = StoredBlob { bytes: lines(FRAME_BYTES), ..StoredBlob::of(&Bytes::new(), 1) }
+        .encrypted()
+        .bytes;
     let own_zstd = zstd::encode_all(&lines(50_000)[..], 1).unwrap().into();
     for content in
         [lines(0), lines(16 * 1024 - 1), [noise, lines(900_000)].concat().into(), own_zstd]

@@ -13,10 +13,10 @@ use vaultaire_proto::{BucketName, ObjectKey, TimeMs};
 use super::ForeignStore;
 use super::description::{ENCRYPTION, TAGGING};
 use super::objects::FarKey;
-use crate::origin::documents::texts;
-use crate::origin::listing::{self, KeyRange, Scope};
 use crate::provider::{Capabilities, Support};
 use crate::region::RegionError;
+use crate::source_bucket::documents::texts;
+use crate::source_bucket::listing::{self, KeyRange, Scope};
 
 /// It follows the prefix of the rule, to which the access key may be limited.
 const PROBE_KEY: &str = ".vaultaire/probe";

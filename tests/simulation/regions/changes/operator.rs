@@ -14,7 +14,7 @@ use super::Script;
 use super::client::COMPLIANCE_MAX_MS;
 use super::journal::Change;
 use crate::front::{BUCKET, OWNER};
-use crate::regions::{NAMES, PUT_BACK_TAKES, site};
+use crate::regions::{NAMES, ROLLBACK_TAKES, site};
 use crate::s3::Call;
 
 /// A row that has failed rests for at most a minute.
@@ -137,7 +137,7 @@ impl Script {
 
     async fn restore(&mut self, at: usize) {
         self.lose(at).await;
-        self.world.sites[at].put_back();
+        self.world.sites[at].rollback();
         self.journal.note_restore(at, self.world.sites[at].now());
 
         self.regions[at].reload_rule().await;
@@ -159,7 +159,7 @@ impl Script {
         self.regions[at].remove_rule().await;
 
         // Late requests have arrived by then, and COMPLIANCE retention has ended.
-        sleep(2 * PUT_BACK_TAKES + Duration::from_millis(COMPLIANCE_MAX_MS)).await;
+        sleep(2 * ROLLBACK_TAKES + Duration::from_millis(COMPLIANCE_MAX_MS)).await;
 
         let owner = self.regions[at].row().await.owner;
         for (key, versions) in self.regions[at].versions("").await {
@@ -214,7 +214,7 @@ impl Script {
 
         self.regions[at].life().end();
         self.journal.note_loss(at);
-        sleep(PUT_BACK_TAKES).await;
+        sleep(ROLLBACK_TAKES).await;
     }
 
     async fn some_requests(&mut self, at: usize) {

@@ -171,7 +171,7 @@ impl Region {
                 LANES.into_iter().all(|lane| progress.link.backlog(lane).count == 0)
                     && progress.link.except() == 0
                     && !progress.link.is_copying()
-                    && links.mark(progress) >= Some(until)
+                    && links.recovery_point(progress) >= Some(until)
             };
 
             if links.links.is_empty() || !links.links.iter().all(is_done) {

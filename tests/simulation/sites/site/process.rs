@@ -15,7 +15,7 @@ use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_data::data::DataContext;
 use vaultaire_data::lifecycle::worker as lifecycle;
 use vaultaire_data::lifecycle::worker::LifecycleWorker;
-use vaultaire_keys::encryption::unsealer::SecretUnsealer;
+use vaultaire_keys::encryption::decryptor::SecretDecryptor;
 use vaultaire_proto::level::COMMAND_LEVEL;
 use vaultaire_proto::local_catalog::LocalCatalog;
 use vaultaire_proto::row::ClusterRow;
@@ -65,7 +65,7 @@ pub struct Metadata {
 impl Process {
     pub(super) fn start(machine: &Machine, metadata: Metadata) -> Self {
         let metadata = Arc::new(metadata);
-        let secrets = Arc::new(SecretUnsealer(Arc::clone(&machine.sealer)));
+        let secrets = Arc::new(SecretDecryptor(Arc::clone(&machine.cipher)));
         let sites = Arc::new(SiteService::default());
 
         // As another node, it reuses no key that the backend has from an earlier start.
@@ -80,14 +80,14 @@ impl Process {
         let over = CancellationToken::new();
         let control = control_plane(&data.proposer, node);
         let clients =
-            machine.network.clients(machine.at, metadata.clone(), Arc::clone(&machine.sealer));
+            machine.network.clients(machine.at, metadata.clone(), Arc::clone(&machine.cipher));
 
         let clients = Arc::new(clients);
 
         let replication = Arc::new(ReplicationContext {
             proposer: data.proposer.clone(),
             control: control.clone(),
-            sealer: Arc::clone(&machine.sealer),
+            cipher: Arc::clone(&machine.cipher),
             failback: Arc::new(Failback::new(data.proposer.clone(), Arc::clone(&clients), false)),
             regions: clients,
             reader: service.reader(),
@@ -108,7 +108,7 @@ impl Process {
         let modules =
             [token::routes, join::routes, manage::routes, status::routes, remotes::routes];
         let routes = modules.iter().flat_map(|routes| routes(&replication)).collect();
-        let api = AdminApi::new(routes, &[], control, Arc::clone(&machine.sealer));
+        let api = AdminApi::new(routes, &[], control, Arc::clone(&machine.cipher));
 
         let proposer = data.proposer.clone();
         tokio::spawn(over.clone().run_until_cancelled_owned(run_workers(data, replication)));

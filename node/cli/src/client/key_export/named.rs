@@ -10,7 +10,8 @@ pub struct ExportedKey {
     pub number: u32,
     created_ms: u64,
     is_deleted: bool,
-    sealed_key: String,
+    #[serde(rename = "sealed_key")]
+    encrypted_key: String,
     manager: Option<ExportedManager>,
 }
 
@@ -18,7 +19,8 @@ pub struct ExportedKey {
 struct ExportedManager {
     url: String,
     key: String,
-    sealed_token: String,
+    #[serde(rename = "sealed_token")]
+    encrypted_token: String,
     authority: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pinned_certificates: Option<String>,
@@ -30,32 +32,39 @@ struct ExportedManager {
 
 impl From<admin::NamedKey> for ExportedKey {
     fn from(key: admin::NamedKey) -> Self {
-        let admin::NamedKey { name, number, sealed_key, manager, created_ms, is_deleted } = key;
+        let admin::NamedKey { name, number, encrypted_key, manager, created_ms, is_deleted } = key;
         let manager = manager.map(|manager| {
             let endpoint = manager.endpoint.unwrap_or_default();
             ExportedManager {
                 url: manager.url,
                 key: manager.key,
-                sealed_token: hex::encode(manager.sealed_token),
+                encrypted_token: hex::encode(manager.encrypted_token),
                 authority: manager.authority,
                 pinned_certificates: endpoint.pinned_certificates,
                 proxy: endpoint.proxy,
                 allow_http: endpoint.allow_http,
             }
         });
-        Self { name, number, created_ms, is_deleted, sealed_key: hex::encode(sealed_key), manager }
+        Self {
+            name,
+            number,
+            created_ms,
+            is_deleted,
+            encrypted_key: hex::encode(encrypted_key),
+            manager,
+        }
     }
 }
 
 /// Damaged digits give no bytes, and those cannot be opened.
 impl From<ExportedKey> for admin::NamedKey {
     fn from(key: ExportedKey) -> Self {
-        let ExportedKey { name, number, created_ms, is_deleted, sealed_key, manager } = key;
+        let ExportedKey { name, number, created_ms, is_deleted, encrypted_key, manager } = key;
         let bytes = |digits: String| hex::decode(digits).unwrap_or_default();
         let manager = manager.map(|manager| admin::KeyManager {
             url: manager.url,
             key: manager.key,
-            sealed_token: bytes(manager.sealed_token),
+            encrypted_token: bytes(manager.encrypted_token),
             authority: manager.authority,
             endpoint: Some(admin::EndpointOptions {
                 pinned_certificates: manager.pinned_certificates,
@@ -64,6 +73,6 @@ impl From<ExportedKey> for admin::NamedKey {
                 has_authority: false,
             }),
         });
-        Self { name, number, sealed_key: bytes(sealed_key), manager, created_ms, is_deleted }
+        Self { name, number, encrypted_key: bytes(encrypted_key), manager, created_ms, is_deleted }
     }
 }

@@ -66,8 +66,8 @@ fn against_writers(adoption: &Adoption) -> Vec<Line> {
     let is_at = |provider: Provider| {
         adoption.store.as_ref().is_some_and(|store| store.provider == provider.to_string())
     };
-    let origin = &adoption.origin;
-    let mut statement = json!({ "Effect": "Deny", "Action": WRITES, "Resource": format!("arn:aws:s3:::{origin}/*") });
+    let source_bucket = &adoption.source_bucket;
+    let mut statement = json!({ "Effect": "Deny", "Action": WRITES, "Resource": format!("arn:aws:s3:::{source_bucket}/*") });
 
     if is_at(Provider::Amazon) {
         statement["Principal"] = json!("*");
@@ -84,8 +84,8 @@ fn against_writers(adoption: &Adoption) -> Vec<Line> {
         return vec![
             ("writers", text.to_owned()),
             ("", policy.to_string()),
-            ("", format!("mc admin policy create ALIAS deny-{origin} deny.json")),
-            ("", format!("mc admin policy attach ALIAS deny-{origin} --user USER")),
+            ("", format!("mc admin policy create ALIAS deny-{source_bucket} deny.json")),
+            ("", format!("mc admin policy attach ALIAS deny-{source_bucket} --user USER")),
         ];
     }
 

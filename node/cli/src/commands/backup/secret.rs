@@ -14,7 +14,7 @@ use crate::{applied, output_files};
 pub async fn save(target: &Target, path: &Path, output: Output) -> Result<(), Error> {
     let client = target.connect().await?;
     let ring = client.call(admin::GetKeyRingRequest {}).await?;
-    let secret = key_export::checked_sealer(&ring)?.text();
+    let secret = key_export::checked_cipher(&ring)?.text();
 
     if path == Path::new(STDOUT) {
         // A closed pipe is an error here: nobody would have the secret.

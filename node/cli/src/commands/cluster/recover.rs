@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde_json::json;
 use vaultaire_cluster::error::Error;
-use vaultaire_data::recovery::survivor::{self, RecoveryPlan, Survivor};
+use vaultaire_data::recovery::recovered_node::{self, QuorumRecovery, RecoveryPlan};
 use vaultaire_proto::NodeId;
 
 use crate::client::Target;
@@ -35,20 +35,20 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
 
     let settings = node.settings()?;
     if args.cancel {
-        survivor::cancel(&settings)?;
+        recovered_node::cancel(&settings)?;
         return output.print(&json!({ "cancelled": true }), || {
             "the recovery is cancelled: this node will start as a member of its original cluster".to_owned()
         });
     }
-    let survivor = Survivor::find(&settings).await?;
-    let plan = &survivor.plan;
+    let recovered_node = QuorumRecovery::find(&settings).await?;
+    let plan = &recovered_node.plan;
     ensure_meant(plan, &args.abandon)?;
-    survivor.go_on()?;
-    let given_up: Vec<u64> = plan.given_up.iter().map(|(node, _)| node.0).collect();
+    recovered_node.recover_quorum()?;
+    let abandoned: Vec<u64> = plan.abandoned.iter().map(|(node, _)| node.0).collect();
     let value = json!({
         "node": plan.node.0,
         "generation": plan.generation,
-        "given_up": given_up,
+        "given_up": abandoned,
         "last_change_ms": plan.changed.0,
     });
     output.print(&value, || next_steps(plan, &node))
@@ -59,11 +59,11 @@ fn ensure_meant(plan: &RecoveryPlan, said: &[u64]) -> Result<(), Error> {
     let mut said: Vec<NodeId> = said.iter().copied().map(NodeId).collect();
     said.sort_unstable();
     said.dedup();
-    let others: Vec<NodeId> = plan.given_up.iter().map(|(node, _)| *node).collect();
+    let others: Vec<NodeId> = plan.abandoned.iter().map(|(node, _)| *node).collect();
     if said == others {
         return Ok(());
     }
-    let named = plan.given_up.iter().map(|(node, name)| format!("{node} ({name})"));
+    let named = plan.abandoned.iter().map(|(node, name)| format!("{node} ({name})"));
     let typed: Vec<String> = others.iter().map(NodeId::to_string).collect();
     Err(Error::Unmet(format!(
         "nothing was changed. Node {} would permanently abandon {}. It received its last change \

@@ -120,7 +120,7 @@ async fn adopt(client: &Client, url: String) -> Result<(), Error> {
     };
     let request = admin::AdoptBucketRequest {
         name: name(),
-        origin: Some(BUCKET.to_owned()),
+        source_bucket: Some(BUCKET.to_owned()),
         owner: Some(format!("{USERS}{USER}")),
         url: Some(url),
         access_key: Some("demonstration".to_owned()),

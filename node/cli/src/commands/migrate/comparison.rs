@@ -7,7 +7,7 @@
 use serde::Serialize;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::TimeMs;
-use vaultaire_proto::row::custody::Fingerprint;
+use vaultaire_proto::row::migration::Fingerprint;
 use vaultaire_runtime::admin;
 use vaultaire_storage::provider::Support;
 

@@ -8,9 +8,9 @@ use reqwest::{Method, StatusCode};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 use vaultaire_cluster::error::Error;
-use vaultaire_runtime::admin::{self, CustodyOrder, MigrationStage};
-use vaultaire_storage::origin::OriginRequest;
+use vaultaire_runtime::admin::{self, MigrationOrder, MigrationStage};
 use vaultaire_storage::provider::Support;
+use vaultaire_storage::source_bucket::SourceRequest;
 
 use super::comparison::{self, Comparison};
 use super::drives::Drives;
@@ -18,7 +18,7 @@ use super::inspection::BucketPlan;
 use super::inventory::Finding;
 use super::plan::{self, Plan};
 use super::session::{self, Session};
-use super::source::{SourceBucket, required};
+use super::source::{BucketAtSource, required};
 use super::{Args, BUCKETS_AT_ONCE, policy};
 use crate::client::{Client, refused};
 use crate::output::{bytes, print_note};
@@ -78,7 +78,7 @@ pub async fn run(session: &Session, args: &Args, plan: &Plan) -> Vec<BucketResul
 }
 
 impl<'a> Cutover<'a> {
-    fn source(&self) -> &'a SourceBucket {
+    fn source(&self) -> &'a BucketAtSource {
         &self.bucket.source
     }
 
@@ -95,7 +95,9 @@ impl<'a> Cutover<'a> {
             match self.stage {
                 MigrationStage::Shared if !self.has_begun => self.begin().await?,
                 MigrationStage::Indexing | MigrationStage::Verifying => self.wait().await?,
-                MigrationStage::Moving => self.advance(&state.custody.unwrap_or_default()).await?,
+                MigrationStage::Moving => {
+                    self.advance(&state.migration.unwrap_or_default()).await?
+                }
                 MigrationStage::Detached => self.import(None).await?,
                 MigrationStage::Complete => {
                     self.show("complete", "");
@@ -182,12 +184,12 @@ impl<'a> Cutover<'a> {
                 return Ok(());
             }
 
-            let custody = state.custody.unwrap_or_default();
-            let objects = custody.audit.as_ref().map_or(0, |audit| audit.objects);
+            let migration = state.migration.unwrap_or_default();
+            let objects = migration.audit.as_ref().map_or(0, |audit| audit.objects);
             let activity = session::stage_name(self.stage);
             self.show(activity, &format!("{objects} objects of the source compared"));
 
-            let obstacle = state.problems.into_iter().next().or_else(|| direct_writes(&custody));
+            let obstacle = state.problems.into_iter().next().or_else(|| direct_writes(&migration));
             if obstacle.is_none() || objects != compared {
                 unblocked = Instant::now();
             }
@@ -201,14 +203,14 @@ impl<'a> Cutover<'a> {
     }
 
     /// The next step of a bucket after its cutover.
-    async fn advance(&mut self, custody: &admin::Custody) -> Result<(), Error> {
-        if custody.strays > 0 {
+    async fn advance(&mut self, migration: &admin::Migration) -> Result<(), Error> {
+        if migration.out_of_band_writes > 0 {
             return self.report_direct_writes().await;
         }
-        if custody.originals > 0 {
+        if migration.originals > 0 {
             // The search comes last, since it also finds direct writes to keys that have moved.
             self.left_behind = None;
-            return self.move_objects(custody.originals).await;
+            return self.move_objects(migration.originals).await;
         }
 
         let plan = self.plan;
@@ -230,44 +232,44 @@ impl<'a> Cutover<'a> {
 
     /// Compares the whole bucket first, so that the operator chooses a side for all keys at once.
     async fn report_direct_writes(&self) -> Result<(), Error> {
-        let request = admin::OrderCustodyRequest {
+        let request = admin::OrderMigrationRequest {
             name: self.source().resource(),
-            order: CustodyOrder::Compare.into(),
+            order: MigrationOrder::Compare.into(),
         };
         self.session.retry(async |client: Client| client.call(request.clone()).await).await?;
 
-        let custody = self.wait_for_comparison().await?;
-        if custody.strays == 0 {
+        let migration = self.wait_for_comparison().await?;
+        if migration.out_of_band_writes == 0 {
             return Ok(());
         }
 
         let name = &self.source().name;
-        let bound = if custody.audit.is_some() { "at least " } else { "" };
+        let bound = if migration.audit.is_some() { "at least " } else { "" };
         Err(Error::Unmet(format!(
             "{bound}{} key(s) were changed directly in the source bucket after the cutover. Point \
              that application at the cluster, list the keys with `vaultaire adopt resolve {name}`, \
              choose a side with `vaultaire adopt resolve {name} --keep source` or `--keep cluster`, \
              and repeat the command",
-            custody.strays
+            migration.out_of_band_writes
         )))
     }
 
     /// Returns once the comparison has ended, or has not advanced for the timeout.
-    async fn wait_for_comparison(&self) -> Result<admin::Custody, Error> {
+    async fn wait_for_comparison(&self) -> Result<admin::Migration, Error> {
         let mut advanced = Instant::now();
         let mut compared = 0;
 
         loop {
-            let custody = self.session.state(self.source()).await?.custody.unwrap_or_default();
-            let Some(objects) = custody.audit.as_ref().map(|audit| audit.objects) else {
-                return Ok(custody);
+            let migration = self.session.state(self.source()).await?.migration.unwrap_or_default();
+            let Some(objects) = migration.audit.as_ref().map(|audit| audit.objects) else {
+                return Ok(migration);
             };
 
             if objects > compared {
                 compared = objects;
                 advanced = Instant::now();
             } else if advanced.elapsed() >= self.session.timeout {
-                return Ok(custody);
+                return Ok(migration);
             }
 
             self.show("comparing", &format!("{objects} objects of the source compared"));
@@ -280,9 +282,9 @@ impl<'a> Cutover<'a> {
         let Some(why) = sent.await? else { return Ok(()) };
 
         // The next step names direct writes, and tries again if some objects have moved.
-        let custody = self.session.state(self.source()).await?.custody.unwrap_or_default();
+        let migration = self.session.state(self.source()).await?.migration.unwrap_or_default();
         let is_stalled = self.session.last_move.get().elapsed() >= self.session.timeout;
-        if custody.strays > 0 || custody.originals < originals && !is_stalled {
+        if migration.out_of_band_writes > 0 || migration.originals < originals && !is_stalled {
             return Ok(());
         }
 
@@ -329,11 +331,12 @@ impl<'a> Cutover<'a> {
                 Err(_) => {}
             }
 
-            let custody = session::state(client, self.source()).await?.custody.unwrap_or_default();
-            let size = bytes(custody.original_bytes);
-            self.show("moving", &format!("{} versions ({size}) remaining", custody.originals));
+            let migration =
+                session::state(client, self.source()).await?.migration.unwrap_or_default();
+            let size = bytes(migration.original_bytes);
+            self.show("moving", &format!("{} versions ({size}) remaining", migration.originals));
 
-            let now = Some((queued, custody.originals));
+            let now = Some((queued, migration.originals));
             if left != now {
                 left = now;
                 self.session.last_move.set(Instant::now());
@@ -424,15 +427,18 @@ impl<'a> Cutover<'a> {
     async fn order_finish(&self, client: &Client) -> Result<(), Error> {
         // An earlier attempt may have succeeded, or a client may have uncovered an object.
         let state = session::state(client, self.source()).await?;
-        let is_ready = |custody: &admin::Custody| custody.originals == 0 && custody.strays == 0;
-        if state.stage() != MigrationStage::Moving || !state.custody.as_ref().is_some_and(is_ready)
+        let is_ready = |migration: &admin::Migration| {
+            migration.originals == 0 && migration.out_of_band_writes == 0
+        };
+        if state.stage() != MigrationStage::Moving
+            || !state.migration.as_ref().is_some_and(is_ready)
         {
             return Ok(());
         }
 
-        let request = admin::OrderCustodyRequest {
+        let request = admin::OrderMigrationRequest {
             name: self.source().resource(),
-            order: CustodyOrder::FinishAcceptingUnlisted.into(),
+            order: MigrationOrder::FinishAcceptingUnlisted.into(),
         };
         client.call(request).await.map(drop)
     }
@@ -452,8 +458,8 @@ fn refusal(status: Status) -> Result<Option<String>, Error> {
 }
 
 /// The cutover needs one comparison without a difference.
-fn direct_writes(custody: &admin::Custody) -> Option<String> {
-    let audit = custody.last_audit.as_ref().filter(|_| custody.stage == "indexing")?;
+fn direct_writes(migration: &admin::Migration) -> Option<String> {
+    let audit = migration.last_audit.as_ref().filter(|_| migration.stage == "indexing")?;
     (audit.differences > 0).then(|| {
         format!(
             "keys such as {:?} changed during indexing; if an application still writes directly to \
@@ -463,8 +469,8 @@ fn direct_writes(custody: &admin::Custody) -> Option<String> {
     })
 }
 
-async fn exists(bucket: &SourceBucket, key: &str) -> Result<bool, Error> {
-    let request = OriginRequest { method: Method::HEAD, key, ..OriginRequest::default() };
+async fn exists(bucket: &BucketAtSource, key: &str) -> Result<bool, Error> {
+    let request = SourceRequest { method: Method::HEAD, key, ..SourceRequest::default() };
     match bucket.client.send(request).await {
         Ok(_) => Ok(true),
         Err(error) if error.has_status(StatusCode::NOT_FOUND) => Ok(false),

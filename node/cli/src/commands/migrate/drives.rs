@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::BucketName;
-use vaultaire_storage::origin::listing;
+use vaultaire_storage::source_bucket::listing;
 
 use super::inventory::{Finding, Versions};
-use super::source::{SourceBucket, failed};
+use super::source::{BucketAtSource, failed};
 
 const FORMAT_FILE: &str = ".minio.sys/format.json";
 const METADATA_FILE: &str = "xl.meta";
@@ -103,7 +103,7 @@ impl Drives {
 
     /// Fails unless the drives have every object that the source lists. Drives of another server,
     /// an old copy or a missing pool would otherwise prove nothing.
-    pub async fn search(&self, bucket: &SourceBucket) -> Result<Search, Error> {
+    pub async fn search(&self, bucket: &BucketAtSource) -> Result<Search, Error> {
         let roots = Vec::from_iter(self.0.iter().map(|drive| drive.join(&bucket.name)));
         if let Some(root) = roots.iter().find(|root| !root.is_dir()) {
             return Err(wrong_drives(&format!("{} is not a readable directory", root.display())));
@@ -123,7 +123,7 @@ impl Drives {
     }
 
     /// The notes of a dry run.
-    pub async fn survey(&self, bucket: &SourceBucket) -> Result<Vec<String>, Error> {
+    pub async fn survey(&self, bucket: &BucketAtSource) -> Result<Vec<String>, Error> {
         let mut search = self.search(bucket).await?;
         let mut hidden = Finding::default();
         let mut histories = Finding::default();

@@ -11,10 +11,10 @@ use vaultaire_learner::live::terms;
 use vaultaire_learner::stake::rounded;
 use vaultaire_planning::learning::adopted::store;
 use vaultaire_runtime::admin;
-use vaultaire_storage::origin::OriginRequest;
+use vaultaire_storage::source_bucket::SourceRequest;
 
 use super::inspection::BucketPlan;
-use super::source::SourceBucket;
+use super::source::BucketAtSource;
 use crate::output::{bytes, dollars};
 
 const SMALL_READ_BYTES: u64 = 4 << 10;
@@ -78,7 +78,7 @@ impl Estimate {
     /// Reads the start of all objects at once. None: none could be read.
     async fn time_reads(
         &mut self,
-        bucket: &SourceBucket,
+        bucket: &BucketAtSource,
         objects: &[(String, u64)],
         bytes_max: u64,
     ) -> Option<TimedReads> {
@@ -126,8 +126,8 @@ struct TimedReads {
 }
 
 /// Returns how many bytes it has read.
-async fn read_start(bucket: &SourceBucket, key: &str, bytes_max: u64) -> Option<u64> {
-    let mut request = OriginRequest { key, ..OriginRequest::default() };
+async fn read_start(bucket: &BucketAtSource, key: &str, bytes_max: u64) -> Option<u64> {
+    let mut request = SourceRequest { key, ..SourceRequest::default() };
     let range = HeaderValue::try_from(format!("bytes=0-{}", bytes_max - 1)).ok()?;
     request.headers.insert(RANGE, range);
 
@@ -142,7 +142,7 @@ async fn read_start(bucket: &SourceBucket, key: &str, bytes_max: u64) -> Option<
 }
 
 fn transfer_cost(plan: &BucketPlan) -> Option<i64> {
-    let book = store::book(plan.source.client.origin()).ok()??;
+    let book = store::book(plan.source.client.source_bucket()).ok()??;
     let price = terms::egress(&book, "internet")?;
     rounded(&book, book.for_bytes(price, plan.remaining_bytes())).ok()
 }

@@ -6,13 +6,13 @@ use tonic::Code;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::{BucketName, TimeMs};
 use vaultaire_runtime::admin::{self, MigrationStage};
-use vaultaire_storage::origin::survey::{self, Survey};
-use vaultaire_storage::origin::uploads;
 use vaultaire_storage::provider::Provider;
+use vaultaire_storage::source_bucket::survey::{self, Survey};
+use vaultaire_storage::source_bucket::uploads;
 
 use super::inventory::{Depth, Finding, Inventory};
 use super::session::{self, Session};
-use super::source::{SourceBucket, failed, found, required};
+use super::source::{BucketAtSource, failed, found, required};
 use super::{Args, policy};
 use crate::client::{Client, refused};
 
@@ -48,7 +48,7 @@ const NOT_COPIED: [(&str, &[&str], &str); 4] = [
 ];
 
 pub struct BucketPlan {
-    pub source: SourceBucket,
+    pub source: BucketAtSource,
     pub state: admin::GetMigrationResponse,
     /// As S3 has it. Empty: it was never enabled.
     pub versioning: String,
@@ -114,7 +114,10 @@ impl Inspector<'_> {
 }
 
 impl BucketPlan {
-    async fn read(source: SourceBucket, state: admin::GetMigrationResponse) -> Result<Self, Error> {
+    async fn read(
+        source: BucketAtSource,
+        state: admin::GetMigrationResponse,
+    ) -> Result<Self, Error> {
         let versioning = required(&source, "versioning").await?;
         let lock = required(&source, "object-lock").await?;
         let encryption = required(&source, "encryption").await?;
@@ -230,7 +233,7 @@ impl BucketPlan {
             ));
         }
 
-        if self.state.custody.as_ref().is_some_and(|custody| custody.accepts_unverified) {
+        if self.state.migration.as_ref().is_some_and(|migration| migration.accepts_unverified) {
             let note = "--accept-unverified is set, so some objects may be verified only by size";
             self.notes.push(note.to_owned());
         }
@@ -345,10 +348,10 @@ impl BucketPlan {
 
     /// The data that is still to move, as far as this run knows it.
     pub fn remaining_bytes(&self) -> u64 {
-        match (&self.state.custody, &self.inventory) {
+        match (&self.state.migration, &self.inventory) {
             _ if self.is_finished() => 0,
-            (Some(custody), _) if self.state.stage() != MigrationStage::Indexing => {
-                custody.original_bytes
+            (Some(migration), _) if self.state.stage() != MigrationStage::Indexing => {
+                migration.original_bytes
             }
             (_, Some(inventory)) => inventory.totals.size_bytes,
             (_, None) => 0,

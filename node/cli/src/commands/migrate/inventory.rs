@@ -5,12 +5,12 @@ use futures::{StreamExt, TryStreamExt, stream};
 use reqwest::{Method, StatusCode};
 use serde::Serialize;
 use vaultaire_cluster::error::Error;
-use vaultaire_storage::origin::histories::HistoryListing;
-use vaultaire_storage::origin::listing::{KeyRange, ListedOriginal, Listing, Scope};
-use vaultaire_storage::origin::{OriginRequest, ownership_marker};
+use vaultaire_storage::source_bucket::histories::HistoryListing;
+use vaultaire_storage::source_bucket::listing::{KeyRange, ListedOriginal, Listing, Scope};
+use vaultaire_storage::source_bucket::{SourceRequest, ownership_marker};
 
 use super::session::Session;
-use super::source::{SourceBucket, failed};
+use super::source::{BucketAtSource, failed};
 
 const HEADS_AT_ONCE: usize = 32;
 const SAMPLE_KEYS_MAX: usize = 64;
@@ -73,7 +73,7 @@ type VersionName<'a> = (&'a str, Option<&'a str>);
 pub struct Versions<'a>(Listing<'a>);
 
 impl<'a> Versions<'a> {
-    pub fn new(bucket: &'a SourceBucket, versioning: &str) -> Self {
+    pub fn new(bucket: &'a BucketAtSource, versioning: &str) -> Self {
         let current = Scope::CurrentObjects(KeyRange::default());
         let scope = if versioning.is_empty() { current } else { Scope::AllVersions };
         Self(Listing::new(&bucket.client, scope))
@@ -108,7 +108,7 @@ impl Finding {
 impl Inventory {
     pub async fn take(
         session: &Session,
-        bucket: &SourceBucket,
+        bucket: &BucketAtSource,
         versioning: &str,
         depth: Depth,
     ) -> Result<Self, Error> {
@@ -149,7 +149,7 @@ impl Inventory {
     async fn read_histories(
         &mut self,
         session: &Session,
-        bucket: &SourceBucket,
+        bucket: &BucketAtSource,
         depth: Depth,
     ) -> Result<(), Error> {
         let mut listing = HistoryListing::new(&bucket.client, "");
@@ -200,7 +200,7 @@ impl Inventory {
 
     async fn read_headers(
         &mut self,
-        bucket: &SourceBucket,
+        bucket: &BucketAtSource,
         names: &[VersionName<'_>],
     ) -> Result<(), Error> {
         let heads = Vec::from_iter(names.iter().map(|name| head(bucket, *name)));
@@ -243,10 +243,10 @@ fn may_be_mislisted(key: &str) -> bool {
     key.contains(char::REPLACEMENT_CHARACTER)
 }
 
-async fn head(bucket: &SourceBucket, (key, id): VersionName<'_>) -> Result<Head, Error> {
+async fn head(bucket: &BucketAtSource, (key, id): VersionName<'_>) -> Result<Head, Error> {
     let refusals = [StatusCode::BAD_REQUEST, StatusCode::FORBIDDEN];
     let query = Vec::from_iter(id.map(|id| ("versionId", id)));
-    let request = OriginRequest { method: Method::HEAD, key, query, ..OriginRequest::default() };
+    let request = SourceRequest { method: Method::HEAD, key, query, ..SourceRequest::default() };
 
     let head = match bucket.client.send(request).await {
         Ok(answer) if answer.headers().contains_key("x-amz-server-side-encryption") => {

@@ -111,7 +111,9 @@ impl Plan {
             session.retry(async |client: Client| client.call(request.clone()).await).await?;
 
         for adoption in answer.adoptions {
-            if adoption.url == session.source.origin.url && !listed.contains(&adoption.origin) {
+            if adoption.url == session.source.source_bucket.url
+                && !listed.contains(&adoption.source_bucket)
+            {
                 let name = bare(&adoption.name);
                 self.notes.push(format!(
                     "the source does not list bucket {name} for this key, but the cluster has \
@@ -148,13 +150,13 @@ impl Plan {
         args: &Args,
         all_names: &[String],
     ) -> Result<(), Error> {
-        let origin = &session.source.origin;
+        let source_bucket = &session.source.source_bucket;
         let owners = self.buckets.iter().map(|bucket| bare(&bucket.state.owner));
         let owners = Vec::from_iter(owners.filter(|owner| !owner.is_empty()).map(str::to_owned));
 
         let owner = match args.owner.as_ref().or(owners.first()) {
             Some(owner) => owner.clone(),
-            None if args.identities.has_export() => identities::default_owner(&origin.url),
+            None if args.identities.has_export() => identities::default_owner(&source_bucket.url),
             None => session.retry(async |client: Client| owner::default(&client).await).await?,
         };
         if let Some(other) = owners.iter().find(|other| **other != owner) {
@@ -167,10 +169,10 @@ impl Plan {
         let names = if args.identities.has_export() { all_names } else { &[] };
         let migrated = migrated_names(session, names).await?;
         let source = identities::Source {
-            url: &origin.url,
+            url: &source_bucket.url,
             owner: &owner,
             buckets: &migrated,
-            access_key: &origin.access_key,
+            access_key: &source_bucket.access_key,
             secret_key: &session.source.secret_key,
         };
         let import = Import::read(&args.identities, &source)?;
@@ -211,10 +213,10 @@ impl Plan {
         let import = self.import.as_ref().filter(|_| !args.identities.accepts_outdated())?;
         let server = &session.source;
         let source = identities::Source {
-            url: &server.origin.url,
+            url: &server.source_bucket.url,
             owner: &self.owner,
             buckets: &[],
-            access_key: &server.origin.access_key,
+            access_key: &server.source_bucket.access_key,
             secret_key: &server.secret_key,
         };
 
@@ -374,7 +376,7 @@ async fn migrated_names(session: &Session, names: &[String]) -> Result<Vec<Strin
     for name in names.iter().filter(|name| BucketName::parse(name).is_ok()) {
         let request = admin::GetMigrationRequest {
             name: format!("{BUCKETS}{name}"),
-            url: session.source.origin.url.clone(),
+            url: session.source.source_bucket.url.clone(),
         };
         let state =
             session.retry(async |client: Client| client.call(request.clone()).await).await?;

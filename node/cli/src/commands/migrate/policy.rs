@@ -6,7 +6,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin::SourceSettings;
 use vaultaire_storage::provider::Provider;
 
-use super::source::{SourceBucket, found, required};
+use super::source::{BucketAtSource, found, required};
 use super::{Args, identities};
 
 const UNKNOWN_STORE: &str = "it has a policy, whose meaning depends on the kind of store, and the \
@@ -14,7 +14,7 @@ const UNKNOWN_STORE: &str = "it has a policy, whose meaning depends on the kind 
 
 /// Writes the current policy to `settings`. Returns notes, or why the policy cannot be migrated.
 pub async fn read(
-    source: &SourceBucket,
+    source: &BucketAtSource,
     args: &Args,
     settings: &mut SourceSettings,
 ) -> Result<Result<Vec<String>, String>, Error> {

@@ -70,7 +70,7 @@ struct Printed<'a> {
 impl Report {
     pub fn new(session: &Session, plan: &Plan) -> Self {
         Self {
-            source: session.source.origin.url.clone(),
+            source: session.source.source_bucket.url.clone(),
             provider: session.source.capabilities().provider.to_string(),
             owner: plan.owner.clone(),
             tier: bare(&plan.tier.name).to_owned(),

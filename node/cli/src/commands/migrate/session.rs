@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin::{self, MigrationStage};
 
-use super::source::{SourceBucket, SourceServer};
+use super::source::{BucketAtSource, SourceServer};
 use crate::client::{Client, Target};
 use crate::output::print_note;
 
@@ -117,7 +117,10 @@ impl Session {
         (!is_up).then_some("the source")
     }
 
-    pub async fn state(&self, bucket: &SourceBucket) -> Result<admin::GetMigrationResponse, Error> {
+    pub async fn state(
+        &self,
+        bucket: &BucketAtSource,
+    ) -> Result<admin::GetMigrationResponse, Error> {
         self.retry(async |client: Client| state(&client, bucket).await).await
     }
 
@@ -137,7 +140,7 @@ impl Session {
 
 pub async fn state(
     client: &Client,
-    bucket: &SourceBucket,
+    bucket: &BucketAtSource,
 ) -> Result<admin::GetMigrationResponse, Error> {
     client.call(admin::GetMigrationRequest { name: bucket.resource(), url: bucket.url() }).await
 }

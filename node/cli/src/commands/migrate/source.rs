@@ -9,15 +9,15 @@ use futures::TryStreamExt;
 use reqwest::{Method, StatusCode, Url};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::ClusterId;
-use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_proto::row::source_bucket::SourceBucket;
 use vaultaire_runtime::grpc::names::BUCKETS;
 use vaultaire_runtime::{admin, outside};
 use vaultaire_storage::config::s3::aws_endpoint;
-use vaultaire_storage::origin::documents::texts;
-use vaultaire_storage::origin::refusal::OriginError;
-use vaultaire_storage::origin::{OriginClient, OriginRequest, Payload};
 use vaultaire_storage::outbound::redaction::redact_url;
 use vaultaire_storage::provider::{Capabilities, Provider};
+use vaultaire_storage::source_bucket::documents::texts;
+use vaultaire_storage::source_bucket::refusal::SourceError;
+use vaultaire_storage::source_bucket::{Payload, SourceClient, SourceRequest};
 
 use crate::arguments::endpoint::EndpointArgs;
 use crate::arguments::files::read_text;
@@ -47,15 +47,15 @@ pub struct SourceArgs {
 
 pub struct SourceServer {
     /// Without the name of a bucket.
-    pub origin: OriginBucket,
+    pub source_bucket: SourceBucket,
     pub secret_key: String,
     options: admin::EndpointOptions,
-    client: OriginClient,
+    client: SourceClient,
 }
 
-pub struct SourceBucket {
+pub struct BucketAtSource {
     pub name: String,
-    pub client: OriginClient,
+    pub client: SourceClient,
 }
 
 impl SourceServer {
@@ -69,16 +69,16 @@ impl SourceServer {
             return Err(Error::Usage(format!("{} is empty", args.secret_key_file.display())));
         }
 
-        let origin = OriginBucket {
+        let source_bucket = SourceBucket {
             url: checked_url(&args.url, endpoint.allow_http)?,
             region: args.region.clone().unwrap_or_else(|| "us-east-1".to_owned()),
             access_key: args.access_key.clone(),
             authority,
             endpoint,
-            ..OriginBucket::default()
+            ..SourceBucket::default()
         };
-        let client = open(origin.clone(), &secret_key)?;
-        Ok(Self { origin, secret_key, options, client })
+        let client = open(source_bucket.clone(), &secret_key)?;
+        Ok(Self { source_bucket, secret_key, options, client })
     }
 
     /// Known once the server has answered.
@@ -89,11 +89,11 @@ impl SourceServer {
     /// What `mc admin cluster iam export` would write now.
     pub async fn iam_export(&self, bytes_max: usize) -> Result<Vec<u8>, Error> {
         // MinIO's admin API is signed like S3, but refuses an unsigned payload.
-        let client = self.client_in("minio", self.origin.region.clone())?;
-        let request = OriginRequest {
+        let client = self.client_in("minio", self.source_bucket.region.clone())?;
+        let request = SourceRequest {
             key: "admin/v3/export-iam",
             payload: Payload::Document(Bytes::new()),
-            ..OriginRequest::default()
+            ..SourceRequest::default()
         };
         let mut body = client.send(request).await.map_err(failed)?.into_body();
 
@@ -109,13 +109,13 @@ impl SourceServer {
 
     /// A refusal is an answer too.
     pub async fn is_up(&self) -> bool {
-        !matches!(self.client.read("", &[]).await, Err(OriginError::Unreachable(_)))
+        !matches!(self.client.read("", &[]).await, Err(SourceError::Unreachable(_)))
     }
 
     /// None: the key may not list the buckets.
     pub async fn bucket_names(&self) -> Result<Option<Vec<String>>, Error> {
         let answer = match self.client.read("", &[]).await {
-            Err(OriginError::Unfit { region: Some(region), .. }) => {
+            Err(SourceError::Unfit { region: Some(region), .. }) => {
                 self.client_in("", region)?.read("", &[]).await
             }
             answer => answer,
@@ -128,7 +128,7 @@ impl SourceServer {
         if texts(&document, &["Buckets"]).map_err(failed)?.is_empty() {
             return Err(Error::Unmet(format!(
                 "{} does not answer with a list of buckets; specify the S3 endpoint, not the console",
-                self.origin.url
+                self.source_bucket.url
             )));
         }
         if !texts(&document, &["ContinuationToken"]).map_err(failed)?.concat().is_empty() {
@@ -138,56 +138,58 @@ impl SourceServer {
     }
 
     /// Follows the source to the bucket's region.
-    pub async fn bucket(&self, name: &str) -> Result<SourceBucket, Error> {
-        let mut client = self.client_in(name, self.origin.region.clone())?;
+    pub async fn bucket(&self, name: &str) -> Result<BucketAtSource, Error> {
+        let mut client = self.client_in(name, self.source_bucket.region.clone())?;
         let query = [("list-type", "2"), ("max-keys", "1")];
 
         let answer = client.read("", &query).await;
         match answer {
-            Err(OriginError::Unfit { region: Some(region), .. }) => {
+            Err(SourceError::Unfit { region: Some(region), .. }) => {
                 client = self.client_in(name, region)?;
                 client.read("", &query).await.map_err(failed)?;
             }
             Err(error) => return Err(failed(error)),
             Ok(_) => {}
         }
-        Ok(SourceBucket { name: name.to_owned(), client })
+        Ok(BucketAtSource { name: name.to_owned(), client })
     }
 
-    fn client_in(&self, name: &str, region: String) -> Result<OriginClient, Error> {
+    fn client_in(&self, name: &str, region: String) -> Result<SourceClient, Error> {
         if !region.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
             return Err(Error::Usage(format!("{region:?} is not the name of a region")));
         }
 
         // At AWS, the address follows the region.
-        let is_aws = Provider::of_url(&self.origin.url) == Provider::Amazon;
-        let is_general = ["https://s3.amazonaws.com".to_owned(), aws_endpoint(&self.origin.region)]
-            .contains(&self.origin.url);
-        let follows = is_aws && (is_general || region != self.origin.region);
-        let url = if follows { aws_endpoint(&region) } else { self.origin.url.clone() };
+        let is_aws = Provider::of_url(&self.source_bucket.url) == Provider::Amazon;
+        let is_general =
+            ["https://s3.amazonaws.com".to_owned(), aws_endpoint(&self.source_bucket.region)]
+                .contains(&self.source_bucket.url);
+        let follows = is_aws && (is_general || region != self.source_bucket.region);
+        let url = if follows { aws_endpoint(&region) } else { self.source_bucket.url.clone() };
 
-        let origin = OriginBucket { url, region, name: name.to_owned(), ..self.origin.clone() };
-        open(origin, &self.secret_key)
+        let source_bucket =
+            SourceBucket { url, region, name: name.to_owned(), ..self.source_bucket.clone() };
+        open(source_bucket, &self.secret_key)
     }
 
     /// The request that gives the nodes the same connection. It leaves the mode as it is.
-    pub fn adoption(&self, bucket: &SourceBucket) -> admin::AdoptBucketRequest {
-        let origin = bucket.client.origin();
+    pub fn adoption(&self, bucket: &BucketAtSource) -> admin::AdoptBucketRequest {
+        let source_bucket = bucket.client.source_bucket();
         admin::AdoptBucketRequest {
             name: bucket.resource(),
-            origin: Some(bucket.name.clone()),
-            url: Some(origin.url.clone()),
-            region: Some(origin.region.clone()),
-            access_key: Some(origin.access_key.clone()),
+            source_bucket: Some(bucket.name.clone()),
+            url: Some(source_bucket.url.clone()),
+            region: Some(source_bucket.region.clone()),
+            access_key: Some(source_bucket.access_key.clone()),
             secret_key: self.secret_key.clone(),
-            authority: Some(origin.authority.clone()),
+            authority: Some(source_bucket.authority.clone()),
             endpoint: Some(self.options.clone()),
             ..admin::AdoptBucketRequest::default()
         }
     }
 }
 
-impl SourceBucket {
+impl BucketAtSource {
     /// Its name in the admin API.
     pub fn resource(&self) -> String {
         format!("{BUCKETS}{}", self.name)
@@ -198,11 +200,11 @@ impl SourceBucket {
     }
 
     pub fn url(&self) -> String {
-        self.client.origin().url.clone()
+        self.client.source_bucket().url.clone()
     }
 
     /// A setting, by its query parameter. Empty: the bucket has none, or the store has no such setting.
-    pub async fn setting(&self, name: &str) -> Result<String, OriginError> {
+    pub async fn setting(&self, name: &str) -> Result<String, SourceError> {
         let absent = [StatusCode::NOT_FOUND, StatusCode::NOT_IMPLEMENTED];
         let document = match self.client.read("", &[(name, "")]).await {
             Err(error) if absent.iter().any(|status| error.has_status(*status)) => Bytes::new(),
@@ -216,7 +218,7 @@ impl SourceBucket {
 
     /// The last millisecond of the current second, by the source's clock.
     pub async fn now_ms(&self) -> Result<u64, Error> {
-        let request = OriginRequest { method: Method::HEAD, ..OriginRequest::default() };
+        let request = SourceRequest { method: Method::HEAD, ..SourceRequest::default() };
         let answer = self.client.send(request).await.map_err(failed)?;
 
         let date = answer.headers().get("date").and_then(|date| date.to_str().ok());
@@ -228,7 +230,7 @@ impl SourceBucket {
 }
 
 /// A setting that must be known. A refusal does not show that the bucket has none.
-pub async fn required(source: &SourceBucket, name: &str) -> Result<String, Error> {
+pub async fn required(source: &BucketAtSource, name: &str) -> Result<String, Error> {
     source.setting(name).await.map_err(|error| {
         Error::Unmet(format!("its setting `?{name}` cannot be read: the source {error}"))
     })
@@ -241,23 +243,23 @@ pub fn found(document: &str, path: &[&str]) -> Result<Vec<String>, Error> {
     texts(document.as_bytes(), path).map_err(failed)
 }
 
-pub fn failed(error: OriginError) -> Error {
+pub fn failed(error: SourceError) -> Error {
     Error::Unmet(format!("the source {error}"))
 }
 
 /// Only the address identifies a cloud service. Proxies and other stores imitate its headers.
-fn capabilities(client: &OriginClient) -> Capabilities {
+fn capabilities(client: &SourceClient) -> Capabilities {
     let claimed = client.capabilities();
     let is_cloud = matches!(claimed.provider, Provider::Amazon | Provider::Google);
 
-    if is_cloud && claimed.provider != Provider::of_url(&client.origin().url) {
+    if is_cloud && claimed.provider != Provider::of_url(&client.source_bucket().url) {
         return Capabilities::default();
     }
     claimed
 }
 
-fn open(origin: OriginBucket, secret_key: &str) -> Result<OriginClient, Error> {
-    OriginClient::new(NO_CLUSTER, origin, Some(secret_key))
+fn open(source_bucket: SourceBucket, secret_key: &str) -> Result<SourceClient, Error> {
+    SourceClient::new(NO_CLUSTER, source_bucket, Some(secret_key))
         .map_err(|error| Error::Usage(format!("cannot connect to the source: {error}")))
 }
 

@@ -36,7 +36,7 @@ pub async fn run(client: &Client, args: Args, output: Output) -> Result<(), Erro
     let name = args.bucket;
     let bucket = format!("{BUCKETS}{name}");
     let Some(to) = args.to.filter(|_| !args.cancel) else {
-        client.call(admin::HandOverBucketRequest { bucket, duration_ms: 0 }).await?;
+        client.call(admin::BlockBucketWritesRequest { bucket, duration_ms: 0 }).await?;
         return output.print(&json!({ "bucket": name }), || format!("{name} accepts writes again"));
     };
 

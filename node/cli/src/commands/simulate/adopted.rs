@@ -60,7 +60,7 @@ fn check_present_rules(args: &Args, adoption: &admin::Adoption) -> Result<(), Er
     let advice = format!(
         "the bucket {} lifecycle rules: save the output of `{}`, and pass that file with --lifecycle",
         if count.is_some() { "has" } else { "may have" },
-        provider.fetch_command(&adoption.origin)
+        provider.fetch_command(&adoption.source_bucket)
     );
     match args.rules {
         Some(_) => Err(Error::Usage(format!("--rules would replace them all, and {advice}"))),

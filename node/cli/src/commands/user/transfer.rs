@@ -1,5 +1,5 @@
 //! `vaultaire user export` and `import`: the same users, keys and policies in another cluster. The nodes
-//! seal and open the file, so no secret of a user passes through here in the clear.
+//! encrypt and open the file, so no secret of a user passes through here in the clear.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};

@@ -10,7 +10,7 @@ const CENT: i64 = 10_000_000;
 
 pub fn lines(adoption: &Adoption) -> Vec<Line> {
     let name = bare(&adoption.name);
-    if !adoption.azure_account.is_empty() || adoption.custody.is_some() {
+    if !adoption.azure_account.is_empty() || adoption.migration.is_some() {
         return Vec::new();
     }
     let Some(saving) = &adoption.saving else {

@@ -84,7 +84,7 @@ fn a_failed_sync_of_the_directory_stops_the_journal() {
 }
 
 #[test]
-fn the_file_thread_gives_up_at_a_failed_sync_of_the_directory() {
+fn the_file_thread_abandons_at_a_failed_sync_of_the_directory() {
     for syncs in 0..2 {
         let disk = SimulatedDisk::new(1);
         let directory_syncs_before_error = Some(syncs);

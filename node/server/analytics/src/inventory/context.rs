@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_data::accesses::history::AccessHistory;
@@ -32,7 +32,7 @@ pub trait SavingsLedger: Debug + Send + Sync {
 pub struct AnalyticsContext {
     pub proposer: Proposer,
     pub control: ControlPlane,
-    pub sealer: Arc<Sealer>,
+    pub cipher: Arc<SecretCipher>,
     /// Calls the S3 service within the process, on behalf of the cluster.
     pub s3: LocalClient,
     pub groups: Arc<Groups>,

@@ -175,7 +175,7 @@ impl ChangeSender {
             (Vec::new(), UserNames::default(), BTreeMap::<_, BTreeSet<_>>::new());
         for ShardReports { shard, events, .. } in waiting {
             for (_, event) in events {
-                let who = users.of(&self.ctx, event.origin.user).await?;
+                let who = users.of(&self.ctx, event.initiator.user).await?;
                 keys.entry(&event.bucket).or_default().insert(event.key.clone());
                 rows.push(json!({
                     "at": iso8601(event.at),
@@ -185,7 +185,7 @@ impl ChangeSender {
                     "version": (!event.null).then(|| event.version.to_string()),
                     "size": event.etag.map(|_| event.size_bytes),
                     "who": who,
-                    "address": event.origin.address,
+                    "address": event.initiator.address,
                     "shard": shard.0,
                     "sequencer": sequencer(event.change),
                 }));

@@ -41,12 +41,12 @@ pub struct Connection {
 
 impl Connection {
     pub async fn open(ctx: &AnalyticsContext, row: &Webhook) -> Result<Self, Error> {
-        let password =
-            ctx.sealer.unseal_webhook_token(&row.name, &row.sealed_token).ok_or_else(|| {
-                Error::Sealed {
-                    subject: format!("the password of database {}", row.name),
-                    path: ctx.sealer.path().to_owned(),
-                }
+        let password = ctx
+            .cipher
+            .decrypt_webhook_token(&row.name, &row.encrypted_token)
+            .ok_or_else(|| Error::Undecryptable {
+                subject: format!("the password of database {}", row.name),
+                path: ctx.cipher.path().to_owned(),
             })?;
         let authority = row.database.as_ref().map_or("", |database| &database.authority);
         let endpoint = Endpoint::new(authority, &row.endpoint);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use rustix::fs::statvfs;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::digest::update::{DigestUpdate, SourceNumber};
 use vaultaire_learner::digest::{Digest, Sources};
@@ -39,7 +39,7 @@ const GROWTH_MAX: u64 = 8;
 #[derive(Clone, Debug)]
 pub struct Digests {
     pub folder: PathBuf,
-    pub sealer: Arc<Sealer>,
+    pub cipher: Arc<SecretCipher>,
 }
 
 /// Whether a digest replaces the former one. Only the holder of the planner's lock may let it.
@@ -65,7 +65,7 @@ pub struct Recipe {
 
 impl Digests {
     pub async fn begin(&self, name: &str, sources: Sources) -> Result<DigestUpdate, Error> {
-        let (path, secret) = (self.folder.join(name), self.sealer.text());
+        let (path, secret) = (self.folder.join(name), self.cipher.text());
         blocking::run(move || {
             Ok(DigestUpdate::new(Digest::open(&path, secret.expose().as_bytes()), sources))
         })
@@ -80,7 +80,7 @@ impl Digests {
         added_bytes: u64,
     ) -> Result<Digest, Error> {
         let is_kept = keeping == Keeping::Replaces && self.has_room(name, added_bytes);
-        let (path, secret) = (is_kept.then(|| self.folder.join(name)), self.sealer.text());
+        let (path, secret) = (is_kept.then(|| self.folder.join(name)), self.cipher.text());
         blocking::run(move || update.finish(path.as_deref(), secret.expose().as_bytes())).await
     }
 

@@ -25,7 +25,7 @@ use vaultaire_storage::error::{Class, Error as StorageError};
 use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 use vaultaire_storage::registry::Registry;
 
-use crate::accesses::sealing::{self, SealedObject};
+use crate::accesses::blob_encryption::{self, EncryptedObject};
 use crate::backends::blob_copy;
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -121,8 +121,9 @@ impl InternalBucket {
         let (key, shard, target) = self.target(bucket, name)?;
         let copies = bucket.copies.unwrap_or_default();
         let (md5, crc64nvme) = sums(&bytes);
-        let sealed = sealing::seal(self.proposer.catalog(), &self.keys, bytes, crc64nvme).await?;
-        let SealedObject { stored, sealing } = sealed;
+        let encrypted =
+            blob_encryption::encrypt(self.proposer.catalog(), &self.keys, bytes, crc64nvme).await?;
+        let EncryptedObject { stored, blob_encryption } = encrypted;
         let size_bytes = u64::try_from(stored.len()).unwrap_or(u64::MAX);
         let chosen = self.targets.choose(&self.registry, copies, size_bytes);
         let chosen = chosen.map_err(|shortage| Error::Unmet(shortage.to_string()))?;
@@ -140,8 +141,8 @@ impl InternalBucket {
             // The next attempt passes it over.
             written.inspect_err(|error| self.targets.note(*id, error))?;
         }
-        let crc64nvme = if sealing.is_some() { sums(&stored).1 } else { crc64nvme };
-        let encryption = sealing.as_ref().map(|_| Encryption::Cluster);
+        let crc64nvme = if blob_encryption.is_some() { sums(&stored).1 } else { crc64nvme };
+        let encryption = blob_encryption.as_ref().map(|_| Encryption::Cluster);
         let copies = chosen.into_iter().map(|backend| Location { backend, key: lease.key });
         let put = PutVersion {
             target,
@@ -156,7 +157,7 @@ impl InternalBucket {
                 size_bytes,
                 crc64nvme,
                 copies: copies.collect(),
-                sealing,
+                blob_encryption,
                 compression: None,
                 block_checksums: Vec::new(),
             },
@@ -215,7 +216,7 @@ impl InternalBucket {
         }
 
         let bytes = blob_copy::open_copy(&self.registry, cluster, blob, copy).await?;
-        sealing::open(&self.keys, blob, collect(bytes).await?).await
+        blob_encryption::open(&self.keys, blob, collect(bytes).await?).await
     }
 
     pub async fn delete(&self, bucket: &Bucket, key: &ObjectKey) -> Result<(), Error> {

@@ -29,7 +29,7 @@ const DAY_MS: u64 = 24 * 3_600_000;
 const MONTH_DAYS: i128 = 30;
 
 /// The provider whose archive gives a blob up while it can be read, and bills the rest of its stay.
-const GIVES_UP: &str = "Azure Blob Storage";
+const ABANDONS: &str = "Azure Blob Storage";
 
 /// What restoring some versions costs, by speed.
 #[derive(Clone, Debug, Default)]
@@ -73,11 +73,12 @@ impl RestorePrices {
         };
         self.versions += 1;
         self.packs.extend(version.pack());
-        let rest_of_stay = rest_of_stay(book, tier, version, now);
+        let remaining_duration = remaining_duration(book, tier, version, now);
         for offered in &tier.speeds {
             let Some(speed) = speed_named(&offered.name) else { continue };
             let sum = self.speeds.entry(speed).or_default();
-            let amount = price(book, &offered.restore, version, days).saturating_add(rest_of_stay);
+            let amount =
+                price(book, &offered.restore, version, days).saturating_add(remaining_duration);
             *sum = (sum.0.saturating_add(amount), sum.1.max(offered.restore.hours), sum.2 + 1);
         }
     }
@@ -109,13 +110,13 @@ fn speed_named(name: &str) -> Option<RestoreSpeed> {
 }
 
 /// What is billed because a blob leaves its archive before its time.
-fn rest_of_stay(book: &Book, tier: &Tier, version: &Version, now: TimeMs) -> i128 {
-    if book.provider != GIVES_UP {
+fn remaining_duration(book: &Book, tier: &Tier, version: &Version, now: TimeMs) -> i128 {
+    if book.provider != ABANDONS {
         return 0;
     }
     let since = version.tiered.as_ref().map_or(version.modified, |tiered| tiered.since);
     let stayed = now.since_ms(since) / DAY_MS;
-    let left = u64::from(tier.stay_days_min).saturating_sub(stayed);
+    let left = u64::from(tier.min_duration_days).saturating_sub(stayed);
     let per_gigabyte = tier.storage.0.saturating_mul(i128::from(left)) / MONTH_DAYS;
     per_gigabyte.saturating_mul(i128::from(version.billed_bytes()))
         / i128::from(book.gigabyte.bytes())

@@ -22,7 +22,7 @@ use vaultaire_storage::backend::{RestoreOrder, RestoreStatus};
 use vaultaire_storage::error::Error as StorageError;
 
 use crate::data::DataContext;
-use crate::data::parking::is_store;
+use crate::data::suspension::is_store;
 use crate::tiers::mover::version_move::blobs_of;
 
 pub const PAUSE: Duration = Duration::from_secs(1);

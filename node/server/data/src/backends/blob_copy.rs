@@ -130,11 +130,11 @@ impl CopySource<'_> {
     /// The names of an encrypted blob stay encrypted, as the existing copy has them.
     async fn attributes_of(self, from: Location) -> Result<BlobAttributes, CopyError> {
         let mut names = self.attributes.clone();
-        if self.blob.sealing.is_some() {
+        if self.blob.blob_encryption.is_some() {
             let backend = self.context.registry.get(from.backend).map_err(CopyError::Source)?;
             let described = backend.describe(&from.key.backend_key(self.cluster())).await;
             let stored = described.map_err(CopyError::Source)?.attributes;
-            names.sealed_name = blob_label::sealed_name(stored);
+            names.encrypted_name = blob_label::encrypted_name(stored);
         }
 
         let completed = blob_label::complete(self.context, (self.blob, from), names).await;

@@ -13,7 +13,7 @@ use vaultaire_storage::envelope::Envelope;
 
 use crate::data::DataContext;
 
-/// `names` has the bucket and the key, sealed if the blob is encrypted. `copy` is an existing copy.
+/// `names` has the bucket and the key, encrypted if the blob is encrypted. `copy` is an existing copy.
 pub async fn complete(
     context: &DataContext,
     (blob, copy): (&Blob, Location),
@@ -91,8 +91,8 @@ pub fn md5_in(version: &Version, copy: Location) -> Option<[u8; 16]> {
     }
 }
 
-/// The sealed name for a new copy of an encrypted blob, from the label of an existing one. The cluster's
+/// The encrypted name for a new copy of an encrypted blob, from the label of an existing one. The cluster's
 /// own objects have plain names, and a recovery could not identify them without.
-pub fn sealed_name(stored: BlobAttributes) -> Option<Vec<u8>> {
-    stored.sealed_name.or_else(|| stored.key.is_empty().then(Vec::new))
+pub fn encrypted_name(stored: BlobAttributes) -> Option<Vec<u8>> {
+    stored.encrypted_name.or_else(|| stored.key.is_empty().then(Vec::new))
 }

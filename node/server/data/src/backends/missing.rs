@@ -279,7 +279,7 @@ mod tests {
 
     fn opening(cluster: &str, expect: ExpectedIdentity) -> Claim {
         let (id, name) = (BackendId(1), "hot".to_owned());
-        Claim { id, name, cluster: cluster.to_owned(), generation: 1, survivor: None, expect }
+        Claim { id, name, cluster: cluster.to_owned(), generation: 1, recovered_node: None, expect }
     }
 
     #[tokio::test]

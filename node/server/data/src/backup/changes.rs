@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ulid::Ulid;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::convert::{decode_changes, encode_changes};
 use vaultaire_proto::wire::v1 as wire;
@@ -83,32 +83,32 @@ pub async fn store(
 pub async fn load(
     backend: &Arc<dyn Backend>,
     key: &BackendKey,
-    sealer: Option<&Sealer>,
+    cipher: Option<&SecretCipher>,
 ) -> Result<Option<wire::StoredChanges>, Error> {
     let read = async { collect(backend.get(key, None).await?.stream).await };
     match read.await {
-        Ok(bytes) => Ok(decode(&bytes, sealer)),
+        Ok(bytes) => Ok(decode(&bytes, cipher)),
         Err(error) if matches!(error.class(), Class::Corrupt | Class::Missing) => Ok(None),
         Err(error) => Err(error.into()),
     }
 }
 
-/// Encrypts if there is a sealer.
-pub fn encode(changes: &wire::StoredChanges, sealer: Option<&Sealer>) -> Bytes {
+/// Encrypts if there is a cipher.
+pub fn encode(changes: &wire::StoredChanges, cipher: Option<&SecretCipher>) -> Bytes {
     let message = encode_changes(changes);
-    let Some(sealer) = sealer else {
+    let Some(cipher) = cipher else {
         return [&xxh3_128(&message).to_be_bytes()[..], &message].concat().into();
     };
 
     let id = Ulid::new();
     let header = [ENCRYPTED, &id.to_bytes()].concat();
-    sealer.derive(&id.to_string()).encrypt_after(&header, SUBJECT, &message).into()
+    cipher.derive(&id.to_string()).encrypt_after(&header, SUBJECT, &message).into()
 }
 
-pub fn decode(bytes: &[u8], sealer: Option<&Sealer>) -> Option<wire::StoredChanges> {
+pub fn decode(bytes: &[u8], cipher: Option<&SecretCipher>) -> Option<wire::StoredChanges> {
     if let Some(rest) = bytes.strip_prefix(ENCRYPTED) {
         let (id, encrypted) = rest.split_first_chunk()?;
-        let key = sealer?.derive(&Ulid::from_bytes(*id).to_string());
+        let key = cipher?.derive(&Ulid::from_bytes(*id).to_string());
         return decode_changes(&key.decrypt(SUBJECT, encrypted)?).ok();
     }
 
@@ -128,14 +128,14 @@ mod tests {
         let groups =
             vec![wire::GroupChanges { group: 1, entries, next_index: 8, predecessor: None }];
         let changes = wire::StoredChanges { groups, ..Default::default() };
-        let key = Sealer::of_text("".as_ref(), &"5e".repeat(32)).unwrap();
+        let key = SecretCipher::of_text("".as_ref(), &"5e".repeat(32)).unwrap();
 
-        for sealer in [None, Some(&key)] {
-            let bytes = encode(&changes, sealer);
-            assert_eq!(decode(&bytes, sealer).as_ref(), Some(&changes));
-            assert_eq!(decode(&bytes, None).is_some(), sealer.is_none());
+        for cipher in [None, Some(&key)] {
+            let bytes = encode(&changes, cipher);
+            assert_eq!(decode(&bytes, cipher).as_ref(), Some(&changes));
+            assert_eq!(decode(&bytes, None).is_some(), cipher.is_none());
             for length in 0..bytes.len() {
-                assert_eq!(decode(&bytes[..length], sealer), None, "cut after {length} bytes");
+                assert_eq!(decode(&bytes[..length], cipher), None, "cut after {length} bytes");
             }
         }
     }

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use ulid::Ulid;
 use vaultaire_cluster::catalog::attempts;
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
+use vaultaire_cluster::data_dir::secrets::{Secret, SecretCipher};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::authority::Authority;
 use vaultaire_cluster::raft::group::Groups;
@@ -20,7 +20,7 @@ use vaultaire_proto::{Clock, GroupId};
 
 use crate::backup::encryption::FrameCipher;
 use crate::backup::file::{ChainLabel, ENCRYPTED_FORMAT, Header, PLAIN_FORMAT, groups};
-use crate::backup::keys::{ClusterKeys, SealedKeys};
+use crate::backup::keys::{ClusterKeys, EncryptedKeys};
 
 /// Receives the file in pieces.
 pub type Pieces = mpsc::Sender<Result<Bytes, Error>>;
@@ -38,7 +38,7 @@ pub struct BackupOptions {
 pub struct BackupSource {
     pub cluster: ClusterRow,
     pub groups: Arc<Groups>,
-    pub sealer: Arc<Sealer>,
+    pub cipher: Arc<SecretCipher>,
     pub authority: Option<Authority>,
     pub clock: Arc<dyn Clock>,
 }
@@ -48,13 +48,13 @@ impl BackupSource {
     pub fn new(
         proposer: &Proposer,
         groups: &Arc<Groups>,
-        sealer: &Arc<Sealer>,
+        cipher: &Arc<SecretCipher>,
         authority: Option<&Authority>,
     ) -> Self {
         Self {
             cluster: proposer.catalog().cluster().clone(),
             groups: Arc::clone(groups),
-            sealer: Arc::clone(sealer),
+            cipher: Arc::clone(cipher),
             authority: authority.cloned(),
             clock: proposer.shared_clock(),
         }
@@ -64,7 +64,7 @@ impl BackupSource {
     pub async fn write(&self, options: BackupOptions, pieces: &Pieces) -> Result<(), Error> {
         let is_encrypted = options.is_encrypted;
         let header = self.header(options).await?;
-        let mut cipher = is_encrypted.then(|| FrameCipher::new(&self.sealer, &header.id));
+        let mut cipher = is_encrypted.then(|| FrameCipher::new(&self.cipher, &header.id));
 
         let line =
             serde_json::to_string(&header).map_err(|error| Error::engine("a backup", error))?;
@@ -87,11 +87,12 @@ impl BackupSource {
 
     async fn header(&self, options: BackupOptions) -> Result<Header, Error> {
         let BackupOptions { passphrase, is_encrypted, chain } = options;
-        let keys = ClusterKeys::of(&self.sealer, self.authority.as_ref());
-        let recovery_keys = keys.seal_with_secret(&self.sealer)?;
-        let seal =
-            move || passphrase.map(|passphrase| SealedKeys::seal(&keys, &passphrase)).transpose();
-        let sealed = self.groups.place().run(seal).await;
+        let keys = ClusterKeys::of(&self.cipher, self.authority.as_ref());
+        let recovery_keys = keys.encrypt_with_secret(&self.cipher)?;
+        let encrypt = move || {
+            passphrase.map(|passphrase| EncryptedKeys::encrypt(&keys, &passphrase)).transpose()
+        };
+        let encrypted = self.groups.place().run(encrypt).await;
 
         Ok(Header {
             format: if is_encrypted { ENCRYPTED_FORMAT } else { PLAIN_FORMAT },
@@ -103,7 +104,7 @@ impl BackupSource {
             shards: self.cluster.shards,
             taken_at_ms: self.clock.now().0,
             release: env!("CARGO_PKG_VERSION").to_owned(),
-            keys: sealed.map_err(|error| Error::engine("a backup", error))??,
+            keys: encrypted.map_err(|error| Error::engine("a backup", error))??,
         })
     }
 }

@@ -4,7 +4,7 @@
 use std::io::{self, BufRead, Cursor, Read};
 
 use bytes::Bytes;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::tables::stream::CHUNK_BYTES_MAX;
 
 /// A chunk of a snapshot, and room for its header, a nonce and a tag.
@@ -12,13 +12,13 @@ const FRAME_BYTES_MAX: usize = CHUNK_BYTES_MAX + 1024;
 
 #[derive(Debug)]
 pub struct FrameCipher {
-    key: Sealer,
+    key: SecretCipher,
     frames: u64,
 }
 
 impl FrameCipher {
-    pub fn new(sealer: &Sealer, backup_id: &str) -> Self {
-        Self { key: sealer.derive(backup_id), frames: 0 }
+    pub fn new(cipher: &SecretCipher, backup_id: &str) -> Self {
+        Self { key: cipher.derive(backup_id), frames: 0 }
     }
 
     pub fn encrypt(&mut self, chunk: &[u8]) -> Bytes {

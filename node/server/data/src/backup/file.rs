@@ -8,13 +8,13 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
+use vaultaire_cluster::data_dir::secrets::{Secret, SecretCipher};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::tables::stream::{self, ChunkReader};
 use vaultaire_proto::{ClusterId, GroupId};
 
 use crate::backup::encryption::{BodyReader, FrameCipher};
-use crate::backup::keys::{ClusterKeys, SealedKeys};
+use crate::backup::keys::{ClusterKeys, EncryptedKeys};
 
 pub const PLAIN_FORMAT: u32 = 1;
 pub const ENCRYPTED_FORMAT: u32 = 2;
@@ -32,7 +32,7 @@ pub struct Header {
     pub taken_at_ms: u64,
     pub release: String,
     /// Encrypted with the passphrase, if there is one.
-    pub keys: Option<SealedKeys>,
+    pub keys: Option<EncryptedKeys>,
     /// The same keys, encrypted with the recovery secret. This field and the following ones are empty in
     /// the backups of releases up to `0bab28d`.
     #[serde(default)]
@@ -63,7 +63,7 @@ impl Header {
     pub fn open_keys(&self, secret: &Secret) -> Result<ClusterKeys, Error> {
         match (ClusterKeys::open_with_secret(&self.recovery_keys, secret), &self.keys) {
             (Some(keys), _) => Ok(keys),
-            (None, Some(sealed)) => sealed.open(secret),
+            (None, Some(encrypted)) => encrypted.open(secret),
             (None, None) => {
                 Err(Error::Usage("this is not the recovery secret of the backup".to_owned()))
             }
@@ -118,12 +118,12 @@ impl BackupFile {
     }
 
     /// Must precede the reading of an encrypted backup.
-    pub fn decrypt_with(&mut self, sealer: Option<&Sealer>) -> Result<(), Error> {
+    pub fn decrypt_with(&mut self, cipher: Option<&SecretCipher>) -> Result<(), Error> {
         if self.header.format == ENCRYPTED_FORMAT {
             let missing = || {
                 Error::Usage("the backup is encrypted, and needs the recovery secret".to_owned())
             };
-            self.file.cipher = Some(FrameCipher::new(sealer.ok_or_else(missing)?, &self.header.id));
+            self.file.cipher = Some(FrameCipher::new(cipher.ok_or_else(missing)?, &self.header.id));
         }
         Ok(())
     }

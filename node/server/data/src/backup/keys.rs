@@ -4,12 +4,12 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
+use vaultaire_cluster::data_dir::secrets::{Secret, SecretCipher};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::authority::Authority;
-use vaultaire_runtime::passphrase::{Sealed, Unopened};
+use vaultaire_runtime::passphrase::{Encrypted, Unopened};
 
-/// What the keys are sealed for.
+/// What the keys are encrypted for.
 const SUBJECT: &str = "backup";
 
 /// What a restored cluster needs besides its rows.
@@ -22,26 +22,26 @@ pub struct ClusterKeys {
 }
 
 impl ClusterKeys {
-    pub fn of(sealer: &Sealer, authority: Option<&Authority>) -> Self {
+    pub fn of(cipher: &SecretCipher, authority: Option<&Authority>) -> Self {
         let authority = authority.map(|authority| {
             let (certificate, key) = authority.pem();
             (certificate.to_owned(), key.to_owned())
         });
-        Self { secrets_key: sealer.text().expose().to_owned(), authority }
+        Self { secrets_key: cipher.text().expose().to_owned(), authority }
     }
 
-    pub fn sealer(&self) -> Result<Sealer, Error> {
-        Sealer::of_text(Path::new("the key in the backup"), &self.secrets_key)
+    pub fn cipher(&self) -> Result<SecretCipher, Error> {
+        SecretCipher::of_text(Path::new("the key in the backup"), &self.secrets_key)
     }
 
-    pub fn seal_with_secret(&self, sealer: &Sealer) -> Result<String, Error> {
+    pub fn encrypt_with_secret(&self, cipher: &SecretCipher) -> Result<String, Error> {
         let plain = serde_json::to_vec(self).map_err(|error| Error::engine("a backup", error))?;
-        Ok(hex::encode(sealer.encrypt(SUBJECT, &plain)))
+        Ok(hex::encode(cipher.encrypt(SUBJECT, &plain)))
     }
 
-    pub fn open_with_secret(sealed: &str, secret: &Secret) -> Option<Self> {
-        let sealer = Sealer::of_text(Path::new(""), secret.expose()).ok()?;
-        serde_json::from_slice(&sealer.decrypt(SUBJECT, &hex::decode(sealed).ok()?)?).ok()
+    pub fn open_with_secret(encrypted: &str, secret: &Secret) -> Option<Self> {
+        let cipher = SecretCipher::of_text(Path::new(""), secret.expose()).ok()?;
+        serde_json::from_slice(&cipher.decrypt(SUBJECT, &hex::decode(encrypted).ok()?)?).ok()
     }
 
     pub fn authority(&self) -> Result<Option<Authority>, Error> {
@@ -53,12 +53,12 @@ impl ClusterKeys {
 /// The keys as a backup has them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct SealedKeys(Sealed);
+pub struct EncryptedKeys(Encrypted);
 
-impl SealedKeys {
+impl EncryptedKeys {
     /// Takes a while, on purpose: call it where blocking is allowed.
-    pub fn seal(keys: &ClusterKeys, passphrase: &Secret) -> Result<Self, Error> {
-        Sealed::new(SUBJECT, keys, passphrase).map(Self)
+    pub fn encrypt(keys: &ClusterKeys, passphrase: &Secret) -> Result<Self, Error> {
+        Encrypted::new(SUBJECT, keys, passphrase).map(Self)
     }
 
     pub fn open(&self, passphrase: &Secret) -> Result<ClusterKeys, Error> {
@@ -85,11 +85,11 @@ mod tests {
     fn keys_open_with_their_passphrase_only() {
         let keys = ClusterKeys { secrets_key: "5e".repeat(32), authority: None };
         let right = Secret::new("correct horse battery");
-        let sealed = SealedKeys::seal(&keys, &right).unwrap();
-        let text = serde_json::to_string(&sealed).unwrap();
+        let encrypted = EncryptedKeys::encrypt(&keys, &right).unwrap();
+        let text = serde_json::to_string(&encrypted).unwrap();
         assert!(!text.contains("5e5e5e"));
-        assert_eq!(sealed.open(&right).unwrap().secrets_key, keys.secrets_key);
-        let wrong = sealed.open(&Secret::new("incorrect horse")).err().unwrap();
+        assert_eq!(encrypted.open(&right).unwrap().secrets_key, keys.secrets_key);
+        let wrong = encrypted.open(&Secret::new("incorrect horse")).err().unwrap();
         assert!(matches!(wrong, Error::Usage(_)), "{wrong}");
         assert!(
             check_for_backup(&right).is_ok() && check_for_backup(&Secret::new("short")).is_err()

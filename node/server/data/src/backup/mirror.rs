@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use vaultaire_cluster::data_dir::files;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::journal::handle::Journal;
 use vaultaire_cluster::journal::mirror::{Mirror, MirrorBatch};
@@ -129,7 +129,7 @@ impl MirrorFile {
         self,
         journal: &Journal,
         start: StoredChanges,
-        sealer: Option<Arc<Sealer>>,
+        cipher: Option<Arc<SecretCipher>>,
         other_disks: Vec<PathBuf>,
     ) -> Result<MirrorHandle, Error> {
         let path = self.path.clone();
@@ -145,7 +145,7 @@ impl MirrorFile {
             file: files::create_private(&path)?,
             name: self,
             start: Some(start),
-            sealer,
+            cipher,
             end: 0,
             size: 0,
             has_failed: Arc::clone(&has_failed),
@@ -163,20 +163,20 @@ impl MirrorFile {
     }
 
     /// `None`: the first frame is corrupt.
-    pub fn read(&self, sealer: Option<&Sealer>) -> Result<Option<MirroredLog>, Error> {
+    pub fn read(&self, cipher: Option<&SecretCipher>) -> Result<Option<MirroredLog>, Error> {
         let bytes =
             fs::read(&self.path).map_err(|source| Error::file("read", &self.path, source))?;
-        let Some((mut changes, mut offset)) = read_frame(&bytes, 0, sealer) else {
+        let Some((mut changes, mut offset)) = read_frame(&bytes, 0, cipher) else {
             return Ok(None);
         };
 
-        while let Some((frame, next)) = read_frame(&bytes, offset, sealer) {
+        while let Some((frame, next)) = read_frame(&bytes, offset, cipher) {
             frame.groups.into_iter().for_each(|group| append_entries(&mut changes, group));
             offset = next;
         }
 
         let mut later = (offset..bytes.len()).step_by(BLOCK);
-        let is_corrupt = later.any(|offset| read_frame(&bytes, offset, sealer).is_some());
+        let is_corrupt = later.any(|offset| read_frame(&bytes, offset, cipher).is_some());
 
         // An intact file ends in zeros. A bad last frame is usually torn, but may have been acknowledged.
         let has_clean_end =
@@ -191,7 +191,7 @@ struct FrameWriter {
     file: File,
     /// Taken for the first frame.
     start: Option<StoredChanges>,
-    sealer: Option<Arc<Sealer>>,
+    cipher: Option<Arc<SecretCipher>>,
     end: usize,
     size: usize,
     has_failed: Arc<AtomicBool>,
@@ -222,7 +222,7 @@ impl FrameWriter {
     }
 
     fn write(&mut self, frame: &StoredChanges) -> io::Result<()> {
-        let mut bytes = framed(&changes::encode(frame, self.sealer.as_deref()));
+        let mut bytes = framed(&changes::encode(frame, self.cipher.as_deref()));
         let length = bytes.len().next_multiple_of(BLOCK);
         let growth = if self.end + length >= self.size { GROWTH_BYTES } else { 0 };
         bytes.resize(length + growth, 0);
@@ -252,12 +252,12 @@ impl Drop for FrameWriter {
 fn read_frame(
     bytes: &[u8],
     offset: usize,
-    sealer: Option<&Sealer>,
+    cipher: Option<&SecretCipher>,
 ) -> Option<(StoredChanges, usize)> {
     let (length, rest) = bytes.get(offset..)?.split_first_chunk()?;
     let frame = rest.get(..u32::from_be_bytes(*length) as usize)?;
     let next = offset + (length.len() + frame.len()).next_multiple_of(BLOCK);
-    Some((changes::decode(frame, sealer)?, next))
+    Some((changes::decode(frame, cipher)?, next))
 }
 
 /// Appends as Raft does: a known entry changes nothing, and a different one replaces the rest of the log.

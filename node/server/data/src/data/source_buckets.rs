@@ -3,9 +3,9 @@
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::Bucket;
 
-pub fn with_strays(Bucket { name, .. }: &Bucket, strays: u64) -> String {
+pub fn with_out_of_band_writes(Bucket { name, .. }: &Bucket, out_of_band_writes: u64) -> String {
     format!(
-        "{strays} key(s) were changed directly in the source bucket, so no more objects are moved \
+        "{out_of_band_writes} key(s) were changed directly in the source bucket, so no more objects are moved \
          out of it; `vaultaire adopt resolve {name}` lists them"
     )
 }

@@ -22,8 +22,8 @@ use vaultaire_runtime::{admin, handlers};
 
 use crate::decommission::DecommissionContext;
 use crate::decommission::needed_sources::NeededSources;
+use crate::decommission::remaining_copies::{Extent, RemainingCopyCheck};
 use crate::decommission::sole_copies::{SoleCopyScan, loss_of};
-use crate::decommission::survivors::{Extent, SurvivorCheck};
 use crate::region_clients::holders::Holders;
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -57,7 +57,8 @@ async fn list(
     let cluster = ctx.proposer.catalog().cluster().cluster;
     let answering = answering(ctx).await;
     let extent = if request.check_all { Extent::All } else { Extent::needed_for(row) };
-    let survivors = SurvivorCheck::new(Arc::clone(&ctx.registry), cluster, answering, extent);
+    let remaining_copies =
+        RemainingCopyCheck::new(Arc::clone(&ctx.registry), cluster, answering, extent);
 
     let (proposer, holders) = (ctx.proposer.clone(), Holders::new(Arc::clone(&ctx.regions)));
     Ok(streams::start(&ctx.stop, LOSSES_MAX, move |sender| async move {
@@ -72,11 +73,11 @@ async fn list(
             }
         }
         for shard in proposer.shards() {
-            stream_shard(&proposer, &holders, &survivors, shard, backend, &sender).await?;
+            stream_shard(&proposer, &holders, &remaining_copies, shard, backend, &sender).await?;
         }
 
         if request.with_summary {
-            let summary = Some(survivors.summary());
+            let summary = Some(remaining_copies.summary());
             let _ = sender.send(Ok(admin::Loss { summary, ..admin::Loss::default() })).await;
         }
         Ok(())
@@ -95,13 +96,13 @@ pub fn as_live_row(source: MoveSource) -> BlobRow {
 async fn stream_shard(
     proposer: &Proposer,
     holders: &Holders,
-    survivors: &SurvivorCheck,
+    remaining_copies: &RemainingCopyCheck,
     shard: GroupId,
     backend: BackendId,
     sender: &mpsc::Sender<Result<admin::Loss, Error>>,
 ) -> Result<(), Error> {
     let mut scan = SoleCopyScan::new(proposer, shard, backend).await?;
-    scan.survivors = Some(survivors);
+    scan.remaining_copies = Some(remaining_copies);
 
     // The scan ends when its caller leaves, even if there is nothing to send.
     while !sender.is_closed()
@@ -168,12 +169,12 @@ pub async fn only_copies(
     let needs_all =
         |row: &BackendRow| going.contains(&row.id) && Extent::needed_for(row) == Extent::All;
     let extent = if rows.iter().any(needs_all) { Extent::All } else { Extent::Sample };
-    let survivors =
-        SurvivorCheck::new(Arc::clone(&ctx.registry), cluster, answering.clone(), extent);
+    let remaining_copies =
+        RemainingCopyCheck::new(Arc::clone(&ctx.registry), cluster, answering.clone(), extent);
     for backend in going {
         for shard in proposer.shards() {
             let mut scan = SoleCopyScan::new(proposer, shard, *backend).await?;
-            scan.survivors = Some(&survivors);
+            scan.remaining_copies = Some(&remaining_copies);
             scan.other_backends.retain(|id| answering.contains(id) && !going.contains(id));
             while let Some(page) = scan.page().await? {
                 let copies = page.iter().flat_map(|(_, blob)| &blob.copies);

@@ -121,7 +121,7 @@ async fn open(
         name: name.to_owned(),
         cluster: cluster.cluster.to_string(),
         generation: cluster.generation,
-        survivor: cluster.survivor,
+        recovered_node: cluster.recovered_node,
         expect: ExpectedIdentity::Ours,
     };
 

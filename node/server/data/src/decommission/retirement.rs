@@ -298,7 +298,7 @@ pub enum DiskRemoval {
 }
 
 /// Removes the disks of a node that leaves the cluster. If this fails, the node has to stay.
-pub async fn give_up_disks(
+pub async fn abandon_disks(
     ctx: &DecommissionContext,
     node: NodeId,
     disks: DiskRemoval,

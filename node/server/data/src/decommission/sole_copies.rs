@@ -13,7 +13,7 @@ use vaultaire_proto::row::{BlobOwner, BlobState};
 use vaultaire_proto::{BackendId, BucketId, Consistency, GroupId};
 use vaultaire_runtime::admin;
 
-use crate::decommission::survivors::SurvivorCheck;
+use crate::decommission::remaining_copies::RemainingCopyCheck;
 use crate::region_clients::holders::{Holders, Holding, SharedBlob};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -34,7 +34,7 @@ pub struct SoleCopyScan<'node> {
     /// The backends where another copy counts.
     pub(super) other_backends: BTreeSet<BackendId>,
     /// `None`: a copy on those backends counts unchecked.
-    pub(super) survivors: Option<&'node SurvivorCheck>,
+    pub(super) remaining_copies: Option<&'node RemainingCopyCheck>,
     after: Location,
 }
 
@@ -57,7 +57,7 @@ impl<'node> SoleCopyScan<'node> {
         let other_backends = others.map(|(id, _)| *id).collect();
 
         let after = first_location(backend);
-        Ok(Self { proposer, shard, other_backends, survivors: None, after })
+        Ok(Self { proposer, shard, other_backends, remaining_copies: None, after })
     }
 
     /// The blobs of the next page that have no other copy that counts. `None` at the end.
@@ -186,9 +186,9 @@ impl<'node> SoleCopyScan<'node> {
 
     async fn is_alone(&self, blob: &Blob) -> bool {
         let others = self.other_copies(blob);
-        match self.survivors {
-            Some(survivors) if !others.is_empty() => {
-                Box::pin(survivors.are_all_unusable(blob, &others)).await
+        match self.remaining_copies {
+            Some(remaining_copies) if !others.is_empty() => {
+                Box::pin(remaining_copies.are_all_unusable(blob, &others)).await
             }
             Some(_) | None => others.is_empty(),
         }
@@ -198,7 +198,7 @@ impl<'node> SoleCopyScan<'node> {
     fn doubt_about(&self, blob: &Blob) -> &'static str {
         let others = self.other_copies(blob);
         let is_reachable =
-            |copy: &Location| self.survivors.is_none_or(|check| check.is_reachable(*copy));
+            |copy: &Location| self.remaining_copies.is_none_or(|check| check.is_reachable(*copy));
 
         if others.is_empty() {
             ""

@@ -26,7 +26,7 @@ use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_storage::backoff::Backoff;
 
 use crate::archives::requests::{self, RestorePrices};
-use crate::data::parking;
+use crate::data::suspension;
 use crate::pricing::gather;
 use crate::stored_operations;
 use crate::tiers::TiersContext;
@@ -348,14 +348,14 @@ impl Evacuation {
                 )));
             }
             if Instant::now() + pause > until {
-                return Ok(MoveResult::Waits(self.why_parked(named, transition).await?));
+                return Ok(MoveResult::Waits(self.why_suspended(named, transition).await?));
             }
             tokio::time::sleep(pause).await;
             pause = BACKOFF.after(pause);
         }
     }
 
-    async fn why_parked(
+    async fn why_suspended(
         &self,
         named: &NamedVersion,
         transition: Option<u64>,
@@ -364,8 +364,10 @@ impl Evacuation {
         let catalog = self.ctx.proposer.catalog();
         let shard = shard_of(named.bucket, &named.key, catalog.cluster().shards);
 
-        let row = parking::find(catalog, shard, transition).await?;
-        Ok(row.and_then(|row| parking::ensure_not_parked(&row).err()).map(|why| why.to_string()))
+        let row = suspension::find(catalog, shard, transition).await?;
+        Ok(row
+            .and_then(|row| suspension::ensure_not_suspended(&row).err())
+            .map(|why| why.to_string()))
     }
 }
 

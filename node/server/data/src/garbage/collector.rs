@@ -1,8 +1,8 @@
 //! Deletes the bytes of garbage, which are blobs that nothing refers to any more. A node does this
-//! only for shards that it leads, at a limited rate, and within what the safety brake (`brake.rs`)
-//! allows. Which garbage is due comes from a linearizable read. Garbage never becomes live again,
-//! so the answer still holds when the bytes are deleted. Garbage that may be the last intact copy of
-//! a moved blob is postponed (`successors.rs`).
+//! only for shards that it leads, at a limited rate, and within what the safety mass-deletion guard
+//! (`deletion_guard.rs`) allows. Which garbage is due comes from a linearizable read. Garbage never becomes live
+//! again, so the answer still holds when the bytes are deleted. Garbage that may be the last intact copy of a moved
+//! blob is postponed (`successors.rs`).
 //!
 //! Backups retain deleted data, but not the source of a move: a restore relinks the new copy.
 //!
@@ -102,7 +102,8 @@ impl Collector {
         let _ = tokio::time::timeout(ROUND_WAIT_MAX, work).await;
         self.rounds.retain(|_, round| !round.is_finished());
 
-        let is_held = |id| context.brake.hold(id, |shard| (context.leads)(shard)).is_some();
+        let is_held =
+            |id| context.deletion_guard.hold(id, |shard| (context.leads)(shard)).is_some();
         let backends = context.registry.all();
         context
             .metrics
@@ -150,14 +151,14 @@ async fn collect_backend(
     }
 }
 
-/// Deletes until a page is not full, nothing of a page was deleted or postponed, or the brake holds.
+/// Deletes until a page is not full, nothing of a page was deleted or postponed, or the mass-deletion guard holds.
 async fn collect_shard(
     context: &DataContext,
     backend: &Arc<dyn Backend>,
     round: &Round,
     shard: GroupId,
 ) -> Result<(), Error> {
-    while !context.brake.is_held(shard, backend.id()) {
+    while !context.deletion_guard.is_held(shard, backend.id()) {
         let until = context.collected_until().await?;
         let catalog = context.proposer.catalog();
         // Mostly there is none, and finding that out should not bother other nodes.
@@ -201,7 +202,7 @@ async fn collect_move_sources(
         size_bytes: 0,
         moved: false,
     };
-    while !context.brake.is_held(shard, backend.id()) {
+    while !context.deletion_guard.is_held(shard, backend.id()) {
         // Garbage never becomes live again, so a stale read is safe.
         let after = cursors.lock().get(&(shard, backend.id())).copied().unwrap_or(start);
         let mut page =
@@ -285,10 +286,14 @@ async fn delete_page(
             Err(error) => return (deleted, Err(error)),
         };
 
-        // Moved blobs live on in another tier, so the brake does not count them.
+        // Moved blobs live on in another tier, so the mass-deletion guard does not count them.
         let charged_bytes = |row: &Garbage| if row.moved { 0 } else { row.size_bytes };
         let sizes: Vec<u64> = chunk.iter().map(Dispensable::row).map(charged_bytes).collect();
-        let admitted = match context.brake.admit(catalog, shard, backend.as_ref(), &sizes).await {
+        let admitted = match context
+            .deletion_guard
+            .admit(catalog, shard, backend.as_ref(), &sizes)
+            .await
+        {
             Ok(admitted) => admitted,
             Err(error) => {
                 tracing::warn!(%shard, backend = backend.name(), %error, "garbage collection is postponed: the deletion limit is not known");
@@ -299,9 +304,9 @@ async fn delete_page(
         for _ in chunk {
             round.deletes.take(1).await;
         }
-        // Checked last, because waiting for the brake and the rate limit can take long.
+        // Checked last, because waiting for the mass-deletion guard and the rate limit can take long.
         if let Err(paused) = context.may_collect(backend.id()).await {
-            context.brake.give_back(&admitted, sizes);
+            context.deletion_guard.give_back(&admitted, sizes);
             return (deleted, Err(paused));
         }
         let keyed = chunk.iter().map(|one| (*one.row(), Unreferenced::garbage(one, cluster)));
@@ -310,7 +315,7 @@ async fn delete_page(
         let batch = delete_all(backend, keyed.collect());
         let Ok(outcomes) = tokio::time::timeout(BATCH_TIMEOUT, batch).await else {
             // Some blobs may be deleted already. The retry counts them again, as their rows remain.
-            context.brake.give_back(&admitted, sizes);
+            context.deletion_guard.give_back(&admitted, sizes);
             fail_batch("deletions time out".to_owned());
             tracing::warn!(
                 backend = backend.name(),
@@ -321,7 +326,7 @@ async fn delete_page(
         let outcomes = match outcomes {
             Ok(outcomes) => outcomes,
             Err(error) => {
-                context.brake.give_back(&admitted, sizes);
+                context.deletion_guard.give_back(&admitted, sizes);
                 fail_batch(error.to_string());
                 return (deleted, Err(error.into()));
             }
@@ -338,7 +343,7 @@ async fn delete_page(
                 }
             }
         }
-        context.brake.give_back(&admitted, &failed);
+        context.deletion_guard.give_back(&admitted, &failed);
         // If a whole batch failed, leave the backend alone until the next round.
         if deleted.len() == before {
             break;

@@ -1,6 +1,6 @@
 //! Sweeps closed write epochs: finds uploaded bytes that were never committed by listing the
 //! epoch's prefix on every backend. Only here are bytes deleted because no row knows them.
-//! `collector.rs` deletes what rows call garbage, and `brake.rs` limits how much may be deleted.
+//! `collector.rs` deletes what rows call garbage, and `deletion_guard.rs` limits how much may be deleted.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use vaultaire_storage::backend::{Backend, LIST_PAGE_MAX};
 use vaultaire_storage::error::{Class, Error as StorageError};
 
 use crate::data::DataContext;
-use crate::data::brake::{Admitted, Brake};
+use crate::data::deletion_guard::{Admitted, DeletionGuard};
 use crate::garbage::deletions::{DELETES_IN_FLIGHT, Unreferenced, delete_all};
 
 /// Blobs per query to the state machine. A page of a listing holds many times that, since some
@@ -143,7 +143,7 @@ impl Sweeper {
                     tracing::debug!(%shard, epoch = %epoch.id, backend = backend.name(), deleted, last, "swept");
                 }
                 Err(error @ (Error::DeletionsHeld { .. } | Error::DeletionsPaused)) => {
-                    // The brake logs a hold once per window, and `vaultaire info` shows a pause.
+                    // The mass-deletion guard logs a hold once per window, and `vaultaire info` shows a pause.
                     tracing::debug!(%shard, epoch = %epoch.id, %error, "a sweep is postponed");
                 }
                 Err(error) => {
@@ -174,7 +174,7 @@ impl BackendSweep<'_> {
         let Self { context, shard, epoch, backend, .. } = *self;
         context.may_delete().await?;
         // Checked before the listing, which may cost money.
-        if context.brake.is_held(shard, backend.id()) {
+        if context.deletion_guard.is_held(shard, backend.id()) {
             return Err(self.held_error());
         }
         let cluster = context.proposer.catalog().cluster().cluster;
@@ -216,13 +216,14 @@ impl BackendSweep<'_> {
         let catalog = context.proposer.catalog();
         for chunk in orphans.chunks(DELETES_IN_FLIGHT) {
             let sizes: Vec<u64> = chunk.iter().map(|(_, size_bytes)| *size_bytes).collect();
-            let admitted = context.brake.admit(catalog, shard, backend.as_ref(), &sizes).await?;
+            let admitted =
+                context.deletion_guard.admit(catalog, shard, backend.as_ref(), &sizes).await?;
             for _ in 0..admitted.count {
                 self.throttle.take(1).await;
             }
-            // Checked last, because waiting for the brake and the rate limit can take long.
+            // Checked last, because waiting for the mass-deletion guard and the rate limit can take long.
             if let Err(paused) = context.may_delete().await {
-                context.brake.give_back(&admitted, &sizes[..admitted.count]);
+                context.deletion_guard.give_back(&admitted, &sizes[..admitted.count]);
                 return Err(paused);
             }
             let going = chunk.iter().take(admitted.count);
@@ -230,12 +231,12 @@ impl BackendSweep<'_> {
             let outcomes = match delete_all(backend, keyed.collect()).await {
                 Ok(outcomes) => outcomes,
                 Err(error) => {
-                    context.brake.give_back(&admitted, &sizes[..admitted.count]);
+                    context.deletion_guard.give_back(&admitted, &sizes[..admitted.count]);
                     return Err(error.into());
                 }
             };
             steps::reach(CrashPoint::OrphansDeleted);
-            give_back_undeleted(&context.brake, &admitted, outcomes)?;
+            give_back_undeleted(&context.deletion_guard, &admitted, outcomes)?;
             if admitted.count < chunk.len() {
                 return Err(self.held_error());
             }
@@ -269,10 +270,10 @@ impl BackendSweep<'_> {
     }
 }
 
-/// Returns failed deletions to the brake's allowance, and the first error to the caller. A deletion
+/// Returns failed deletions to the mass-deletion guard's allowance, and the first error to the caller. A deletion
 /// with an unknown outcome stays counted: no row would bring it back to be counted again.
 fn give_back_undeleted(
-    brake: &Brake,
+    deletion_guard: &DeletionGuard,
     admitted: &Admitted,
     outcomes: Vec<(u64, Result<(), StorageError>)>,
 ) -> Result<(), Error> {
@@ -285,7 +286,7 @@ fn give_back_undeleted(
         }
         first = first.and(Err(error));
     }
-    brake.give_back(admitted, &failed);
+    deletion_guard.give_back(admitted, &failed);
     Ok(first?)
 }
 
@@ -348,12 +349,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn what_may_be_gone_counts_and_what_is_not_does_not() {
         let garbage =
-            GcSettings { brake_percent: 50, brake_floor_bytes: 0, ..GcSettings::default() };
+            GcSettings { guard_percent: 50, guard_floor_bytes: 0, ..GcSettings::default() };
         let world = TestCluster::new(garbage).await;
         world.put("a", b"1234567890").await;
-        let (brake, backend) = (&world.context.brake, world.backend.as_ref());
+        let (deletion_guard, backend) = (&world.context.deletion_guard, world.backend.as_ref());
         let catalog = world.context.proposer.catalog();
-        let admitted = brake.admit(catalog, SHARD, backend, &[2, 3]).await.unwrap();
+        let admitted = deletion_guard.admit(catalog, SHARD, backend, &[2, 3]).await.unwrap();
         assert_eq!(admitted.count, 2);
         let unknown = StorageError::OutcomeUnknown {
             backend: backend.id(),
@@ -362,13 +363,16 @@ mod tests {
             source: "no answer".into(),
         };
         let unsupported = StorageError::Unsupported { backend: backend.id(), operation: "delete" };
-        let outcome =
-            give_back_undeleted(brake, &admitted, vec![(2, Err(unknown)), (3, Err(unsupported))]);
+        let outcome = give_back_undeleted(
+            deletion_guard,
+            &admitted,
+            vec![(2, Err(unknown)), (3, Err(unsupported))],
+        );
         assert!(
             matches!(&outcome, Err(Error::Storage(error)) if error.class() == Class::Unknown),
             "{outcome:?}"
         );
-        let again = brake.admit(catalog, SHARD, backend, &[3, 1]).await.unwrap();
+        let again = deletion_guard.admit(catalog, SHARD, backend, &[3, 1]).await.unwrap();
         assert_eq!(again.count, 1, "the two bytes that may be gone count");
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the versions and unfinished uploads of a bucket, and finds what its lifecycle rules let go or
+//! Reads the versions and unfinished uploads of a bucket, and finds what its lifecycle rules expire or
 //! send to tiers.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -12,7 +12,7 @@ use vaultaire_proto::lifecycle::{DueTransition, Expired, VersionScan, expired_up
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::row::lifecycle::LifecycleRule;
-use vaultaire_proto::row::replication::{self, Mark};
+use vaultaire_proto::row::replication::{self, RecoveryPoint};
 use vaultaire_proto::row::time_gap::{TimeGap, written_at};
 use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey, TimeMs, VersionId};
 use vaultaire_router::targets::BackendSelector;
@@ -24,7 +24,7 @@ pub struct TieredRules {
     /// When objects were dated too early.
     gaps: Vec<TimeGap>,
     /// The recovery point of all regions that send to the bucket. None: no region does.
-    received: Option<Mark>,
+    received: Option<RecoveryPoint>,
     /// By storage class, as the rules name it. One that means no tier is absent.
     tiers: BTreeMap<String, String>,
 }
@@ -41,7 +41,7 @@ impl TieredRules {
         let mut tiers = BTreeMap::new();
         let fresh = Consistency::Linearizable;
         let gaps = queries::cluster_status(catalog, fresh).await?.time_gaps;
-        let received = received_mark(catalog, bucket).await?;
+        let received = received_recovery_point(catalog, bucket).await?;
         let transitions = rules.iter().flat_map(LifecycleRule::all_transitions);
         let classes: BTreeSet<String> = transitions.map(|one| one.storage_class.clone()).collect();
         if classes.is_empty() {
@@ -65,14 +65,20 @@ impl TieredRules {
     }
 }
 
-async fn received_mark(catalog: &dyn Catalog, bucket: BucketId) -> Result<Option<Mark>, Error> {
+async fn received_recovery_point(
+    catalog: &dyn Catalog,
+    bucket: BucketId,
+) -> Result<Option<RecoveryPoint>, Error> {
     if !queries::knows_regions(catalog, Consistency::Stale).await? {
         return Ok(None);
     }
 
-    let notes = queries::mark_notes(catalog, Consistency::Stale).await?;
-    let marks = replication::marks(&notes).into_iter().map(|(_, mark)| mark);
-    Ok(marks.filter(|mark| mark.bucket == bucket).reduce(Mark::and))
+    let notes = queries::recovery_point_notes(catalog, Consistency::Stale).await?;
+    let recovery_points =
+        replication::recovery_points(&notes).into_iter().map(|(_, recovery_point)| recovery_point);
+    Ok(recovery_points
+        .filter(|recovery_point| recovery_point.bucket == bucket)
+        .reduce(RecoveryPoint::and))
 }
 
 /// An object that rules want in another tier.
@@ -235,7 +241,9 @@ impl<'a> BucketScan<'a> {
     fn may_hide_a_replica(&self, expired: &Expired) -> bool {
         let Expiring::Marker(marker) = expired.what else { return false };
         let written = marker.time().unwrap_or_default();
-        self.rules.received.is_some_and(|mark| mark.except > 0 || mark.until < Some(written))
+        self.rules.received.is_some_and(|recovery_point| {
+            recovery_point.except > 0 || recovery_point.until < Some(written)
+        })
     }
 
     /// Where an object should be, unless it is there or on its way.

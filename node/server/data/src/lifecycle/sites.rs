@@ -14,7 +14,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::lifecycle::day;
 use vaultaire_proto::region::{FarLag, RegionAnswer, RegionRequest};
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::row::replication::{self, Mark};
+use vaultaire_proto::row::replication::{self, RecoveryPoint};
 use vaultaire_proto::site::change::SiteQuery;
 use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::site::field;
@@ -62,7 +62,7 @@ struct Answers {
 #[derive(Debug)]
 struct Backlog {
     lags: Vec<FarLag>,
-    marks: Vec<Mark>,
+    recovery_points: Vec<RecoveryPoint>,
     has_unsent_settings: bool,
     is_silent: bool,
     has_paused_deletions: bool,
@@ -148,7 +148,7 @@ impl SiteCheck {
         };
 
         // Read after the answer, these are at least as new as its receipts.
-        let notes = queries::mark_notes(catalog, Consistency::Linearizable).await?;
+        let notes = queries::recovery_point_notes(catalog, Consistency::Linearizable).await?;
         let notes: Option<Vec<_>> =
             receipts.iter().map(|one| region_clients::note_of(&notes, one).cloned()).collect();
         let Some(notes) = notes else {
@@ -159,7 +159,10 @@ impl SiteCheck {
         let pulled = membership.map_or(0, |own| own.progress(&peer.access_key).pulled);
         Ok(Ok(Backlog {
             lags: buckets,
-            marks: replication::marks(&notes).into_iter().map(|(_, mark)| mark).collect(),
+            recovery_points: replication::recovery_points(&notes)
+                .into_iter()
+                .map(|(_, recovery_point)| recovery_point)
+                .collect(),
             has_unsent_settings: pulled < site_sequence,
             has_paused_deletions,
             is_silent: notes.iter().any(|note| now.since_ms(note.noted_at) > SILENCE_MS),
@@ -194,8 +197,8 @@ impl Answers {
             }
 
             // Versions become due at midnight. Unlike the lag, the recovery point also covers a first copy.
-            let mark = backlog.marks.iter().find(|mark| mark.bucket == bucket.id);
-            let recovery_point = mark.and_then(|mark| mark.until);
+            let received = backlog.recovery_points.iter().find(|one| one.bucket == bucket.id);
+            let recovery_point = received.and_then(|one| one.until);
             let is_complete = recovery_point.map(day) >= Some(day(cutoff))
                 && lag.lag_ms <= self.asked_at.since_ms(cutoff)
                 && !lag.is_refilling

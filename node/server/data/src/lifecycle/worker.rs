@@ -3,7 +3,7 @@
 //! configuration.
 //!
 //! New rules are first checked: if they would remove more than `gc.brake_percent` of the bucket at
-//! once, they wait for an operator. The brake on deleted bytes comes too late for that, since the
+//! once, they wait for an operator. The mass-deletion guard on deleted bytes comes too late for that, since the
 //! rows would be gone.
 
 #[cfg(test)]
@@ -346,7 +346,7 @@ async fn check(
     now: TimeMs,
 ) -> Result<Option<LifecycleState>, Error> {
     let Some(rules) = rules(context, bucket).await? else { return Ok(None) };
-    let percent = context.garbage.brake_percent;
+    let percent = context.garbage.guard_percent;
     let is_too_much = percent < ALL_PERCENT
         && preview(&context.proposer, bucket, &rules, now).await?.exceeds(percent);
     let state = match is_too_much {

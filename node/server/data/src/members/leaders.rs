@@ -1,6 +1,6 @@
 //! Spreads the leaders of the Raft groups over the voters of the cluster's own region, or over all
 //! if it has none: a request there then never travels to a far leader. The group's number determines
-//! its preferred voter. A leader hands over to that voter if it is healthy and the current leadership
+//! its preferred voter. A leader transfers the leadership to that voter if it is healthy and the current leadership
 //! is at least 20 seconds old, so that elections and manual transfers have effect for a while.
 
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use vaultaire_proto::{Consistency, GroupId, NodeId};
 
 pub const PAUSE: Duration = Duration::from_secs(2);
 
-/// A leadership younger than this is not handed over.
+/// A leadership younger than this is not transferred.
 const SETTLED_AFTER: Duration = Duration::from_secs(20);
 
 /// The preferred voter must have answered within this time and lack at most so many log entries.
@@ -32,7 +32,7 @@ pub struct LeaderBalancer {
 }
 
 impl LeaderBalancer {
-    /// Hands over at most one leadership.
+    /// Transfers at most one leadership.
     pub async fn step(&mut self, groups: &Groups, proposer: &Proposer) {
         if let Err(error) = self.spread(groups, proposer).await {
             tracing::warn!(%error, "leadership could not be rebalanced; will retry");
@@ -60,7 +60,7 @@ impl LeaderBalancer {
             let followers = replica.followers();
             let is_healthy = |node: NodeId| followers.get(&node.0).is_some_and(is_healthy);
             if let Some(next) = successor(replica.id, replica.node(), &voters, is_healthy) {
-                return replica.hand_over(&[next.0].into()).await;
+                return replica.transfer_leadership(&[next.0].into()).await;
             }
         }
         Ok(())
@@ -75,7 +75,7 @@ fn eligible(nodes: &[NodeRow], region: &str) -> Vec<NodeId> {
     if at_home.is_empty() { voters } else { at_home }
 }
 
-/// Whom a leader hands over to. One that is not eligible takes any that is, if the preferred fails.
+/// Whom a leader transfers the leadership to. One that is not eligible takes any that is, if the preferred fails.
 fn successor(
     group: GroupId,
     leader: NodeId,

@@ -4,9 +4,9 @@
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::custody::CustodyChange;
+use vaultaire_proto::command::migration::MigrationChange;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::row::source_bucket::AdoptionMode;
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketName, Consistency, GroupId, Operation, Rejection};
 use vaultaire_runtime::admin;
@@ -52,8 +52,8 @@ async fn try_cancel(proposer: &Proposer, name: &BucketName) -> Result<bool, Erro
 
     // The generation keeps this from following a cutover that has just ended.
     let mode = Some(AdoptionMode::Clearing);
-    let change = CustodyChange::Mode { generation: bucket.generation, mode };
-    let operation = Operation::ChangeCustody { bucket: bucket.id, change };
+    let change = MigrationChange::Mode { generation: bucket.generation, mode };
+    let operation = Operation::ChangeMigration { bucket: bucket.id, change };
     let response =
         proposer.commit_accepted(&format!("bucket {name}"), GroupId::CONTROL, operation).await?;
 
@@ -75,7 +75,7 @@ async fn describe(proposer: &Proposer, bucket: &Bucket) -> Result<admin::Operati
             let extras =
                 queries::bucket_extras(proposer.catalog(), Consistency::Linearizable, bucket.id)
                     .await?;
-            extras.custody.obstacle
+            extras.migration.obstacle
         }
         None | Some(AdoptionMode::Owned | AdoptionMode::Parting | AdoptionMode::Parted) => {
             String::new()

@@ -24,7 +24,7 @@ use super::spill;
 use super::writer::{PackWriter, fits};
 use crate::backends::blob_copy;
 use crate::data::DataContext;
-use crate::data::parking::{AttemptError, is_store};
+use crate::data::suspension::{AttemptError, is_store};
 use crate::packs::member::NewMember;
 
 /// Every change is a compare-and-set, so old rows do no harm.
@@ -338,5 +338,6 @@ pub(super) fn pays(
     let read = book.once(tier.requests.get)
         + book.for_bytes(tier.retrieval, size_bytes)
         + book.for_bytes(egress, size_bytes);
-    age_ms >= u64::from(tier.stay_days_min) * DAY_MS && saved > read + book.once(tier.requests.put)
+    age_ms >= u64::from(tier.min_duration_days) * DAY_MS
+        && saved > read + book.once(tier.requests.put)
 }

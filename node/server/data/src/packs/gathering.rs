@@ -11,7 +11,7 @@ use vaultaire_proto::{BackendId, BucketId, GroupId};
 use super::writer::{PackWriter, fits};
 use crate::data::DataContext;
 use crate::data::limits::MoveLimits;
-use crate::data::parking::AttemptError;
+use crate::data::suspension::AttemptError;
 use crate::packs::member::NewMember;
 
 /// How long a pack waits for members that trickle in.

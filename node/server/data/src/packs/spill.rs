@@ -12,7 +12,7 @@ use vaultaire_proto::row::{BackendRow, BackendState, BlobOwner, BlobState};
 use vaultaire_proto::{BackendId, Consistency, Operation};
 
 use super::writer::PackWriter;
-use crate::data::parking::{AttemptError, is_store};
+use crate::data::suspension::{AttemptError, is_store};
 use crate::packs::member::NewMember;
 
 const FRESH: Consistency = Consistency::Linearizable;

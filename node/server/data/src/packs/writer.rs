@@ -26,7 +26,7 @@ use super::damaged;
 use crate::backends::blob_copy::{self, CopyError, CopySource};
 use crate::backends::blob_label;
 use crate::data::DataContext;
-use crate::data::parking::{self, AttemptError};
+use crate::data::suspension::{self, AttemptError};
 use crate::packs::member::NewMember;
 use crate::placement;
 
@@ -87,7 +87,7 @@ impl PackWriter<'_> {
 
     /// A failure after a copy of the pack was stored.
     fn discarded(&self, error: Error) -> AttemptError {
-        let is_store = self.to.iter().any(|id| parking::is_store(self.context, *id));
+        let is_store = self.to.iter().any(|id| suspension::is_store(self.context, *id));
         AttemptError { error, is_paid: is_store || self.archive.is_some() }
     }
 
@@ -161,9 +161,9 @@ impl PackWriter<'_> {
                 else {
                     continue;
                 };
-                let sealed_name =
-                    blob.sealing.as_ref().and_then(|_| blob_label::sealed_name(label));
-                let names = BlobAttributes { sealed_name, ..attributes.clone() };
+                let encrypted_name =
+                    blob.blob_encryption.as_ref().and_then(|_| blob_label::encrypted_name(label));
+                let names = BlobAttributes { encrypted_name, ..attributes.clone() };
                 let copy = pack.with_form(BlobForm::Member(extent));
                 if let Ok(label) = blob_label::complete(self.context, (blob, copy), names).await {
                     read.insert(copy, (bytes, label));
@@ -215,7 +215,7 @@ impl PackWriter<'_> {
 
                     let error = Error::from(error);
                     let was_stored =
-                        written > 0 || parking::was_stored(self.context, *copy, &error).await;
+                        written > 0 || suspension::was_stored(self.context, *copy, &error).await;
                     return Err(if was_stored { self.discarded(error) } else { error.into() });
                 }
                 Err(CopyError::Other(error)) => return Err(error.into()),

@@ -171,7 +171,7 @@ impl FormerCluster {
             name: row.name.clone(),
             cluster: self.cluster.cluster.to_string(),
             generation,
-            survivor: self.cluster.survivor,
+            recovered_node: self.cluster.recovered_node,
             expect: ExpectedIdentity::Ours,
         })
     }

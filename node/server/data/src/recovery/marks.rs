@@ -1,8 +1,8 @@
 //! Notes on this node's disks how far its shards are. If a start finds a later note than the log, the rows
-//! were put back to an earlier moment than the objects (`recovery/put_back.rs`).
+//! were rolled back to an earlier moment than the objects (`recovery/rollback.rs`).
 //!
 //! The note is an empty blob whose name is the number of entries that all shards have applied: it can
-//! only rise, unless rows are put back.
+//! only rise, unless rows are rolled back.
 
 mod outdated;
 

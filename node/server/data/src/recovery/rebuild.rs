@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures::TryStreamExt;
 use vaultaire_cluster::data_dir::files::{self, Readers};
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::raft::startup::CLUSTER_FILE;
 use vaultaire_cluster::tables::meta::Meta;
@@ -53,7 +53,7 @@ impl NewTables {
     pub async fn create(
         data_dir: &Path,
         base: Base<'_>,
-        sealer: Option<&Sealer>,
+        cipher: Option<&SecretCipher>,
     ) -> Result<Self, Error> {
         let folder = TemporaryFolder(data_dir.join(FOLDER));
         files::remove_dir(&folder.0)?;
@@ -73,7 +73,7 @@ impl NewTables {
         let store = ClosingStore(Store::open(&folder.0)?);
         let header = backup.as_ref().map(|file| file.header.clone());
         let tables = match backup {
-            Some(file) => install(file, &store.0, sealer)?,
+            Some(file) => install(file, &store.0, cipher)?,
             None => vec![store.0.table(GroupId::CONTROL)?],
         };
 
@@ -94,10 +94,10 @@ impl NewTables {
     pub async fn replay(
         &self,
         sources: &Sources,
-        sealer: Option<&Sealer>,
+        cipher: Option<&SecretCipher>,
         scope: Scope,
     ) -> Result<ReplayOutcome, Error> {
-        Replay::new(&self.tables, self.header.as_ref(), sealer, scope)?.run(sources).await
+        Replay::new(&self.tables, self.header.as_ref(), cipher, scope)?.run(sources).await
     }
 
     /// Makes them the node's tables. `make_room` moves the former ones away, once these are durable.
@@ -138,9 +138,9 @@ impl Drop for TemporaryFolder {
 pub fn install(
     mut file: BackupFile,
     store: &Store,
-    sealer: Option<&Sealer>,
+    cipher: Option<&SecretCipher>,
 ) -> Result<Vec<Arc<Table>>, Error> {
-    file.decrypt_with(sealer)?;
+    file.decrypt_with(cipher)?;
 
     let mut tables = Vec::new();
     for group in file.header.groups() {

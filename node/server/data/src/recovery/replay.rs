@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::journal::{Entry as Record, Position};
 use vaultaire_cluster::raft::log_store::entry;
@@ -55,7 +55,7 @@ pub struct ReplayOutcome {
 pub struct Replay<'run> {
     /// The control group first.
     tables: &'run [Arc<Table>],
-    sealer: Option<&'run Sealer>,
+    cipher: Option<&'run SecretCipher>,
     scope: Scope,
     /// The chains that are known to have the history of the tables.
     histories: BTreeSet<String>,
@@ -87,7 +87,7 @@ impl<'run> Replay<'run> {
     pub fn new(
         tables: &'run [Arc<Table>],
         base: Option<&Header>,
-        sealer: Option<&'run Sealer>,
+        cipher: Option<&'run SecretCipher>,
         scope: Scope,
     ) -> Result<Self, Error> {
         let oldest_ms = history::of_tables(tables)?.iter().map(|point| point.stamped_at_ms).min();
@@ -96,7 +96,7 @@ impl<'run> Replay<'run> {
 
         Ok(Self {
             tables,
-            sealer,
+            cipher,
             scope,
             histories: base.iter().map(|header| header.chain.history.clone()).collect(),
             reached,
@@ -166,7 +166,7 @@ impl<'run> Replay<'run> {
         }
 
         let MirroredLog { changes, is_complete, is_corrupt } =
-            match increment.load(self.sealer).await {
+            match increment.load(self.cipher).await {
                 Ok(Some(log)) => log,
                 Ok(None) => return Ok(Some("is corrupt, or cannot be decrypted".to_owned())),
                 Err(error) => return Ok(Some(format!("cannot be read: {error}"))),
@@ -331,11 +331,11 @@ impl Increment<'_> {
         }
     }
 
-    async fn load(self, sealer: Option<&Sealer>) -> Result<Option<MirroredLog>, Error> {
+    async fn load(self, cipher: Option<&SecretCipher>) -> Result<Option<MirroredLog>, Error> {
         match self {
-            Self::Mirror(file) => file.read(sealer),
+            Self::Mirror(file) => file.read(cipher),
             Self::Stored(backend, object) => {
-                let loaded = changes::load(backend, &object.key, sealer).await?;
+                let loaded = changes::load(backend, &object.key, cipher).await?;
                 Ok(loaded.map(|changes| MirroredLog {
                     changes,
                     is_complete: false,

@@ -11,7 +11,7 @@ use futures::future::LocalBoxFuture;
 use tempfile::NamedTempFile;
 use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_cluster::data_dir::replaced;
-use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
+use vaultaire_cluster::data_dir::secrets::{Secret, SecretCipher};
 use vaultaire_cluster::data_dir::succession::Succession;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::journal::{self, handle::Journal};
@@ -161,13 +161,13 @@ impl Metadata {
             Err(_) if request.accepts_lost_secret => None,
             found => Some(found?),
         };
-        let sealer = keys.as_ref().map(ClusterKeys::sealer).transpose()?;
+        let cipher = keys.as_ref().map(ClusterKeys::cipher).transpose()?;
 
-        let new = first_usable(&settings.data_dir, bases, sealer.as_ref()).await?;
-        if let Some(sealer) = &sealer {
-            sealer.ensure_opens(&key_ring::all(&new.tables[0].view()))?;
+        let new = first_usable(&settings.data_dir, bases, cipher.as_ref()).await?;
+        if let Some(cipher) = &cipher {
+            cipher.ensure_opens(&key_ring::all(&new.tables[0].view()))?;
         }
-        let outcome = new.replay(&sources, sealer.as_ref(), scope).await?;
+        let outcome = new.replay(&sources, cipher.as_ref(), scope).await?;
         Ok(Self { new, keys, sources, outcome, scope })
     }
 
@@ -370,11 +370,11 @@ fn ranked_bases<'found>(
 async fn first_usable(
     data_dir: &Path,
     bases: Vec<Base<'_>>,
-    sealer: Option<&Sealer>,
+    cipher: Option<&SecretCipher>,
 ) -> Result<NewTables, Error> {
     let mut first_error = None;
     for base in bases {
-        match NewTables::create(data_dir, base, sealer).await {
+        match NewTables::create(data_dir, base, cipher).await {
             Ok(new) => return Ok(new),
             Err(error) => first_error = first_error.or(Some(error)),
         }
@@ -409,13 +409,13 @@ fn ensure_meant(
 /// The node of the backup that this one is: its disks belong to it. Another machine may be any.
 fn chosen(nodes: &[NodeRow], settings: &Settings, said: Option<&str>) -> Result<NodeId, Error> {
     let name = said.unwrap_or(&settings.node_name);
-    let can_go_on =
+    let can_continue =
         |row: &&NodeRow| row.phase != NodePhase::Removed && row.role != NodeRole::Gateway;
-    let found = nodes.iter().filter(can_go_on).find(|row| row.name == name);
-    let first = nodes.iter().find(|row| can_go_on(row) && said.is_none());
+    let found = nodes.iter().filter(can_continue).find(|row| row.name == name);
+    let first = nodes.iter().find(|row| can_continue(row) && said.is_none());
     found.or(first).map(|row| row.id).ok_or_else(|| {
         let known: Vec<&str> =
-            nodes.iter().filter(can_go_on).map(|row| row.name.as_str()).collect();
+            nodes.iter().filter(can_continue).map(|row| row.name.as_str()).collect();
         Error::Usage(format!("the backup has no node {name}; it has {}", known.join(", ")))
     })
 }

@@ -11,7 +11,7 @@ use vaultaire_storage::config::BackendConfig;
 use vaultaire_storage::identity::{Claim, ExpectedIdentity};
 
 use crate::backends::existing::stored_identity;
-use crate::recovery::put_back;
+use crate::recovery::rollback;
 
 /// Gives the disk the identity of `claim`, if that is a new backend and the disk is a lost or removed one.
 pub async fn take_over(
@@ -33,7 +33,7 @@ pub async fn take_over(
     }
 
     // Deletions must be paused before a sweep can see the disk's blobs.
-    put_back::keep_unknown(proposer, support).await?;
+    rollback::keep_unknown(proposer, support).await?;
     identity::write(&claim.identity(), &disk.path)
         .map_err(|source| Error::file("write the identity of", &disk.path, source))?;
 

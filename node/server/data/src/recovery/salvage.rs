@@ -42,13 +42,13 @@ const BLOBS_MAX: usize = 4_000_000;
 
 handlers! {
     context: RecoveryContext;
-    TakeBackRequest => stream, |request| Effect::on(&request.bucket).unless(request.validate_only);
+    SalvageRequest => stream, |request| Effect::on(&request.bucket).unless(request.validate_only);
 }
 
 async fn stream(
     ctx: &Arc<RecoveryContext>,
-    request: admin::TakeBackRequest,
-) -> Result<Answers<admin::TakeBackResponse>, Error> {
+    request: admin::SalvageRequest,
+) -> Result<Answers<admin::SalvageResponse>, Error> {
     // A bucket that was made after the last backup has to be made again first.
     names::find_bucket_with_rows(&ctx.proposer, &request.bucket).await?;
     let own = Arc::clone(ctx);
@@ -59,8 +59,8 @@ async fn stream(
 
 async fn run(
     ctx: &RecoveryContext,
-    request: admin::TakeBackRequest,
-    answers: mpsc::Sender<Result<admin::TakeBackResponse, Error>>,
+    request: admin::SalvageRequest,
+    answers: mpsc::Sender<Result<admin::SalvageResponse, Error>>,
 ) -> Result<(), Error> {
     let bucket = names::find_bucket_with_rows(&ctx.proposer, &request.bucket).await?;
     let searching = streams::unless_left(&answers, search(ctx, &bucket, &request.prefix));

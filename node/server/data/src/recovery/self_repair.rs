@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use futures::future::LocalBoxFuture;
 use vaultaire_cluster::data_dir::identity::{DataDir, Identity};
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::data_dir::{files, recovery_hints, replaced};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::gateway::roster;
@@ -44,7 +44,7 @@ struct Repair<'start> {
     data_dir: &'start Path,
     node: NodeId,
     settings: &'start Settings,
-    sealer: Arc<Sealer>,
+    cipher: Arc<SecretCipher>,
     found: Diagnosis,
     /// The new tables must reach this end of the mirror.
     mirror_end: Option<Points>,
@@ -61,7 +61,7 @@ pub fn run<'start>(
             return Ok(());
         }
 
-        let sealer = Arc::new(Sealer::open(&settings.secrets_path())?);
+        let cipher = Arc::new(SecretCipher::open(&settings.secrets_path())?);
         let path = data_dir.path().to_owned();
         let owner = identity.clone();
         let found = blocking(&Executor::Threads, move || Diagnosis::of(&path, &owner)).await?;
@@ -72,13 +72,13 @@ pub fn run<'start>(
         let mirror_end = if found.has_other_voters() {
             None
         } else {
-            found.newer_mirror(settings, &sealer).await
+            found.newer_mirror(settings, &cipher).await
         };
         Repair {
             data_dir: data_dir.path(),
             node: identity.node(),
             settings,
-            sealer,
+            cipher,
             found,
             mirror_end,
         }
@@ -151,8 +151,8 @@ impl Repair<'_> {
     }
 
     async fn try_base(&self, base: Base<'_>, sources: &Sources) -> Result<NewTables, Error> {
-        let new = NewTables::create(self.data_dir, base, Some(&self.sealer)).await?;
-        let outcome = new.replay(sources, Some(&self.sealer), Scope::All).await?;
+        let new = NewTables::create(self.data_dir, base, Some(&self.cipher)).await?;
+        let outcome = new.replay(sources, Some(&self.cipher), Scope::All).await?;
         let points = history::of_tables(&new.tables)?;
         let fail = |why: &str| Err(Error::Found(why.to_owned()));
 

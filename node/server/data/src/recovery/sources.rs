@@ -100,7 +100,7 @@ async fn open(named: &NamedBackend, cluster: ClusterId) -> Result<Source, Error>
         name: place(named),
         cluster: cluster.to_string(),
         generation: ANY_GENERATION,
-        survivor: None,
+        recovered_node: None,
         expect: ExpectedIdentity::Ours,
     };
 

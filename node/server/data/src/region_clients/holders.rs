@@ -16,7 +16,7 @@ use vaultaire_proto::region::{FarBucket, RegionRequest};
 use vaultaire_proto::row::BlobOwner;
 use vaultaire_proto::row::replication::{self, Remote};
 use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey};
-use vaultaire_router::regions::mending;
+use vaultaire_router::regions::repairing;
 use vaultaire_storage::backend::ByteStream;
 use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::region::{Region, RegionError};
@@ -73,7 +73,7 @@ impl SharedBlob {
         owner: &BlobOwner,
     ) -> Result<Option<Self>, Error> {
         let BlobOwner::Version { bucket, key, .. } = owner else { return Ok(None) };
-        let version = mending::shared_version(catalog, copy.key.shard, owner).await?;
+        let version = repairing::shared_version(catalog, copy.key.shard, owner).await?;
         let Some(version) = version.filter(may_have_crossed) else { return Ok(None) };
         let place = match &version.body {
             Body::Parts(parts) => parts.iter().position(|part| part.blob.copies.contains(&copy)),
@@ -159,10 +159,11 @@ async fn unknown_sender(
     bucket: BucketId,
     remotes: &[Remote],
 ) -> Result<Option<String>, Error> {
-    let notes = queries::mark_notes(catalog, STALE).await?;
+    let notes = queries::recovery_point_notes(catalog, STALE).await?;
     let is_unknown = |sender: &str| remotes.iter().all(|remote| remote.name != sender);
-    let mut marks = replication::marks(&notes).into_iter();
-    let sender = marks.find(|(sender, mark)| mark.bucket == bucket && is_unknown(sender));
+    let mut recovery_points = replication::recovery_points(&notes).into_iter();
+    let sender = recovery_points
+        .find(|(sender, recovery_point)| recovery_point.bucket == bucket && is_unknown(sender));
     let sender = sender.map(|(sender, _)| sender).or(remotes.is_empty().then_some("its region"));
     Ok(sender.map(|sender| {
         format!("{sender} may have it, but is not a remote of this cluster: after `vaultaire replication remote set` it is fetched")

@@ -122,7 +122,8 @@ impl<'step> Assessment<'step> {
     }
 
     async fn has_lost_key(&mut self, blob: &Blob, bucket: BucketId) -> Result<bool, Error> {
-        let number = blob.sealing.as_ref().map_or(0, |sealing| sealing.ring_key);
+        let number =
+            blob.blob_encryption.as_ref().map_or(0, |blob_encryption| blob_encryption.ring_key);
         let is_of_ring = (1..named_key::NUMBER_MIN).contains(&number);
         let Some(fetcher) = self.repair.fetcher.filter(|_| is_of_ring) else { return Ok(false) };
         if let Some(known) = self.lost_keys.get(&(bucket, number)) {

@@ -162,12 +162,12 @@ impl BlobRepair<'_> {
         let bucket = bucket.map_err(|error| CopyError::Other(error.into()))?;
         let mut names = blob_copy::attributes(&self.owner, bucket.as_ref());
 
-        // Only the label of the source has the sealed name.
-        if blob.sealing.is_some() {
+        // Only the label of the source has the encrypted name.
+        if blob.blob_encryption.is_some() {
             let backend = sources.get(source.backend).map_err(CopyError::Source)?;
             let described = backend.describe(&source.key.backend_key(cluster)).await;
             let stored = described.map_err(CopyError::Source)?.attributes;
-            names.sealed_name = blob_label::sealed_name(stored);
+            names.encrypted_name = blob_label::encrypted_name(stored);
         }
 
         let label =

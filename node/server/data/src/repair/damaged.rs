@@ -15,7 +15,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{BlobState, CopyPolicy};
-use vaultaire_router::custody::Custodian;
+use vaultaire_router::migration::Migrator;
 use vaultaire_router::place::plan::BackendStates;
 use vaultaire_runtime::health::code::Code;
 use vaultaire_runtime::health::{CLUSTER, Problem};
@@ -54,7 +54,7 @@ const STEP_MAX: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub struct DamagedCopyQueue {
     /// `None`: the originals of migrated objects are not used.
-    pub custodian: Option<Custodian>,
+    pub migrator: Option<Migrator>,
     /// With the number of failed attempts.
     waiting: BTreeMap<Location, u32>,
     postponed: BTreeMap<Location, (Instant, u32)>,
@@ -83,14 +83,14 @@ impl DamagedCopyQueue {
 
         let page: Vec<_> =
             self.waiting.iter().take(PAGE).map(|(copy, attempts)| (*copy, *attempts)).collect();
-        let custodian = &self.custodian.clone();
+        let migrator = &self.migrator.clone();
         let sources = &self.move_sources;
         let errors = &self.errors;
         let replaced = page.into_iter().map(|(copy, attempts)| async move {
             let outcome = replace(context, throttle, (fetcher, sources), errors, copy, attempts).await;
             if matches!(outcome, Ok(RepairOutcome::Unreadable | RepairOutcome::Failed))
-                && let Some(custodian) = custodian
-                && let Err(error) = originals::revert(context, custodian, copy).await
+                && let Some(migrator) = migrator
+                && let Err(error) = originals::revert(context, migrator, copy).await
             {
                 tracing::warn!(?copy, %error, "a corrupt object cannot revert to its source object");
             }
@@ -239,9 +239,9 @@ async fn replace(
     };
 
     // The drain replaces the copy from another one, and reading it would only wait for the disk.
-    let is_given_up =
+    let is_abandoned =
         context.targets.is_failing(copy.backend) && states.leaving.contains(&copy.backend);
-    if is_given_up && states.remaining(&blob).len() > 1 {
+    if is_abandoned && states.remaining(&blob).len() > 1 {
         return Ok(RepairOutcome::NothingToDo);
     }
 

@@ -1,5 +1,5 @@
 //! The sources for a blob without an intact copy: the intact blocks of its copies, and other regions. Both give the
-//! plain bytes. They are compressed again if the blob is, and sealed with its own key and salt, which gives the very
+//! plain bytes. They are compressed again if the blob is, and encrypted with its own key and salt, which gives the very
 //! bytes that its row describes. An SSE-C object has the same stored bytes in every region, and arrives as those.
 
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use vaultaire_router::place::plan::{BackendStates, Desired, Step, backends_of};
 use vaultaire_storage::backend::ByteStream;
 use vaultaire_storage::label;
 use vaultaire_storage::pipeline::compress::compressed;
-use vaultaire_storage::pipeline::seal::{self, MasterKey};
+use vaultaire_storage::pipeline::encrypt::{self, MasterKey};
 use vaultaire_storage::pipeline::verify::{ExpectedBlob, verified};
 
 use crate::backends::blob_copy::{self, CopyError};
@@ -197,12 +197,12 @@ impl BlobRepair<'_> {
         };
         let (mut attributes, lease, target) = prepared.await.map_err(CopyError::Other)?;
 
-        // Without an envelope a blob's key seals only one name, and the first copy has used it.
-        attributes.sealed_name = blob.sealing.as_ref().map(|_| Vec::new());
-        if let Some((master, sealing)) = master.zip(blob.sealing.as_ref())
+        // Without an envelope a blob's key encrypts only one name, and the first copy has used it.
+        attributes.encrypted_name = blob.blob_encryption.as_ref().map(|_| Vec::new());
+        if let Some((master, blob_encryption)) = master.zip(blob.blob_encryption.as_ref())
             && attributes.envelope.is_some()
         {
-            attributes = label::seal(&attributes, master, &sealing.salt);
+            attributes = label::encrypt(&attributes, master, &blob_encryption.salt);
         }
 
         let key = lease.key.backend_key(context.proposer.catalog().cluster().cluster);
@@ -213,7 +213,7 @@ impl BlobRepair<'_> {
 }
 
 /// The bytes that a backend gets. With other plain bytes than the recorded ones, the stream ends in an error
-/// before the last frame is sealed.
+/// before the last frame is encrypted.
 fn as_stored(blob: &Blob, master: Option<&MasterKey>, plain: ByteStream) -> ByteStream {
     let expected = |size_bytes, crc64nvme| ExpectedBlob {
         crc64nvme,
@@ -226,15 +226,18 @@ fn as_stored(blob: &Blob, master: Option<&MasterKey>, plain: ByteStream) -> Byte
 
     let mut plain = verified(plain, expected(blob.content_bytes(), blob.content_crc64nvme()));
     if blob.compression.is_some() {
-        let crc64nvme = blob.sealing.as_ref().map_or(blob.crc64nvme, |sealing| sealing.crc64nvme);
+        let crc64nvme = blob
+            .blob_encryption
+            .as_ref()
+            .map_or(blob.crc64nvme, |blob_encryption| blob_encryption.crc64nvme);
         let frames = stream::once(compressed(plain)).flat_map(|(frames, _)| frames);
-        plain = verified(frames.boxed(), expected(blob.unsealed_bytes(), crc64nvme));
+        plain = verified(frames.boxed(), expected(blob.decrypted_bytes(), crc64nvme));
     }
-    match master.zip(blob.sealing.as_ref()) {
+    match master.zip(blob.blob_encryption.as_ref()) {
         None => plain,
-        Some((master, sealing)) => {
-            let (sealed, _) = seal::sealed(plain, master, &sealing.salt);
-            verified(sealed, expected(blob.size_bytes, blob.crc64nvme))
+        Some((master, blob_encryption)) => {
+            let (encrypted, _) = encrypt::encrypted(plain, master, &blob_encryption.salt);
+            verified(encrypted, expected(blob.size_bytes, blob.crc64nvme))
         }
     }
 }
@@ -245,7 +248,7 @@ mod tests {
 
     use bytes::Bytes;
     use futures::StreamExt;
-    use vaultaire_proto::object::Sealing;
+    use vaultaire_proto::object::BlobEncryption;
     use vaultaire_storage::backend::{collect, one_chunk_stream};
     use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 
@@ -258,12 +261,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_recorded_bytes_are_sealed_again() {
+    async fn only_the_recorded_bytes_are_encrypted_again() {
         let (master, salt) = (MasterKey::new(1, [3; 32]), [5; 32]);
         let plain = Bytes::from(vec![7; 40_000]);
-        let (first, _) = seal::sealed(one_chunk_stream(plain.clone()), &master, &salt);
+        let (first, _) = encrypt::encrypted(one_chunk_stream(plain.clone()), &master, &salt);
         let first = collect(first).await.unwrap();
-        let sealing = Sealing {
+        let blob_encryption = BlobEncryption {
             size_bytes: 40_000,
             crc64nvme: crc(&plain),
             ring_key: 1,
@@ -275,7 +278,7 @@ mod tests {
             size_bytes,
             crc64nvme,
             copies: Vec::new(),
-            sealing: Some(sealing),
+            blob_encryption: Some(blob_encryption),
             compression: None,
             block_checksums: Vec::new(),
         };

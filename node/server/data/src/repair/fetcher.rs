@@ -8,7 +8,7 @@ use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::object::{Blob, Location};
 use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_router::reader::ObjectReader;
-use vaultaire_storage::pipeline::seal::MasterKey;
+use vaultaire_storage::pipeline::encrypt::MasterKey;
 
 use crate::region_clients::RegionClients;
 use crate::region_clients::holders::{Holders, Rests};
@@ -43,9 +43,9 @@ impl Fetcher {
     }
 
     pub async fn master_key(&self, blob: &Blob) -> Result<Option<MasterKey>, Error> {
-        match &blob.sealing {
-            Some(sealing) if !blob.has_customer_key() => {
-                Ok(Some(self.keys.get(sealing.ring_key).await?))
+        match &blob.blob_encryption {
+            Some(blob_encryption) if !blob.has_customer_key() => {
+                Ok(Some(self.keys.get(blob_encryption.ring_key).await?))
             }
             Some(_) | None => Ok(None),
         }

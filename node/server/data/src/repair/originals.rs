@@ -5,17 +5,17 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
-use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::row::source_bucket::AdoptionMode;
 use vaultaire_proto::row::{BlobOwner, BlobState};
-use vaultaire_router::custody::Custodian;
-use vaultaire_router::custody::evidence::CopyCheck;
+use vaultaire_router::migration::Migrator;
+use vaultaire_router::migration::evidence::CopyCheck;
 
 use crate::data::DataContext;
 use crate::data::source_buckets::failed;
 
 pub async fn revert(
     context: &DataContext,
-    custodian: &Custodian,
+    migrator: &Migrator,
     copy: Location,
 ) -> Result<(), Error> {
     let catalog = context.proposer.catalog();
@@ -30,7 +30,7 @@ pub async fn revert(
         return Ok(());
     };
 
-    let bucket = custodian.open(bucket).await.map_err(failed)?;
+    let bucket = migrator.open(bucket).await.map_err(failed)?;
     match bucket.check_copy(&key).await.map_err(failed)? {
         CopyCheck::Damaged(damaged) => bucket.revert(damaged).await.map_err(failed),
         CopyCheck::Passed(_) | CopyCheck::Archived | CopyCheck::Changed => Ok(()),

@@ -45,11 +45,11 @@ impl ShardRepair<'_> {
     ) -> Result<u64, Error> {
         let Self { context, throttle, shard, .. } = self;
         let PackUsage { bucket, live_bytes, .. } = usage;
-        let spread = Policies::default().of(context, bucket).await?.spread;
+        let failure_domain = Policies::default().of(context, bucket).await?.failure_domain;
         let from = [pack.backend];
 
         // Most packs stay, which shows without reading their members.
-        if balance.clone().plan(&from, &from, spread, live_bytes).is_none() {
+        if balance.clone().plan(&from, &from, failure_domain, live_bytes).is_none() {
             return Ok(0);
         }
 
@@ -62,7 +62,9 @@ impl ShardRepair<'_> {
         let mut moved = 0;
         for (held, members) in groups {
             let size_bytes = members.iter().map(|member| member.blob.size_bytes).sum();
-            let Some((_, to)) = balance.plan(&from, &held, spread, size_bytes) else { continue };
+            let Some((_, to)) = balance.plan(&from, &held, failure_domain, size_bytes) else {
+                continue;
+            };
 
             let writer = PackWriter {
                 context,

@@ -508,7 +508,7 @@ async fn a_rebuilt_copy_is_dropped_only_once_the_returned_disk_has_an_intact_one
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_lost_file_of_the_access_log_is_given_up() {
+async fn only_a_lost_file_of_the_access_log_is_abandoned() {
     for (key, expected) in
         [("accesses/a", BackendState::Removed), ("metering/a", BackendState::Lost)]
     {

@@ -25,14 +25,14 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{BackendId, Consistency, GroupId};
-use vaultaire_router::custody::Custodian;
+use vaultaire_router::migration::Migrator;
 use vaultaire_router::pack_tiers::PackTiers;
 use vaultaire_runtime::metrics::GaugeShare;
 use vaultaire_storage::backoff::Backoff;
 
 use crate::data::DataContext;
 use crate::data::limits::MoveLimits;
-use crate::data::parking::{self, AttemptError};
+use crate::data::suspension::{self, AttemptError};
 use crate::garbage::successors::track_sources;
 use crate::packs::gathering::{Gathering, PlannedPack};
 use crate::tiers::mover::lane::{Lane, LaneFilter};
@@ -64,7 +64,7 @@ const BACKOFF: Backoff = Backoff::new(REST_MIN, REST_MAX);
 pub struct Mover {
     limits: Arc<MoveLimits>,
     /// None: it leaves the originals of owned buckets where they are.
-    custodian: Option<Custodian>,
+    migrator: Option<Migrator>,
     lane: Lane,
     /// What selected the moves before the position of each shard.
     filter: Option<LaneFilter>,
@@ -81,9 +81,9 @@ struct ShardProgress {
     retry_at: Option<Instant>,
     retry_pause: Duration,
     gathering: Gathering,
-    parked: u64,
-    /// None: the mover of another lane reports the shard's parked moves.
-    parked_gauge: Option<GaugeShare>,
+    suspended: u64,
+    /// None: the mover of another lane reports the shard's suspended moves.
+    suspended_gauge: Option<GaugeShare>,
 }
 
 impl ShardProgress {
@@ -94,23 +94,23 @@ impl ShardProgress {
             retry_at: None,
             retry_pause: REST_MIN,
             gathering: Gathering::default(),
-            parked: 0,
-            parked_gauge: (!lane.is_for_returns()).then(|| context.metrics.parked_moves()),
+            suspended: 0,
+            suspended_gauge: (!lane.is_for_returns()).then(|| context.metrics.suspended_moves()),
         }
     }
 }
 
 impl Mover {
     pub fn new(limits: Arc<MoveLimits>) -> Self {
-        Self { limits, custodian: None, lane: Lane::All, filter: None, shards: BTreeMap::new() }
+        Self { limits, migrator: None, lane: Lane::All, filter: None, shards: BTreeMap::new() }
     }
 
     pub fn in_lane(self, lane: Lane) -> Self {
         Self { lane, ..self }
     }
 
-    pub fn with_origins(self, custodian: Custodian) -> Self {
-        Self { custodian: Some(custodian), ..self }
+    pub fn with_origins(self, migrator: Migrator) -> Self {
+        Self { migrator: Some(migrator), ..self }
     }
 
     /// Moves objects of all shards for up to `ROUNDS_MAX` rounds.
@@ -145,9 +145,9 @@ impl Mover {
             return;
         };
 
-        let (limits, custodian) = (&self.limits, self.custodian.as_ref());
+        let (limits, migrator) = (&self.limits, self.migrator.as_ref());
         let steps = self.shards.iter_mut().map(|(shard, progress)| async move {
-            let advanced = progress.advance(context, limits, custodian, filter, *shard, until);
+            let advanced = progress.advance(context, limits, migrator, filter, *shard, until);
             if let Err(error) = advanced.await {
                 tracing::warn!(%shard, %error, "moves between tiers could not be processed; will retry");
             }
@@ -173,7 +173,7 @@ impl ShardProgress {
         &mut self,
         context: &DataContext,
         limits: &MoveLimits,
-        custodian: Option<&Custodian>,
+        migrator: Option<&Migrator>,
         filter: &LaneFilter,
         shard: GroupId,
         until: Instant,
@@ -183,7 +183,7 @@ impl ShardProgress {
             let status = queries::cluster_status(catalog, stale).await?;
             let mut page = queries::transitions(catalog, stale, shard, self.after, PAGE).await?;
             context.metrics.transitions_left(shard, page.underway.objects);
-            self.note_parked(page.underway.parked);
+            self.note_suspended(page.underway.suspended);
 
             if status.transitions_paused_at.is_some() {
                 return Ok(());
@@ -223,7 +223,7 @@ impl ShardProgress {
                 ObjectMove {
                     context,
                     limits,
-                    custodian,
+                    migrator,
                     shard,
                     transition,
                     row,
@@ -259,13 +259,13 @@ impl ShardProgress {
         Ok(())
     }
 
-    fn note_parked(&mut self, parked: u64) {
-        if let Some(gauge) = &mut self.parked_gauge {
-            gauge.replace(parked);
+    fn note_suspended(&mut self, suspended: u64) {
+        if let Some(gauge) = &mut self.suspended_gauge {
+            gauge.replace(suspended);
         }
 
         // Moves that were resumed do not wait for the rest of a pause.
-        if std::mem::replace(&mut self.parked, parked) > parked {
+        if std::mem::replace(&mut self.suspended, suspended) > suspended {
             self.retry_at = Some(Instant::now());
         }
     }
@@ -298,7 +298,7 @@ impl ShardProgress {
         self.blocked = Some(last.error.to_string());
 
         // Returning the error would repeat the page at the next step, without a pause.
-        if let Err(error) = parking::record(&context.proposer, shard, failed).await {
+        if let Err(error) = suspension::record(&context.proposer, shard, failed).await {
             tracing::warn!(%shard, %error, "failed moves were not counted");
         }
     }

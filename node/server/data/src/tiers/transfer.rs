@@ -16,7 +16,7 @@ use vaultaire_proto::catalog::{ListedObject, queries};
 use vaultaire_proto::command::{MoveBlobs, SendToTier, Target, shard_of};
 use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
-use vaultaire_proto::row::custody::OriginTotals;
+use vaultaire_proto::row::migration::SourceTotals;
 use vaultaire_proto::row::{Bucket, CopyPolicy, Versioning};
 use vaultaire_proto::{
     BackendId, Consistency, GroupId, ObjectKey, Operation, Rejection, Response, VersionId,
@@ -177,7 +177,7 @@ impl TierTransfer {
         progress: &ProgressSender,
     ) -> Result<(), Error> {
         let mut tally = Tally { waits: wait && !self.dry_run, ..Tally::default() };
-        let refusals = self.check_origin().await?.refusals;
+        let refusals = self.check_source().await?.refusals;
         match &selection {
             Selection::One(key, version) => {
                 let version = self.version(key, *version).await?;
@@ -190,7 +190,7 @@ impl TierTransfer {
         }
         if tally.waits {
             self.wait(&selection, &mut tally, progress).await?;
-            let OriginTotals { refusals: now, refusal, .. } = self.check_origin().await?;
+            let SourceTotals { refusals: now, refusal, .. } = self.check_source().await?;
             if now > refusals {
                 return Err(Error::Unmet(format!(
                     "{} objects remain in the source bucket, such as {refusal}",
@@ -362,16 +362,16 @@ impl TierTransfer {
         })
     }
 
-    /// Fails while the moves of an owned bucket wait for an operator.
-    async fn check_origin(&self) -> Result<OriginTotals, Error> {
+    /// Fails while the moves of a migrating bucket wait for an operator.
+    async fn check_source(&self) -> Result<SourceTotals, Error> {
         if self.bucket.rules.adoption.is_none() {
-            return Ok(OriginTotals::default());
+            return Ok(SourceTotals::default());
         }
-        match queries::origin_totals(self.ctx.proposer.catalog(), FRESH, self.bucket.id).await? {
-            totals @ OriginTotals { strays: 0, .. } => Ok(totals),
-            OriginTotals { strays, .. } => {
-                Err(Error::Unmet(source_buckets::with_strays(&self.bucket, strays)))
-            }
+        match queries::source_totals(self.ctx.proposer.catalog(), FRESH, self.bucket.id).await? {
+            totals @ SourceTotals { out_of_band_writes: 0, .. } => Ok(totals),
+            SourceTotals { out_of_band_writes, .. } => Err(Error::Unmet(
+                source_buckets::with_out_of_band_writes(&self.bucket, out_of_band_writes),
+            )),
         }
     }
 }

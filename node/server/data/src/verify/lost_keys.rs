@@ -16,8 +16,11 @@ impl Verifier {
         version: &Version,
     ) -> Result<(), Error> {
         for blob in blobs_of(version) {
-            let number =
-                blob.sealing.as_ref().map(|sealing| sealing.ring_key).filter(|number| *number != 0);
+            let number = blob
+                .blob_encryption
+                .as_ref()
+                .map(|blob_encryption| blob_encryption.ring_key)
+                .filter(|number| *number != 0);
             let Some((number, copy)) = number.zip(blob.copies.first()) else { continue };
 
             if self.lacks_key(number).await {

@@ -85,7 +85,7 @@ impl MissingCopy {
             }
         };
 
-        let md5 = md5.filter(|_| blob.sealing.is_none());
+        let md5 = md5.filter(|_| blob.blob_encryption.is_none());
         Ok(Some(Self { copy, loss, blob, md5, label, created, bucket, key }))
     }
 
@@ -101,9 +101,9 @@ impl MissingCopy {
             return Some(false);
         }
 
-        let sealing = self.blob.sealing.as_ref()?;
+        let blob_encryption = self.blob.blob_encryption.as_ref()?;
         match (&found.header, found.attributes.envelope) {
-            (Some(header), _) => Some(header.salt == sealing.salt),
+            (Some(header), _) => Some(header.salt == blob_encryption.salt),
             (None, Some(envelope)) if envelope.crc64nvme.is_some() => Some(envelope.is_encrypted),
             (None, _) => found.obstacle.is_none().then_some(false),
         }

@@ -111,7 +111,7 @@ impl Verifier {
         let current = catalog.cluster().generation;
         let (generation, node, id) = epoch;
         let Options { unswept, adopts, .. } = self.options;
-        // Only nodes that are lost since have heard of it, or only rows that were put back since.
+        // Only nodes that are lost since have heard of it, or only rows that were rolled back since.
         let is_forgotten = generation == current && (self.keeps_unknown || adopts);
         let is_lost = view.epoch.is_none() && (generation < current || is_forgotten);
         if is_lost && adopts && blobs.iter().any(|(blob, _)| !view.kept.contains(blob)) {

@@ -10,7 +10,7 @@ use http::Method;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_proto::row::role::TrustedTokens;
 use vaultaire_router::error::Error;
 use vaultaire_router::error::code::Code;
@@ -29,11 +29,11 @@ const KEYS_MAX: usize = 100;
 #[derive(Debug, Default)]
 pub struct OpenIdProviders {
     /// Decrypts the bearer tokens of roles. The console's provider has none.
-    sealer: Option<Arc<Sealer>>,
+    cipher: Option<Arc<SecretCipher>>,
     caches: Mutex<BTreeMap<Source, Arc<KeyCache>>>,
 }
 
-/// Issuer, endpoint and sealed token: one role's wrong token must not fail another role.
+/// Issuer, endpoint and encrypted token: one role's wrong token must not fail another role.
 type Source = (String, Endpoint, Vec<u8>);
 
 #[derive(Deserialize)]
@@ -52,8 +52,8 @@ pub(super) struct KeySet {
 }
 
 impl OpenIdProviders {
-    pub fn new(sealer: Arc<Sealer>) -> Self {
-        Self { sealer: Some(sealer), ..Self::default() }
+    pub fn new(cipher: Arc<SecretCipher>) -> Self {
+        Self { cipher: Some(cipher), ..Self::default() }
     }
 
     pub async fn discover(&self, trusted: &TrustedTokens) -> Result<Discovery, Failure> {
@@ -80,12 +80,12 @@ impl OpenIdProviders {
         url: &str,
     ) -> Result<T, Failure> {
         let mut request = Request::to_identity_provider(trusted, Method::GET, url)?;
-        if !trusted.sealed_token.is_empty() {
+        if !trusted.encrypted_token.is_empty() {
             let purpose = token_purpose(&trusted.issuer);
             let token = self
-                .sealer
+                .cipher
                 .as_ref()
-                .and_then(|sealer| sealer.unseal_ticket(&purpose, &trusted.sealed_token));
+                .and_then(|cipher| cipher.decrypt_ticket(&purpose, &trusted.encrypted_token));
             let token = token
                 .ok_or_else(|| Failure::Other("its stored token cannot be decrypted".to_owned()))?;
             request = request.bearer_auth(&token)?;
@@ -104,7 +104,7 @@ impl OpenIdProviders {
         }
 
         let endpoint = Endpoint::new(&trusted.authority, &trusted.endpoint);
-        let source = (trusted.issuer.clone(), endpoint, trusted.sealed_token.clone());
+        let source = (trusted.issuer.clone(), endpoint, trusted.encrypted_token.clone());
         let cache = Arc::clone(self.caches.lock().entry(source).or_default());
         let fetch = self.fetch(trusted).inspect_err(|failure| {
             tracing::warn!(issuer = trusted.issuer, %failure, "the keys of an identity provider cannot be fetched");
@@ -134,7 +134,7 @@ impl KeySet {
     }
 }
 
-/// A token is sealed for its issuer, so it can never be sent to another.
+/// A token is encrypted for its issuer, so it can never be sent to another.
 pub(super) fn token_purpose(issuer: &str) -> String {
     format!("issuer/{issuer}")
 }

@@ -23,7 +23,7 @@ pub fn from_proto(
     asked: admin::TrustedTokens,
     stored: Option<&TrustedTokens>,
 ) -> Result<TrustedTokens, Error> {
-    let sealed_token = sealed_token(ctx, &asked, stored)?;
+    let encrypted_token = encrypted_token(ctx, &asked, stored)?;
     let admin::TrustedTokens {
         issuer, audience, subjects, mut authority, key_set, endpoint, ..
     } = asked;
@@ -47,11 +47,11 @@ pub fn from_proto(
         check_key_set(&key_set)
             .map_err(|why| Error::Usage(format!("the key file cannot be used: {why}")))?;
     }
-    Ok(TrustedTokens { issuer, audience, subjects, authority, sealed_token, key_set, endpoint })
+    Ok(TrustedTokens { issuer, audience, subjects, authority, encrypted_token, key_set, endpoint })
 }
 
 pub fn to_proto(trusted: TrustedTokens) -> admin::TrustedTokens {
-    let TrustedTokens { issuer, audience, subjects, authority, sealed_token, key_set, endpoint } =
+    let TrustedTokens { issuer, audience, subjects, authority, encrypted_token, key_set, endpoint } =
         trusted;
     admin::TrustedTokens {
         endpoint: outside::options::shown(&authority, endpoint),
@@ -60,7 +60,7 @@ pub fn to_proto(trusted: TrustedTokens) -> admin::TrustedTokens {
         subjects,
         authority,
         key_set,
-        has_token: !sealed_token.is_empty(),
+        has_token: !encrypted_token.is_empty(),
         ..admin::TrustedTokens::default()
     }
 }
@@ -74,7 +74,7 @@ pub async fn check(
     if !trusted.key_set.is_empty() {
         return Ok(None);
     }
-    let failure = match OpenIdProviders::new(Arc::clone(&ctx.sealer)).fetch(trusted).await {
+    let failure = match OpenIdProviders::new(Arc::clone(&ctx.cipher)).fetch(trusted).await {
         Ok(keys) if keys.is_empty() => Failure::Other("it publishes no supported key".to_owned()),
         Ok(_) => return Ok(None),
         Err(failure) => failure,
@@ -95,7 +95,7 @@ pub async fn check(
     Err(Error::Unmet(format!("{message}. {advice}, or store the role with --skip-issuer-check")))
 }
 
-fn sealed_token(
+fn encrypted_token(
     ctx: &IdentityContext,
     asked: &admin::TrustedTokens,
     stored: Option<&TrustedTokens>,
@@ -103,7 +103,7 @@ fn sealed_token(
     let token = &asked.token;
     if token.is_empty() {
         let kept = stored.filter(|stored| asked.has_token && stored.issuer == asked.issuer);
-        return Ok(kept.map(|stored| stored.sealed_token.clone()).unwrap_or_default());
+        return Ok(kept.map(|stored| stored.encrypted_token.clone()).unwrap_or_default());
     }
 
     if token.len() > TOKEN_BYTES_MAX || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
@@ -111,7 +111,7 @@ fn sealed_token(
             "the issuer's token must be one word of up to {TOKEN_BYTES_MAX} ASCII characters"
         )));
     }
-    Ok(ctx.sealer.seal_ticket(&token_purpose(&asked.issuer), token))
+    Ok(ctx.cipher.encrypt_ticket(&token_purpose(&asked.issuer), token))
 }
 
 fn check_key_set(text: &str) -> Result<(), String> {

@@ -54,7 +54,7 @@ impl TokenWatch {
 /// The label of the token as it was last read.
 pub(super) fn label(ctx: &IdentityContext) -> String {
     let token = ctx.token.last_read();
-    let fingerprint = token.map(|token| ctx.sealer.fingerprint(token.expose())).unwrap_or_default();
+    let fingerprint = token.map(|token| ctx.cipher.fingerprint(token.expose())).unwrap_or_default();
     format!("{}{fingerprint:.FINGERPRINT_CHARS$})", label_prefix(ctx))
 }
 

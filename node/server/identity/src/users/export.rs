@@ -14,7 +14,7 @@ use vaultaire_proto::row::replication::USER_PREFIX;
 use vaultaire_proto::row::{BucketPhase, CorsRule, role};
 use vaultaire_proto::{Catalog, Consistency, UserId};
 use vaultaire_runtime::grpc::handler::Effect;
-use vaultaire_runtime::passphrase::{self, Sealed, Unopened};
+use vaultaire_runtime::passphrase::{self, Encrypted, Unopened};
 use vaultaire_runtime::{admin, handlers};
 
 use crate::users::{IdentityContext, directory, revisions};
@@ -30,7 +30,7 @@ const PLAIN_FORMAT: u32 = 1;
 /// How `queries::user` ends the name of a deleted user.
 const DELETED_SUFFIX: &str = " (deleted)";
 
-/// What the content is sealed for.
+/// What the content is encrypted for.
 const SUBJECT: &str = "users";
 
 /// A file travels in one message of the admin API.
@@ -50,12 +50,12 @@ pub struct ExportFile {
     #[serde(rename = "vaultaire_users")]
     format: u32,
     #[serde(flatten)]
-    sealed: Sealed,
+    encrypted: Encrypted,
 }
 
-/// What is sealed in a file. It has secrets, and therefore no `Debug`.
+/// What is encrypted in a file. It has secrets, and therefore no `Debug`.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub struct Rights {
+pub struct Identities {
     pub cluster_id: String,
     pub taken_at_ms: u64,
     /// The policy of each group.
@@ -244,8 +244,8 @@ impl ExportFile {
         }
     }
 
-    pub async fn open(self, passphrase: Secret) -> Result<Rights, Error> {
-        let opened = Executor::Threads.run(move || self.sealed.open(SUBJECT, &passphrase));
+    pub async fn open(self, passphrase: Secret) -> Result<Identities, Error> {
+        let opened = Executor::Threads.run(move || self.encrypted.open(SUBJECT, &passphrase));
         let opened = opened.await.map_err(|error| Error::engine("an export of users", error))?;
         opened.map_err(|unopened| {
             Error::Usage(match unopened {
@@ -270,14 +270,16 @@ async fn export(
         ctx.control.ensure_groups()?;
     }
 
-    let rights = Rights::of(ctx).await?.portable();
-    let format = if rights.needs_upgrade() { FORMAT } else { PLAIN_FORMAT };
+    let identities = Identities::of(ctx).await?.portable();
+    let format = if identities.needs_upgrade() { FORMAT } else { PLAIN_FORMAT };
     let [users, keys, groups] =
-        [rights.users.len(), rights.keys.len(), rights.groups.len()].map(|count| count as u64);
+        [identities.users.len(), identities.keys.len(), identities.groups.len()]
+            .map(|count| count as u64);
     let failed = |why: String| Error::engine("an export of users", why);
-    let sealed = Executor::Threads.run(move || Sealed::new(SUBJECT, &rights, &passphrase));
-    let sealed = sealed.await.map_err(|error| failed(error.to_string()))??;
-    let mut file = serde_json::to_vec_pretty(&ExportFile { format, sealed })
+    let encrypted =
+        Executor::Threads.run(move || Encrypted::new(SUBJECT, &identities, &passphrase));
+    let encrypted = encrypted.await.map_err(|error| failed(error.to_string()))??;
+    let mut file = serde_json::to_vec_pretty(&ExportFile { format, encrypted })
         .map_err(|error| failed(error.to_string()))?;
     file.push(b'\n');
     if file.len() > FILE_BYTES_MAX {
@@ -289,12 +291,12 @@ async fn export(
     Ok(admin::ExportUsersResponse { file, users, keys, groups })
 }
 
-impl Rights {
+impl Identities {
     /// Those of this cluster. What is made meanwhile may be missing, but nothing refers to it.
     pub async fn of(ctx: &IdentityContext) -> Result<Self, Error> {
         let catalog = ctx.proposer.catalog();
         let groups = queries::user_groups(catalog, FRESH).await?.into_iter();
-        let mut rights = Self {
+        let mut identities = Self {
             cluster_id: catalog.cluster().cluster.to_string(),
             taken_at_ms: ctx.clock.own().0,
             groups: groups.map(|group| (group.name, group.policy)).collect(),
@@ -302,15 +304,15 @@ impl Rights {
         };
 
         // Read first, so that an old state never gets the time of a newer change.
-        rights.history.is_recorded = revisions::is_upgraded(ctx).await?;
+        identities.history.is_recorded = revisions::is_upgraded(ctx).await?;
         for record in directory::change_records(catalog).await? {
-            rights.history.add(record);
+            identities.history.add(record);
         }
 
-        let names = rights.read_users(catalog).await?;
-        rights.read_keys(ctx, &names).await?;
-        rights.read_buckets(ctx, &names).await?;
-        Ok(rights)
+        let names = identities.read_users(catalog).await?;
+        identities.read_keys(ctx, &names).await?;
+        identities.read_buckets(ctx, &names).await?;
+        Ok(identities)
     }
 
     /// Whether the IDs in its policies stand for the same users in the other cluster.
@@ -343,7 +345,7 @@ impl Rights {
             let (mut rules, groups) = queries::user_rules(catalog, FRESH, user.id).await?;
             self.groups.extend(groups.into_iter().map(|group| (group.name, group.policy)));
             rules.groups.sort();
-            let rights = UserPermissions {
+            let identities = UserPermissions {
                 id: Some(user.id.0),
                 has_revoked_sessions: rules.sessions_revoked > 0,
                 is_disabled: rules.is_disabled,
@@ -353,7 +355,7 @@ impl Rights {
                 groups: rules.groups,
                 quota: rules.quota.into(),
             };
-            self.users.insert(user.name.clone(), rights);
+            self.users.insert(user.name.clone(), identities);
             names.insert(user.id, user.name);
         }
 
@@ -380,8 +382,8 @@ impl Rights {
     async fn read_keys(&mut self, ctx: &IdentityContext, names: &Names) -> Result<(), Error> {
         for row in directory::keys(ctx.proposer.catalog(), None).await? {
             let Some(user) = names.get(&row.user).cloned() else { continue };
-            let secret = ctx.sealer.unseal(&row.access_key, &row.sealed_secret)?;
-            let rights = KeyPermissions {
+            let secret = ctx.cipher.decrypt_secret_key(&row.access_key, &row.encrypted_secret)?;
+            let identities = KeyPermissions {
                 user,
                 secret_key: secret.expose().to_owned(),
                 is_inactive: row.is_inactive,
@@ -390,7 +392,7 @@ impl Rights {
                 description: row.description,
                 has_revoked_sessions: row.sessions_revoked > 0,
             };
-            self.keys.insert(row.access_key, rights);
+            self.keys.insert(row.access_key, identities);
         }
         Ok(())
     }
@@ -405,7 +407,7 @@ impl Rights {
             for row in page.into_iter().filter(|row| row.phase != BucketPhase::Deleted) {
                 let Some(owner) = names.get(&row.owner).cloned() else { continue };
                 let extras = queries::bucket_extras(catalog, FRESH, row.id).await?;
-                let rights = BucketPermissions {
+                let identities = BucketPermissions {
                     owner,
                     policy: extras.policy,
                     cors: extras.cors.into_iter().map(Cors::from).collect(),
@@ -414,7 +416,7 @@ impl Rights {
                     may_be_public: extras.public_access.is_some_and(|block| !block.block_policies),
                     serves_public: ctx.s3.serves_public_policy(extras.public_access),
                 };
-                self.buckets.insert(row.name.to_string(), rights);
+                self.buckets.insert(row.name.to_string(), identities);
             }
         }
         Err(too_many("buckets"))

@@ -16,7 +16,7 @@ use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::{admin, handlers};
 
 use crate::quotas::{self, QuotaOwner};
-use crate::users::export::{ExportFile, History, Rights, UserPermissions};
+use crate::users::export::{ExportFile, History, Identities, UserPermissions};
 use crate::users::plan::{Plan, Step};
 use crate::users::{IdentityContext, revisions, rules};
 
@@ -40,9 +40,9 @@ async fn import(
     }
     rules::check_syntax(ctx, &readable_policies(&wanted)).await?;
 
-    let here = Rights::of(ctx).await?;
+    let here = Identities::of(ctx).await?;
     let grant_time = if request.restore_deleted { GrantTime::Now } else { GrantTime::OfFile };
-    let planner = |file: &Rights| match grant_time {
+    let planner = |file: &Identities| match grant_time {
         GrantTime::Now => Plan::restoring(file, here.clone()),
         GrantTime::OfFile => Plan::new(file, &here),
     };
@@ -61,12 +61,12 @@ async fn import(
             tracing::info!(subject, "imported");
         }
     }
-    let Rights { cluster_id, taken_at_ms, .. } = wanted;
+    let Identities { cluster_id, taken_at_ms, .. } = wanted;
     Ok(admin::ImportUsersResponse { cluster_id, taken_at_ms, differences })
 }
 
 /// The plan reports the others.
-fn readable_policies(file: &Rights) -> Vec<Policy> {
+fn readable_policies(file: &Identities) -> Vec<Policy> {
     let of_users = file.users.values().map(|user| &user.policy);
     let of_keys = file.keys.values().map(|key| &key.policy);
     let texts = file.groups.values().chain(of_users).chain(of_keys);
@@ -113,8 +113,8 @@ async fn carry_out(
         Step::User { name, .. } if !is_upgraded => {
             ensure_user(&ctx.proposer, &name).await.map(drop)
         }
-        Step::User { name, rights, at_ms } => {
-            let UserPermissions { sso, is_restricted, is_disabled, .. } = rights;
+        Step::User { name, identities, at_ms } => {
+            let UserPermissions { sso, is_restricted, is_disabled, .. } = identities;
             let account = sso.map(Into::into);
             replay(IdentityChange::ImportUser { name, account, is_restricted, is_disabled }, at_ms)
                 .await
@@ -165,12 +165,14 @@ async fn carry_out(
                 .await
         }
         Step::Key { name, credentials, .. } if !is_upgraded => {
-            create_key(&ctx.proposer, &ctx.sealer, user(&name).await?, &credentials).await.map(drop)
+            create_key(&ctx.proposer, &ctx.cipher, user(&name).await?, &credentials).await.map(drop)
         }
         Step::Key { name, credentials, row, at_ms } => {
             let key = AccessKey {
                 user: user(&name).await?,
-                sealed_secret: ctx.sealer.seal(&credentials.access_key, &credentials.secret_key),
+                encrypted_secret: ctx
+                    .cipher
+                    .encrypt_secret_key(&credentials.access_key, &credentials.secret_key),
                 access_key: credentials.access_key,
                 ..*row
             };

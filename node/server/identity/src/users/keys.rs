@@ -108,29 +108,31 @@ async fn generate_key(
     details::add("access_key", &access_key);
 
     let subject = format!("access key {access_key}");
-    let sealed = ctx.sealer.seal(&access_key, &secret_key);
-    let sealed_secret = sealed.clone();
+    let encrypted = ctx.cipher.encrypt_secret_key(&access_key, &secret_key);
+    let encrypted_secret = encrypted.clone();
     let operation = if revisions::is_upgraded(ctx).await? {
         let description = request.description;
         let key = AccessKey {
             access_key,
             user,
-            sealed_secret,
+            encrypted_secret,
             limits,
             description,
             ..AccessKey::default()
         };
         revisions::of_caller(IdentityChange::CreateKey { key })
     } else {
-        Operation::CreateAccessKey { user, access_key, sealed_secret }
+        Operation::CreateAccessKey { user, access_key, encrypted_secret }
     };
     ctx.control.ensure_supported(&operation).await?;
 
     match ctx.proposer.commit_as(id, GroupId::CONTROL, operation).await? {
-        Response::AccessKey(row) if row.sealed_secret == sealed => Ok(admin::CreateKeyResponse {
-            key: Some(to_proto(row, request.user)),
-            secret_key: secret_key.expose().to_owned(),
-        }),
+        Response::AccessKey(row) if row.encrypted_secret == encrypted => {
+            Ok(admin::CreateKeyResponse {
+                key: Some(to_proto(row, request.user)),
+                secret_key: secret_key.expose().to_owned(),
+            })
+        }
         Response::AccessKey(_) => {
             let subject = format!(
                 "this request has already created {subject}, whose secret is shown only once"
@@ -199,7 +201,7 @@ async fn add_key(
     let Some(row) = known else {
         let id = ensure_user(&ctx.proposer, name).await?.id;
         let row = if limits == KeyLimits::default() && description.is_empty() {
-            create_key(&ctx.proposer, &ctx.sealer, id, &credentials).await?
+            create_key(&ctx.proposer, &ctx.cipher, id, &credentials).await?
         } else {
             let key = AccessKey { user: id, limits, description, ..AccessKey::default() };
             create_limited_key(ctx, key, &credentials).await?
@@ -211,7 +213,7 @@ async fn add_key(
         let holder = names::within(names::USERS, &holder)?;
         return Err(Error::Unmet(format!("access key {access_key} belongs to {holder}")));
     }
-    if ctx.sealer.unseal(access_key, &row.sealed_secret)? != credentials.secret_key {
+    if ctx.cipher.decrypt_secret_key(access_key, &row.encrypted_secret)? != credentials.secret_key {
         return Err(Error::Unmet(format!(
             "access key {access_key} has another secret; delete it first to give it this one"
         )));
@@ -245,8 +247,8 @@ async fn create_limited_key(
     credentials: &Credentials,
 ) -> Result<AccessKey, Error> {
     let Credentials { access_key, secret_key } = credentials;
-    let sealed_secret = ctx.sealer.seal(access_key, secret_key);
-    let key = AccessKey { access_key: access_key.clone(), sealed_secret, ..key };
+    let encrypted_secret = ctx.cipher.encrypt_secret_key(access_key, secret_key);
+    let key = AccessKey { access_key: access_key.clone(), encrypted_secret, ..key };
 
     let subject = format!("access key {access_key}");
     let operation = revisions::of_caller(IdentityChange::CreateKey { key });

@@ -23,7 +23,7 @@ use vaultaire_runtime::{admin, handlers};
 use vaultaire_storage::outbound::redaction::redact_url;
 
 use self::plan::{Plan, Step};
-use crate::users::export::Rights;
+use crate::users::export::Identities;
 use crate::users::{IdentityContext, directory, revisions, rules};
 
 handlers! {
@@ -62,7 +62,7 @@ async fn migrate(
     let records = directory::change_records(ctx.proposer.catalog()).await?;
     let mut expected: BTreeMap<Entity, u64> =
         records.into_iter().map(|record| (record.entity, record.revision)).collect();
-    let here = Rights::of(ctx).await?;
+    let here = Identities::of(ctx).await?;
 
     let Plan { steps, notes, blockers } = Plan::new(&request, &here);
     let changes = steps.iter().filter_map(Step::description).collect();
@@ -181,13 +181,14 @@ async fn key_row(
 ) -> Result<AccessKey, Error> {
     let user = user_id(ctx, &key.user).await?;
     let description = if key.is_root { marks::of_root_key(owner) } else { marks::of_key(owner) };
-    let sealed_secret = ctx.sealer.seal(&key.access_key, &Secret::new(key.secret_key));
+    let encrypted_secret =
+        ctx.cipher.encrypt_secret_key(&key.access_key, &Secret::new(key.secret_key));
     let expires = (key.expires_ms > 0).then_some(TimeMs(key.expires_ms));
 
     Ok(AccessKey {
         access_key: key.access_key,
         user,
-        sealed_secret,
+        encrypted_secret,
         limits: KeyLimits { expires, policy: key.policy },
         description,
         is_inactive: key.is_inactive,

@@ -31,7 +31,7 @@ use vaultaire_runtime::config::settings::is_well_known;
 
 use self::statements::Statements;
 use crate::users::export::{
-    Account, BucketPermissions, Limits, Rights, Times, UserPermissions, is_local,
+    Account, BucketPermissions, Identities, Limits, Times, UserPermissions, is_local,
 };
 use crate::users::lifecycle::names_user;
 
@@ -53,7 +53,7 @@ pub struct Plan {
 pub enum Step {
     Group { name: String, policy: String, at_ms: u64 },
     DeleteGroup { name: String, at_ms: u64 },
-    User { name: String, rights: UserPermissions, at_ms: u64 },
+    User { name: String, identities: UserPermissions, at_ms: u64 },
     UserStatus { name: String, is_disabled: bool, at_ms: u64 },
     RestrictUser { name: String },
     DeleteUser { name: String, at_ms: u64 },
@@ -69,7 +69,7 @@ pub enum Step {
 }
 
 impl Plan {
-    pub fn new(file: &Rights, here: &Rights) -> Result<Self, Error> {
+    pub fn new(file: &Identities, here: &Identities) -> Result<Self, Error> {
         let mut plan = Self::default();
         let (rest, staying) = plan.deletions(file.clone(), here.clone());
         plan.unblocked_accounts(file, here);
@@ -81,7 +81,7 @@ impl Plan {
     }
 
     /// For `--restore-deleted`. The rollback is incomplete if the file has a user who was deleted here.
-    pub fn restoring(file: &Rights, mut here: Rights) -> Result<Self, Error> {
+    pub fn restoring(file: &Identities, mut here: Identities) -> Result<Self, Error> {
         here.history.forget_revocations();
 
         let mut plan = Self::new(file, &here)?;
@@ -94,8 +94,8 @@ impl Plan {
     /// Plans each entry by itself, whatever the entries permit together.
     fn merge(
         &mut self,
-        mut file: Rights,
-        mut here: Rights,
+        mut file: Identities,
+        mut here: Identities,
         namesakes: &BTreeSet<&str>,
     ) -> Result<(), Error> {
         let deleted: BTreeSet<String> = self.deleted_users().map(str::to_owned).collect();
@@ -144,12 +144,12 @@ impl Plan {
     /// person has here, or could get. `rest` is the export without those users.
     fn namesakes<'a>(
         &self,
-        file: &'a Rights,
-        rest: &Rights,
-        here: &'a Rights,
+        file: &'a Identities,
+        rest: &Identities,
+        here: &'a Identities,
     ) -> BTreeSet<&'a str> {
-        let deleted_in = |rights: &'a Rights| {
-            let deleted = rights.history.users.iter().filter(|(_, times)| times.deleted_ms > 0);
+        let deleted_in = |identities: &'a Identities| {
+            let deleted = identities.history.users.iter().filter(|(_, times)| times.deleted_ms > 0);
             deleted.map(|(name, _)| name)
         };
         let is_reserved = |name: &str| {
@@ -175,7 +175,12 @@ impl Plan {
 
     /// A bucket whose policy will still name a deleted user. The file's policies refer to its own users,
     /// but only if its cluster knows of the deletion: otherwise it may have copied the name from here.
-    fn inherited_bucket<'a>(&self, user: &str, file: &Rights, here: &'a Rights) -> Option<&'a str> {
+    fn inherited_bucket<'a>(
+        &self,
+        user: &str,
+        file: &Identities,
+        here: &'a Identities,
+    ) -> Option<&'a str> {
         let deleted_ms = times(&here.history.users, user).deleted_ms;
         let knows_deletion =
             deleted_ms == 0 || deleted_ms == times(&file.history.users, user).deleted_ms;
@@ -200,7 +205,7 @@ impl Plan {
         })
     }
 
-    fn groups(&mut self, file: &Rights, here: &Rights) -> Result<(), Error> {
+    fn groups(&mut self, file: &Identities, here: &Identities) -> Result<(), Error> {
         for (name, policy) in &file.groups {
             let subject = format!("group {name}");
             let outcome = match here.groups.get(name) {
@@ -217,7 +222,13 @@ impl Plan {
     }
 
     /// Whether the user exists, is restricted and is disabled.
-    fn user_status(&mut self, user: &str, wanted: &UserPermissions, file: &Rights, here: &Rights) {
+    fn user_status(
+        &mut self,
+        user: &str,
+        wanted: &UserPermissions,
+        file: &Identities,
+        here: &Identities,
+    ) {
         let name = || user.to_owned();
         let there = times(&file.history.users, user);
         let found = here.users.get(user);
@@ -225,8 +236,11 @@ impl Plan {
         let restriction = format!("restriction of user {user}");
         match found {
             None => {
-                let step =
-                    Step::User { name: name(), rights: wanted.clone(), at_ms: there.created_ms };
+                let step = Step::User {
+                    name: name(),
+                    identities: wanted.clone(),
+                    at_ms: there.created_ms,
+                };
                 let note = if wanted.is_disabled { "disabled" } else { "" };
                 self.change(format!("user {user}"), Outcome::Added, note, step);
             }
@@ -289,8 +303,8 @@ impl Plan {
         &mut self,
         user: &str,
         wanted: &UserPermissions,
-        file: &Rights,
-        here: &Rights,
+        file: &Identities,
+        here: &Identities,
     ) -> Result<(), Error> {
         self.user_status(user, wanted, file, here);
 
@@ -321,8 +335,8 @@ impl Plan {
         &mut self,
         bucket: &str,
         wanted: &BucketPermissions,
-        file: &Rights,
-        here: &Rights,
+        file: &Identities,
+        here: &Identities,
         namesakes: &BTreeSet<&str>,
     ) {
         let Some(found) = here.buckets.get(bucket) else {
@@ -355,7 +369,7 @@ impl Plan {
         }
     }
 
-    fn keys(&mut self, file: &Rights, here: &Rights) {
+    fn keys(&mut self, file: &Identities, here: &Identities) {
         let shares_ids = file.shares_ids_with(here);
         for (access_key, key) in &file.keys {
             let subject = format!("access key {access_key}");
@@ -453,7 +467,7 @@ impl Plan {
 }
 
 /// Clients that have such a key would act as somebody else here, or be locked out.
-fn refuse_conflicts(file: &Rights, here: &Rights) -> Result<(), Error> {
+fn refuse_conflicts(file: &Identities, here: &Identities) -> Result<(), Error> {
     let conflicts = file.keys.iter().filter_map(|(access_key, wanted)| {
         let found = here.keys.get(access_key)?;
         if found.user != wanted.user {
@@ -477,7 +491,7 @@ fn refuse_conflicts(file: &Rights, here: &Rights) -> Result<(), Error> {
 }
 
 /// An SSO user is identified by its account. A namesake must not get its permissions, nor the reverse.
-fn account_conflicts(file: &Rights, here: &Rights) -> Vec<String> {
+fn account_conflicts(file: &Identities, here: &Identities) -> Vec<String> {
     let holders: BTreeMap<&Account, &String> =
         here.users.iter().filter_map(|(name, user)| Some((user.sso.as_ref()?, name))).collect();
     let account = |user: &UserPermissions| match &user.sso {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::level::ROLES_LEVEL;
 use vaultaire_proto::row::named_key::NamedKey;
@@ -48,7 +48,7 @@ pub enum Fault {
 }
 
 impl KeyHealth {
-    pub async fn step(&self, catalog: &dyn Catalog, sealer: &Sealer, metrics: &Metrics) {
+    pub async fn step(&self, catalog: &dyn Catalog, cipher: &SecretCipher, metrics: &Metrics) {
         if !catalog.supports(ROLES_LEVEL) {
             return;
         }
@@ -61,7 +61,7 @@ impl KeyHealth {
         self.checks.lock().retain(|number, _| rows.iter().any(|row| row.number == *number));
         rows.retain(|row| self.is_due(row));
         stream::iter(rows)
-            .for_each_concurrent(CONCURRENT_CHECKS_MAX, |row| self.check(sealer, row))
+            .for_each_concurrent(CONCURRENT_CHECKS_MAX, |row| self.check(cipher, row))
             .await;
 
         metrics.named_keys_checked(
@@ -95,8 +95,8 @@ impl KeyHealth {
         checks.get(&row.number).is_none_or(|last| last.row != *row || last.due <= Instant::now())
     }
 
-    async fn check(&self, sealer: &Sealer, row: NamedKey) {
-        let (fault, interval) = probe(sealer, &row).await;
+    async fn check(&self, cipher: &SecretCipher, row: NamedKey) {
+        let (fault, interval) = probe(cipher, &row).await;
 
         let mut checks = self.checks.lock();
         let before = checks.remove(&row.number).and_then(|last| last.fault).map(|(kind, _)| kind);
@@ -110,14 +110,14 @@ impl KeyHealth {
 }
 
 /// Returns what is wrong, and the time until the next check.
-async fn probe(sealer: &Sealer, row: &NamedKey) -> (Option<(Fault, String)>, Duration) {
+async fn probe(cipher: &SecretCipher, row: &NamedKey) -> (Option<(Fault, String)>, Duration) {
     let Some(key_manager) = &row.manager else { return (None, CHECK_INTERVAL) };
     let name = &row.name;
     let command = format!("`vaultaire encryption key set-manager {name}`");
 
     // The token is renewed first, so that it outlasts a fault of the key.
-    let lifetime = renewal::renew(sealer, row.number, key_manager).await;
-    if let Err(failure) = manager::open(sealer, row).await {
+    let lifetime = renewal::renew(cipher, row.number, key_manager).await;
+    if let Err(failure) = manager::open(cipher, row).await {
         let message = format!(
             "key {name} is unusable, since its manager does not decrypt it: {failure}. \
              Fix the manager, or supply a new token with {command}"

@@ -13,7 +13,7 @@ use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::grpc::names::is_plain;
 use vaultaire_runtime::outside::{self, Failure};
 use vaultaire_runtime::{admin, handlers};
-use vaultaire_storage::pipeline::seal;
+use vaultaire_storage::pipeline::encrypt;
 
 use crate::encryption::{EncryptionContext, manager};
 
@@ -73,11 +73,11 @@ fn checked_manager(
             "the token must be one word of visible ASCII characters".to_owned(),
         ));
     }
-    let sealed_token = ctx.sealer.seal_manager_token(number, &Secret::new(token));
+    let encrypted_token = ctx.cipher.encrypt_manager_token(number, &Secret::new(token));
     Ok(KeyManager {
         url: url.trim_end_matches('/').to_owned(),
         key,
-        sealed_token,
+        encrypted_token,
         authority,
         endpoint,
     })
@@ -92,7 +92,7 @@ fn unusable(failure: Failure) -> Error {
 
 /// Stores a key once it has been opened as it will be for objects.
 async fn put_tried(ctx: &EncryptionContext, row: NamedKey) -> Result<(), Error> {
-    manager::open(&ctx.sealer, &row).await.map_err(unusable)?;
+    manager::open(&ctx.cipher, &row).await.map_err(unusable)?;
     ctx.control.propose(&format!("key {}", row.name), Operation::PutNamedKey(row)).await
 }
 
@@ -109,7 +109,8 @@ async fn create(
     let number = rand::random::<u32>() | NUMBER_MIN;
     let manager = request.manager.map(|asked| checked_manager(ctx, number, asked)).transpose()?;
     let mut row = NamedKey { name: request.name, number, manager, ..NamedKey::default() };
-    row.sealed_key = manager::seal(&ctx.sealer, &row, &seal::random()).await.map_err(unusable)?;
+    row.encrypted_key =
+        manager::encrypt(&ctx.cipher, &row, &encrypt::random()).await.map_err(unusable)?;
     put_tried(ctx, row).await?;
     Ok(admin::CreateNamedKeyResponse {})
 }
@@ -147,15 +148,15 @@ async fn rewrap(
 
 /// Decrypts and encrypts, since Vault's own `rewrap` would need another permission.
 async fn rewrapped(ctx: &EncryptionContext, mut row: NamedKey) -> Result<Operation, Failure> {
-    let key = manager::open(&ctx.sealer, &row).await?;
-    let sealed_key = manager::seal(&ctx.sealer, &row, &key).await?;
-    let former = std::mem::replace(&mut row.sealed_key, sealed_key);
+    let key = manager::open(&ctx.cipher, &row).await?;
+    let encrypted_key = manager::encrypt(&ctx.cipher, &row, &key).await?;
+    let former = std::mem::replace(&mut row.encrypted_key, encrypted_key);
 
     // A wrong ciphertext would make every object of this key unreadable.
-    if manager::open(&ctx.sealer, &row).await? != key {
+    if manager::open(&ctx.cipher, &row).await? != key {
         return Err(Failure::Invalid("its new ciphertext decrypts to another key".to_owned()));
     }
-    Ok(Operation::RewrapNamedKey { number: row.number, former, sealed_key: row.sealed_key })
+    Ok(Operation::RewrapNamedKey { number: row.number, former, encrypted_key: row.encrypted_key })
 }
 
 async fn find_managed(ctx: &EncryptionContext, name: &str) -> Result<NamedKey, Error> {
@@ -176,17 +177,18 @@ async fn import(
     let mut row = from_proto(request.key.unwrap_or_default());
     check_name(&row.name)?;
     let subject = format!("key {}", row.name);
-    if ctx.sealer.unseal_named_key(row.number, &row.sealed_key).is_none() {
+    if ctx.cipher.decrypt_named_key(row.number, &row.encrypted_key).is_none() {
         return Err(Error::Usage(format!(
             "{subject} is not encrypted with this cluster's secrets.key"
         )));
     }
 
     let known = all(ctx).await?;
-    if let Some(stored) =
-        known.iter().find(|other| other.number == row.number && other.sealed_key != row.sealed_key)
+    if let Some(stored) = known
+        .iter()
+        .find(|other| other.number == row.number && other.encrypted_key != row.encrypted_key)
     {
-        import_ciphertext(ctx, stored, row.sealed_key).await?;
+        import_ciphertext(ctx, stored, row.encrypted_key).await?;
         return Ok(admin::ImportNamedKeyResponse {});
     }
 
@@ -200,23 +202,23 @@ async fn import(
 async fn import_ciphertext(
     ctx: &EncryptionContext,
     stored: &NamedKey,
-    sealed_key: Vec<u8>,
+    encrypted_key: Vec<u8>,
 ) -> Result<(), Error> {
-    if manager::open(&ctx.sealer, stored).await.is_ok() {
+    if manager::open(&ctx.cipher, stored).await.is_ok() {
         return Ok(());
     }
 
     // With an expired token neither opens, and `set-manager` needs the newer one.
-    let exported = NamedKey { sealed_key, ..stored.clone() };
-    let is_newer = manager::version(&ctx.sealer, &exported) > manager::version(&ctx.sealer, stored);
-    if !is_newer && manager::open(&ctx.sealer, &exported).await.is_err() {
+    let exported = NamedKey { encrypted_key, ..stored.clone() };
+    let is_newer = manager::version(&ctx.cipher, &exported) > manager::version(&ctx.cipher, stored);
+    if !is_newer && manager::open(&ctx.cipher, &exported).await.is_err() {
         return Ok(());
     }
 
     let rewrap = Operation::RewrapNamedKey {
         number: stored.number,
-        former: stored.sealed_key.clone(),
-        sealed_key: exported.sealed_key,
+        former: stored.encrypted_key.clone(),
+        encrypted_key: exported.encrypted_key,
     };
     ctx.control.propose(&format!("key {}", stored.name), rewrap).await
 }
@@ -309,20 +311,20 @@ async fn version_of(
 }
 
 pub fn to_proto(row: NamedKey) -> admin::NamedKey {
-    let NamedKey { name, number, sealed_key, manager, created, is_deleted } = row;
-    let manager = manager.map(|KeyManager { url, key, sealed_token, authority, endpoint }| {
+    let NamedKey { name, number, encrypted_key, manager, created, is_deleted } = row;
+    let manager = manager.map(|KeyManager { url, key, encrypted_token, authority, endpoint }| {
         let endpoint = outside::options::shown(&authority, endpoint);
-        admin::KeyManager { url, key, sealed_token, authority, endpoint }
+        admin::KeyManager { url, key, encrypted_token, authority, endpoint }
     });
-    admin::NamedKey { name, number, sealed_key, manager, created_ms: created.0, is_deleted }
+    admin::NamedKey { name, number, encrypted_key, manager, created_ms: created.0, is_deleted }
 }
 
 pub fn from_proto(key: admin::NamedKey) -> NamedKey {
-    let admin::NamedKey { name, number, sealed_key, manager, created_ms, is_deleted } = key;
+    let admin::NamedKey { name, number, encrypted_key, manager, created_ms, is_deleted } = key;
     let manager =
-        manager.map(|admin::KeyManager { url, key, sealed_token, authority, endpoint }| {
+        manager.map(|admin::KeyManager { url, key, encrypted_token, authority, endpoint }| {
             let endpoint = outside::options::merged(Default::default(), endpoint);
-            KeyManager { url, key, sealed_token, authority, endpoint }
+            KeyManager { url, key, encrypted_token, authority, endpoint }
         });
-    NamedKey { name, number, sealed_key, manager, created: TimeMs(created_ms), is_deleted }
+    NamedKey { name, number, encrypted_key, manager, created: TimeMs(created_ms), is_deleted }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_proto::row::named_key::KeyManager;
 use vaultaire_runtime::outside::{self, Failure};
 
@@ -45,7 +45,7 @@ struct Lease {
 
 /// Renews the token once a quarter of its lease has passed, which leaves time for an outage.
 pub async fn renew(
-    sealer: &Sealer,
+    cipher: &SecretCipher,
     number: u32,
     manager: &KeyManager,
 ) -> Result<Lifetime, Failure> {
@@ -53,7 +53,7 @@ pub async fn renew(
     let Some((server, _)) = manager.url.split_once("/v1/") else { return Ok(Lifetime::Unlimited) };
     let request = |method, action: &str| {
         let url = format!("{server}/v1/auth/token/{action}");
-        manager::request(sealer, number, manager, method, &url)
+        manager::request(cipher, number, manager, method, &url)
     };
     let token = match outside::json::<Lookup>(request(Method::GET, "lookup-self")?).await {
         Err(Failure::Status(StatusCode::NOT_FOUND, _)) => return Ok(Lifetime::Unlimited),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::join_all;
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
@@ -22,7 +22,7 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub struct Greeter {
     pub proposer: Proposer,
-    pub sealer: Arc<Sealer>,
+    pub cipher: Arc<SecretCipher>,
 }
 
 impl Greeter {
@@ -36,7 +36,7 @@ impl Greeter {
         let clients = sender::WebhookClients::default();
         let posts = webhooks
             .iter()
-            .map(|webhook| sender::post(&clients, &self.sealer, webhook, body.clone()));
+            .map(|webhook| sender::post(&clients, &self.cipher, webhook, body.clone()));
         join_all(posts).await.into_iter().try_for_each(|sent| sent.map_err(Error::from))
     }
 }

@@ -63,7 +63,7 @@ async fn restore(
 }
 
 fn record(region: &str, event: &PendingEvent) -> Value {
-    let user = event.origin.user.map(|user| user.to_string()).unwrap_or_default();
+    let user = event.initiator.user.map(|user| user.to_string()).unwrap_or_default();
     let mut object = json!({
         "key": form_encoded(event.key.as_str()),
         "sequencer": event.change.to_string().to_ascii_uppercase(),
@@ -83,10 +83,10 @@ fn record(region: &str, event: &PendingEvent) -> Value {
         "eventTime": iso8601(event.at),
         "eventName": event.name,
         "userIdentity": { "principalId": user },
-        "requestParameters": { "sourceIPAddress": event.origin.address },
+        "requestParameters": { "sourceIPAddress": event.initiator.address },
         "responseElements": {
-            "x-amz-request-id": event.origin.request,
-            "x-amz-id-2": event.origin.request,
+            "x-amz-request-id": event.initiator.request,
+            "x-amz-id-2": event.initiator.request,
         },
         "s3": {
             "s3SchemaVersion": "1.0",
@@ -110,7 +110,7 @@ fn form_encoded(key: &str) -> String {
 mod tests {
     #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-    use vaultaire_proto::row::events::Origin;
+    use vaultaire_proto::row::events::Initiator;
     use vaultaire_proto::{BucketName, ETag, ObjectKey, TimeMs, UserId, VersionId};
 
     use super::*;
@@ -130,7 +130,7 @@ mod tests {
             size_bytes: 3,
             etag: Some(ETag::whole([0xab; 16])),
             change: VersionId { generation: 1, index: 2, sub: 0 },
-            origin: Origin { user: Some(UserId(8)), ..Origin::default() },
+            initiator: Initiator { user: Some(UserId(8)), ..Initiator::default() },
         };
         let record = record("eu-north-1", &event);
         assert_eq!(record["eventTime"], "1994-11-06T08:49:37.000Z");

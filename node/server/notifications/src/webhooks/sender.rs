@@ -10,7 +10,7 @@ use http::{Method, StatusCode};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::events::{PendingEvent, Webhook};
@@ -44,7 +44,7 @@ type Queue = (GroupId, String);
 /// Sends from all queues at a time, so that a webhook that never answers delays no other.
 #[derive(Debug)]
 pub struct EventSender {
-    sealer: Arc<Sealer>,
+    cipher: Arc<SecretCipher>,
     clients: Arc<WebhookClients>,
     sending: JoinSet<(Queue, Result<(), String>)>,
     rests: BTreeMap<Queue, Rest>,
@@ -85,9 +85,9 @@ impl WebhookClients {
 }
 
 impl EventSender {
-    pub fn new(sealer: Arc<Sealer>) -> Self {
+    pub fn new(cipher: Arc<SecretCipher>) -> Self {
         Self {
-            sealer,
+            cipher,
             clients: Arc::default(),
             sending: JoinSet::new(),
             rests: BTreeMap::new(),
@@ -142,10 +142,10 @@ impl EventSender {
             self.rests.insert(queue.clone(), Rest { until: None, pause });
             let context = context.clone();
             let clients = Arc::clone(&self.clients);
-            let sealer = Arc::clone(&self.sealer);
+            let cipher = Arc::clone(&self.cipher);
             self.sending.spawn(async move {
                 let (shard, webhook) = &queue;
-                let sent = send_all(&context, &clients, &sealer, *shard, webhook).await;
+                let sent = send_all(&context, &clients, &cipher, *shard, webhook).await;
                 (queue, sent.map_err(|error| error.to_string()))
             });
         }
@@ -157,7 +157,7 @@ impl EventSender {
 async fn send_all(
     context: &WorkerContext,
     clients: &WebhookClients,
-    sealer: &Sealer,
+    cipher: &SecretCipher,
     shard: GroupId,
     name: &str,
 ) -> Result<(), Error> {
@@ -177,13 +177,13 @@ async fn send_all(
         let Some((last, _)) = page.last() else { return Ok(()) };
         let last = *last;
         let body = message::of(catalog, page.iter().map(|(_, event)| event)).await?;
-        match post(clients, sealer, &webhook, body).await {
+        match post(clients, cipher, &webhook, body).await {
             Ok(()) => {
                 context.metrics.events_sent(page.len());
                 outbox::remove(context, shard, name, last).await?;
             }
             Err(PostError::Refused(_)) if page.len() > 1 => {
-                send_singly(context, clients, sealer, (shard, &webhook), &page).await?;
+                send_singly(context, clients, cipher, (shard, &webhook), &page).await?;
             }
             Err(error) => return Err(error.into()),
         }
@@ -197,7 +197,7 @@ async fn send_all(
 async fn send_singly(
     context: &WorkerContext,
     clients: &WebhookClients,
-    sealer: &Sealer,
+    cipher: &SecretCipher,
     (shard, webhook): (GroupId, &Webhook),
     page: &[(u64, PendingEvent)],
 ) -> Result<(), Error> {
@@ -205,7 +205,7 @@ async fn send_singly(
     let mut failed = None;
     for (number, event) in page {
         let body = message::of(context.proposer.catalog(), [event]).await?;
-        match post(clients, sealer, webhook, body).await {
+        match post(clients, cipher, webhook, body).await {
             Ok(()) => sent += 1,
             Err(PostError::Refused(status)) => refused.push((event, status)),
             Err(error) => {
@@ -266,19 +266,19 @@ fn is_about_message(status: StatusCode) -> bool {
 
 pub(super) async fn post(
     clients: &WebhookClients,
-    sealer: &Sealer,
+    cipher: &SecretCipher,
     webhook: &Webhook,
     body: Vec<u8>,
 ) -> Result<(), PostError> {
     let mut request = Request::new(clients.of(webhook)?, Method::POST, &webhook.url)?
         .header("content-type", "application/json")?
         .body(body);
-    if !webhook.sealed_token.is_empty() {
-        let token = sealer.unseal_webhook_token(&webhook.name, &webhook.sealed_token);
+    if !webhook.encrypted_token.is_empty() {
+        let token = cipher.decrypt_webhook_token(&webhook.name, &webhook.encrypted_token);
         let token = token.ok_or_else(|| {
-            PostError::Other(Error::Sealed {
+            PostError::Other(Error::Undecryptable {
                 subject: format!("the token of webhook {}", webhook.name),
-                path: sealer.path().to_owned(),
+                path: cipher.path().to_owned(),
             })
         })?;
         request = request.bearer_auth(token.expose())?;

@@ -8,7 +8,7 @@ use vaultaire_data::accesses::blocking;
 use vaultaire_data::data::DataContext;
 use vaultaire_data::tiers::mover::version_move::blobs_of;
 use vaultaire_data::tiers::transfer::selector;
-use vaultaire_learner::live::promotion::HOT_STAY_S;
+use vaultaire_learner::live::promotion::HOT_DURATION_S;
 use vaultaire_learner::stock::{Stock, StockSorter, StockedObject};
 use vaultaire_proto::catalog::{ScanPosition, queries};
 use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
@@ -149,7 +149,7 @@ impl Scanner<'_> {
         let since_s = self.clock.of(sent.since).0 / 1000;
         let now_s = self.clock.of(self.context.proposer.clock().now()).0 / 1000;
 
-        let is_recent = now_s < since_s + HOT_STAY_S;
+        let is_recent = now_s < since_s + HOT_DURATION_S;
         (is_recent && self.context.targets.hot_tier()? == sent.tier).then_some(since_s)
     }
 
@@ -195,7 +195,7 @@ impl Findings {
             return;
         }
 
-        if pending.failures.attempts > 0 || pending.failures.is_parked {
+        if pending.failures.attempts > 0 || pending.failures.is_suspended {
             self.stuck_objects += 1;
             self.stuck_bytes = self.stuck_bytes.saturating_add(size_bytes);
             self.stuck_reason = Some(pending.failures.reason.clone());
@@ -213,10 +213,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failed_parked_and_unchecked_moves_free_no_space() {
+    fn failed_suspended_and_unchecked_moves_free_no_space() {
         let mut findings = Findings::default();
 
-        for (tier, attempts, is_parked, size_bytes) in [
+        for (tier, attempts, is_suspended, size_bytes) in [
             ("cold", 0, false, 1),
             ("cold", 1, false, 10),
             ("cold", 5, true, 100),
@@ -229,7 +229,7 @@ mod tests {
                 null: true,
                 tier: tier.to_owned(),
                 size_bytes,
-                failures: MoveFailures { attempts, is_parked, ..MoveFailures::default() },
+                failures: MoveFailures { attempts, is_suspended, ..MoveFailures::default() },
             };
             findings.add_move(&pending, "cold", size_bytes);
         }

@@ -22,7 +22,7 @@ use vaultaire_cluster::catalog::commands::{Proposer, rejected};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_proto::row::source_bucket::SourceBucket;
 use vaultaire_proto::{Consistency, Rejection};
 use vaultaire_runtime::grpc::handler::reads;
 use vaultaire_runtime::{admin, handlers};
@@ -39,12 +39,12 @@ handlers! {
 
 pub struct Adopted {
     pub row: Bucket,
-    pub origin: OriginBucket,
+    pub source_bucket: SourceBucket,
 }
 
-pub async fn with_origin(proposer: &Proposer, row: Bucket) -> Result<Adopted, Error> {
-    match queries::bucket_extras(proposer.catalog(), FRESH, row.id).await?.origin {
-        Some(origin) => Ok(Adopted { row, origin }),
+pub async fn with_source(proposer: &Proposer, row: Bucket) -> Result<Adopted, Error> {
+    match queries::bucket_extras(proposer.catalog(), FRESH, row.id).await?.source_bucket {
+        Some(source_bucket) => Ok(Adopted { row, source_bucket }),
         None => Err(rejected(&format!("bucket {}", row.name), Rejection::NotAdopted)),
     }
 }

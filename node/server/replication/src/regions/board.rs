@@ -14,7 +14,7 @@ const REST_MIN: Duration = Duration::from_secs(1);
 const BACKOFF: Backoff = Backoff::new(REST_MIN, Duration::from_secs(60));
 /// How soon a lane is read from its start again, for rows that have failed or changed.
 const REREAD: Duration = Duration::from_secs(1);
-const REREAD_PARKED: Duration = Duration::from_secs(10 * 60);
+const REREAD_FAILED: Duration = Duration::from_secs(10 * 60);
 /// So many rows that have failed are remembered. Others are tried again sooner than they need be.
 const RESTING_MAX: usize = 10_000;
 
@@ -135,14 +135,14 @@ impl Board {
         }
         let start = Cursor { next: backlog.first, is_at_end: false, began: now };
         let cursor = self.cursors.entry(lane).or_insert(start);
-        let is_parked = lane == Lane::Parked;
-        let pause = if is_parked { REREAD_PARKED } else { REREAD };
+        let is_failed = lane == Lane::Failed;
+        let pause = if is_failed { REREAD_FAILED } else { REREAD };
         // The rows that were passed over are writes, and none of those may go yet.
         let is_resting = lane == Lane::New && self.room_for_new.is_resting(now);
         if cursor.is_at_end && now >= cursor.began + pause && !is_resting {
             *cursor = start;
         }
-        let has_more = !cursor.is_at_end || !is_parked && cursor.next < link.next;
+        let has_more = !cursor.is_at_end || !is_failed && cursor.next < link.next;
         has_more.then_some(cursor.next.max(backlog.first))
     }
 
@@ -170,7 +170,7 @@ impl Board {
         match lane {
             Lane::New => self.new.extend(parcels.into_iter().map(Job::Send)),
             _ if parcels.is_empty() => {}
-            Lane::Existing | Lane::Parked | Lane::Held => self.old.push_back(Job::Offer(parcels)),
+            Lane::Existing | Lane::Failed | Lane::Held => self.old.push_back(Job::Offer(parcels)),
         }
     }
 
@@ -287,7 +287,7 @@ impl Board {
 mod tests {
     #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-    use vaultaire_proto::row::link::{Backlog, MarkerBrake};
+    use vaultaire_proto::row::link::{Backlog, MarkerGuard};
     use vaultaire_proto::row::tombstone::Revival;
     use vaultaire_proto::{BucketId, BucketName, LinkId, ObjectKey, TimeMs, VersionId};
 
@@ -304,10 +304,10 @@ mod tests {
             next: count,
             new: Backlog { count, size_bytes: 0, first: 0 },
             existing: Backlog::default(),
-            parked: Backlog::default(),
+            failed: Backlog::default(),
             held: Backlog::default(),
             pass: None,
-            brake: MarkerBrake::default(),
+            deletion_guard: MarkerGuard::default(),
             problem: String::new(),
             is_disabled: false,
             skipped: 0,

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::row::replication::{self, MarkNote};
+use vaultaire_proto::row::replication::{self, RecoveryPointNote};
 use vaultaire_proto::{Catalog, Consistency, GroupId};
 use vaultaire_runtime::admin::ReplicationLink;
 
@@ -23,7 +23,7 @@ struct Directions<'a> {
 pub async fn missing(
     catalog: &dyn Catalog,
     links: &[ReplicationLink],
-    notes: &[MarkNote],
+    notes: &[RecoveryPointNote],
 ) -> Result<Vec<String>, Error> {
     let mut remotes = region_clients::all(catalog, STALE).await?;
     remotes.retain(|remote| remote.foreign_region.is_none());
@@ -43,8 +43,9 @@ pub async fn missing(
         let mut names = same.map(|contact| contact.remote.as_str());
         names.find(|name| remotes.iter().any(|remote| remote.name == *name))
     };
-    for (sender, mark) in replication::marks(notes) {
-        let Some(bucket) = queries::bucket_by_id(catalog, STALE, mark.bucket).await? else {
+    for (sender, recovery_point) in replication::recovery_points(notes) {
+        let Some(bucket) = queries::bucket_by_id(catalog, STALE, recovery_point.bucket).await?
+        else {
             continue;
         };
         if let Some(directions) = buckets.get_mut(bucket.name.as_str()) {

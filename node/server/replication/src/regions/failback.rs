@@ -8,7 +8,7 @@
 //! 200, each request to a bucket that replicates first waits until the other regions have sent all that they
 //! had when it arrived.
 //!
-//! Lag alone never ends the readiness of a node that has clients: after a partition, the survivor lacks the
+//! Lag alone never ends the readiness of a node that has clients: after a partition, the recovered node lacks the
 //! last writes of the region that returns, and has to go on serving. Of two idle regions, the one with the
 //! later request stays ready.
 
@@ -30,7 +30,9 @@ use vaultaire_data::region_clients;
 use vaultaire_data::region_clients::RegionClients;
 use vaultaire_proto::catalog::{ListVersions, queries};
 use vaultaire_proto::region::{FarLag, RegionRequest};
-use vaultaire_proto::row::replication::{MarkNote, Remote, ReplicationRule, SILENCE_MIN_MS};
+use vaultaire_proto::row::replication::{
+    RecoveryPointNote, Remote, ReplicationRule, SILENCE_MIN_MS,
+};
 use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::site::membership::SiteMembership;
 use vaultaire_proto::{BucketId, Consistency, LinkId, TimeMs};
@@ -161,7 +163,7 @@ impl Failback {
             });
         }
 
-        let notes = queries::mark_notes(catalog, STALE).await?;
+        let notes = queries::recovery_point_notes(catalog, STALE).await?;
         let old_notes = self.state.lock().old_notes(notes);
         let asked = remotes.iter().map(|remote| self.sender(remote, &old_notes));
         let senders = try_join_all(asked).await?;
@@ -169,7 +171,11 @@ impl Failback {
         Ok(Observation { senders, is_empty, obstacle, removal: None })
     }
 
-    async fn sender(&self, remote: &Remote, old_notes: &[MarkNote]) -> Result<Sender, Error> {
+    async fn sender(
+        &self,
+        remote: &Remote,
+        old_notes: &[RecoveryPointNote],
+    ) -> Result<Sender, Error> {
         let mut sender = Sender { name: remote.name.clone(), ..Sender::default() };
         let Ok(region) = self.clients.of(remote) else { return Ok(sender) };
 
@@ -239,7 +245,7 @@ impl Failback {
     }
 
     /// The longest time that the absence may have lasted. None: the sender has never sent a note.
-    fn absent_ms(&self, remote: &Remote, old_notes: &[MarkNote]) -> Option<u64> {
+    fn absent_ms(&self, remote: &Remote, old_notes: &[RecoveryPointNote]) -> Option<u64> {
         let now = self.proposer.clock().now();
         let notes = old_notes.iter().filter(|note| note.sender == remote.name);
         let silent_ms = notes.map(|note| now.since_ms(note.absent_since())).max()?;

@@ -73,10 +73,10 @@ async fn list(
             }
 
             let resumed = if here == (start.shard, start.link) { start.number } else { 0 };
-            let from = resumed.max(link.parked.first);
+            let from = resumed.max(link.failed.first);
             let room = PAGE - page.replicas.len();
             let name = (link.bucket, link.id);
-            let rows = queries::unsent(catalog, FRESH, shard, name, Lane::Parked, from, room + 1);
+            let rows = queries::unsent(catalog, FRESH, shard, name, Lane::Failed, from, room + 1);
             for row in rows.await? {
                 if page.replicas.len() == PAGE {
                     let next = Position { shard: here.0, link: here.1, number: row.number };

@@ -36,7 +36,7 @@ pub async fn knows_another_region(catalog: &dyn Catalog) -> Result<bool, Error> 
     let membership = sites::members(catalog).await?.membership;
     let contacts = queries::links(catalog, STALE, GroupId(1), None).await?.contacts;
     let has_sent = contacts.iter().any(|contact| contact.heard.is_some() && !contact.is_foreign);
-    let has_received = !queries::mark_notes(catalog, STALE).await?.is_empty();
+    let has_received = !queries::recovery_point_notes(catalog, STALE).await?.is_empty();
 
     Ok(remotes.iter().any(|remote| remote.foreign_region.is_none())
         || membership.is_some_and(|own| !own.removed_keys.is_empty())
@@ -84,15 +84,19 @@ pub async fn obstacle(proposer: &Proposer, sites: &SiteView) -> Result<Option<St
 
 pub async fn gaps(proposer: &Proposer, sites: &SiteView) -> Result<Vec<Gap>, Error> {
     let catalog = proposer.catalog();
-    let notes = queries::mark_notes(catalog, STALE).await?;
+    let notes = queries::recovery_point_notes(catalog, STALE).await?;
 
     let mut complete_buckets = Vec::new();
     for peer in peers(sites) {
         let of_peer: Vec<_> =
             notes.iter().filter(|note| note.cluster == peer.cluster).cloned().collect();
-        let marks = replication::marks(&of_peer).into_iter().map(|(_, mark)| mark);
-        let complete = marks.filter(|mark| mark.until.is_some() && mark.except == 0);
-        let ids: BTreeSet<BucketId> = complete.map(|mark| mark.bucket).collect();
+        let recovery_points = replication::recovery_points(&of_peer)
+            .into_iter()
+            .map(|(_, recovery_point)| recovery_point);
+        let complete = recovery_points
+            .filter(|recovery_point| recovery_point.until.is_some() && recovery_point.except == 0);
+        let ids: BTreeSet<BucketId> =
+            complete.map(|recovery_point| recovery_point.bucket).collect();
         complete_buckets.push((peer.name, ids));
     }
 

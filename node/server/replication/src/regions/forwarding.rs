@@ -44,5 +44,6 @@ pub async fn offer_after_loss(
 /// Another cluster replaces a site only after its removal, which has offered the versions already.
 fn shows_loss(former: Heard, new: Heard) -> bool {
     new.cluster == former.cluster
-        && (new.receipt.history != former.receipt.history || new.put_back_at > former.put_back_at)
+        && (new.receipt.history != former.receipt.history
+            || new.rolled_back_at > former.rolled_back_at)
 }

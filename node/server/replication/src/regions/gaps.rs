@@ -7,7 +7,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::LinkChange;
 use vaultaire_proto::row::link::{Link, LinkProgress, Links};
-use vaultaire_proto::row::replication::{self, MarkNote};
+use vaultaire_proto::row::replication::{self, RecoveryPointNote};
 use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
 use vaultaire_runtime::admin::{self, ReplicationLink};
 use vaultaire_runtime::grpc::handler::Effect;
@@ -57,7 +57,8 @@ pub async fn forget_repaired_losses(
         let heard = links.heard(&link.remote).filter(|_| link.lost_at > TimeMs(0));
         let Some(heard) = heard else { continue };
 
-        let mut notes = queries::mark_notes(proposer.catalog(), Consistency::Stale).await?;
+        let mut notes =
+            queries::recovery_point_notes(proposer.catalog(), Consistency::Stale).await?;
         notes.retain(|note| note.cluster == heard.cluster);
         if is_sent_back(link, &notes) {
             let change = LinkChange::ForgetLoss;
@@ -69,10 +70,12 @@ pub async fn forget_repaired_losses(
 }
 
 /// Whether the link's destination has a recovery point here, in notes that follow the loss.
-fn is_sent_back(link: &Link, notes: &[MarkNote]) -> bool {
-    let mut marks = replication::marks(notes).into_iter();
+fn is_sent_back(link: &Link, notes: &[RecoveryPointNote]) -> bool {
+    let mut recovery_points = replication::recovery_points(notes).into_iter();
     notes.iter().all(|note| note.noted_at > link.lost_at)
-        && marks.any(|(_, mark)| mark.bucket == link.bucket && mark.until.is_some())
+        && recovery_points.any(|(_, recovery_point)| {
+            recovery_point.bucket == link.bucket && recovery_point.until.is_some()
+        })
 }
 
 async fn acknowledge(

@@ -1,4 +1,4 @@
-//! Which version of a key a foreign store should have as its current one: the newest that the rules let go.
+//! Which version of a key a foreign store should have as its current one: the newest that the rules select.
 //! The store orders by arrival, so nothing older than that may be sent.
 
 use std::cmp::Reverse;

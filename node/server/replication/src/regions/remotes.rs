@@ -9,7 +9,7 @@ use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::UserRulesChange;
 use vaultaire_proto::region::{REMOTE_POLICY, RegionAnswer, RegionRequest};
-use vaultaire_proto::row::replication::{MarkNote, Remote, USER_PREFIX};
+use vaultaire_proto::row::replication::{RecoveryPointNote, Remote, USER_PREFIX};
 use vaultaire_proto::{Catalog, Consistency, GroupId, Operation};
 use vaultaire_runtime::accounts::{create_key, ensure_user};
 use vaultaire_runtime::grpc::details;
@@ -68,7 +68,7 @@ async fn create_token(
         }
         None => String::new(),
     };
-    create_key(&ctx.proposer, &ctx.sealer, user.id, &credentials).await?;
+    create_key(&ctx.proposer, &ctx.cipher, user.id, &credentials).await?;
     let secret_key = credentials.secret_key.expose().to_owned();
     Ok(admin::CreateRemoteTokenResponse {
         access_key: credentials.access_key,
@@ -116,12 +116,12 @@ async fn put(
     }
     let endpoint = outside::options::checked(&mut authority, endpoint)?;
     let is_paused = others.iter().any(|other| other.name == name && other.is_paused);
-    let sealed_secret = ctx.sealer.seal_remote_secret(&name, &Secret::new(secret_key));
+    let encrypted_secret = ctx.cipher.encrypt_remote_secret(&name, &Secret::new(secret_key));
     let remote = Remote {
         name,
         url: checked_url(&url, endpoint.allow_http)?,
         access_key,
-        sealed_secret,
+        encrypted_secret,
         authority,
         endpoint,
         is_paused,
@@ -210,14 +210,17 @@ async fn delete(
 
     // The receipts stay: without them, a region that still sends would offer everything again.
     for note in notes {
-        let empty = Operation::NoteMarks(MarkNote { marks: Vec::new(), ..note });
+        let empty = Operation::NoteRecoveryPoints(RecoveryPointNote {
+            recovery_points: Vec::new(),
+            ..note
+        });
         ctx.proposer.commit_accepted(&format!("remote {name}"), GroupId::CONTROL, empty).await?;
     }
     Ok(admin::DeleteRemoteResponse {})
 }
 
 /// The notes with recovery points from a region, which is known by the name of its token or its remote.
-async fn notes_of(catalog: &dyn Catalog, name: &str) -> Result<Vec<MarkNote>, Error> {
+async fn notes_of(catalog: &dyn Catalog, name: &str) -> Result<Vec<RecoveryPointNote>, Error> {
     let fresh = Consistency::Linearizable;
     if !queries::knows_regions(catalog, fresh).await? {
         return Ok(Vec::new());
@@ -225,9 +228,9 @@ async fn notes_of(catalog: &dyn Catalog, name: &str) -> Result<Vec<MarkNote>, Er
 
     let heard = queries::links(catalog, fresh, GroupId(1), None).await?.heard(name);
     let cluster = heard.map(|heard| heard.cluster);
-    let mut notes = queries::mark_notes(catalog, fresh).await?;
+    let mut notes = queries::recovery_point_notes(catalog, fresh).await?;
     notes.retain(|note| note.sender == name || Some(note.cluster) == cluster);
-    notes.retain(|note| !note.marks.is_empty());
+    notes.retain(|note| !note.recovery_points.is_empty());
     Ok(notes)
 }
 

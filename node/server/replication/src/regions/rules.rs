@@ -35,7 +35,7 @@ handlers! {
     context: ReplicationContext;
     ReplicateBucketRequest => replicate, |request| Effect::on(&request.bucket).unless(request.validate_only);
     StopReplicationRequest => stop, |request| Effect::on(&request.bucket);
-    HandOverBucketRequest => hand_over, |request| Effect::on(&request.bucket);
+    BlockBucketWritesRequest => block_writes, |request| Effect::on(&request.bucket);
 }
 
 /// Asks each destination whether it takes what its rules would send. Where the rules stay as they are, nobody
@@ -329,7 +329,7 @@ async fn stop(
     }
     let links = status::links(ctx, Some(bucket.id)).await?.0;
     let stopped = links.iter().filter(|link| is_meant(&link.remote, &link.destination));
-    let abandoned = stopped.map(|link| link.waiting + link.parked + link.held).sum();
+    let abandoned = stopped.map(|link| link.waiting + link.failed + link.held).sum();
     let left = if rules.is_empty() { Replication::default() } else { Replication { role, rules } };
     buckets::change(&ctx.control, &bucket, BucketChange::Replication(left)).await?;
     status::purge_removed_links(ctx, bucket.id).await?;
@@ -338,14 +338,14 @@ async fn stop(
 }
 
 /// Once this returns, no write of a client is committed any more until the time is over.
-async fn hand_over(
+async fn block_writes(
     ctx: &ReplicationContext,
-    request: admin::HandOverBucketRequest,
-) -> Result<admin::HandOverBucketResponse, Error> {
+    request: admin::BlockBucketWritesRequest,
+) -> Result<admin::BlockBucketWritesResponse, Error> {
     let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
     let until = ctx.proposer.clock().now().plus_ms(request.duration_ms);
     let until: Option<TimeMs> = (request.duration_ms > 0).then_some(until);
-    buckets::change(&ctx.control, &bucket, BucketChange::HandOver(until)).await?;
+    buckets::change(&ctx.control, &bucket, BucketChange::BlockWrites(until)).await?;
 
     if until.is_none() && bucket.rules.site_blocked_until > Some(ctx.proposer.clock().now()) {
         return Err(Error::Unmet(format!(
@@ -354,5 +354,5 @@ async fn hand_over(
             bucket.name
         )));
     }
-    Ok(admin::HandOverBucketResponse {})
+    Ok(admin::BlockBucketWritesResponse {})
 }

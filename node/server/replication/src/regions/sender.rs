@@ -137,7 +137,7 @@ impl ReplicaSender {
             let sum = gauges.entry((bucket.name.to_string(), link.remote.clone())).or_default();
             sum.lag_ms = sum.lag_ms.max(progress.lag_ms(now));
             sum.waiting += link.new.count + link.existing.count;
-            sum.parked += link.parked.count;
+            sum.failed += link.failed.count;
             sum.held += link.held.count;
             sum.skipped += link.skipped;
             sum.is_blocked |= links.problem(link).is_some();

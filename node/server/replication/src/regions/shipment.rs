@@ -2,10 +2,10 @@
 //!
 //! A row is removed only after a note that follows its transfer. The remote counts notes, so if it ever
 //! loses what it had acknowledged, it has lost that note too, and the next one finds that out. Only a
-//! remote that is put back between a transfer and its note, to a copy made since the note before, and so
+//! remote that is rolled back between a transfer and its note, to a copy made since the note before, and so
 //! quickly that no note fails, would go unnoticed.
 //!
-//! The first note asks what the remote has taken last. A shard that never had that row was put back. It says
+//! The first note asks what the remote has taken last. A shard that never had that row was rolled back. It says
 //! so in its notes, and gets its own versions back.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +26,9 @@ use vaultaire_proto::command::replication::{
     DELIVERIES_MAX, Delivery, LinkChange, LinkNews, ReplicasSent,
 };
 use vaultaire_proto::level::FOREIGN_CONTACT_LEVEL;
-use vaultaire_proto::region::{FarMark, FarNote, OFFERED_MAX, RegionAnswer, RegionRequest};
+use vaultaire_proto::region::{
+    FarNote, OFFERED_MAX, RegionAnswer, RegionRequest, RemoteRecoveryPoint,
+};
 use vaultaire_proto::row::link::{Contact, Heard, Lane, Link, LinkProgress, Links, Taken};
 use vaultaire_proto::row::replication;
 use vaultaire_proto::state::pass::AHEAD_MAX;
@@ -128,7 +130,7 @@ impl Shipment {
         }
     }
 
-    /// Nothing leaves before it is known whether the shard was put back: new rows would hide the lost ones.
+    /// Nothing leaves before it is known whether the shard was rolled back: new rows would hide the lost ones.
     async fn make_contact(&self) -> Result<(), Error> {
         // A new leader must not show an older receipt than the former one did.
         queries::links(
@@ -141,7 +143,7 @@ impl Shipment {
         self.note(Occasion::Contact).await.map(drop)
     }
 
-    /// Tells the remote that no link is left, so that it shows no mark that never moves again.
+    /// Tells the remote that no link is left, so that it shows no recovery point that never moves again.
     pub async fn take_leave(self) {
         if let Err(error) = self.note(Occasion::Progress).await {
             tracing::debug!(shard = %self.shard, remote = self.remote, %error, "the recovery point could not be updated on a remote");
@@ -220,7 +222,7 @@ impl Shipment {
                 let board = (Board::default(), Arc::new(self.transfer(link).await?));
                 self.boards.lock().insert(name, board);
             }
-            for lane in [Lane::New, Lane::Existing, Lane::Parked] {
+            for lane in [Lane::New, Lane::Existing, Lane::Failed] {
                 let wanted = self.with_board(name, |board| board.wants(link, lane, Instant::now()));
                 let Some(from) = wanted.flatten() else { continue };
                 let page = queries::unsent(
@@ -315,7 +317,7 @@ impl Shipment {
     }
 
     async fn send_notes(&self) -> Result<Infallible, Error> {
-        // The first note of a new link has had no marks.
+        // The first note of a new link has had no recovery points.
         let mut has_news = true;
         loop {
             let began = Instant::now();
@@ -331,8 +333,8 @@ impl Shipment {
         }
     }
 
-    /// Tells the remote the marks, and the shard the answer and what had arrived before. Returns whether that
-    /// may have moved a mark.
+    /// Tells the remote the recovery points, and the shard the answer and what had arrived before. Returns whether that
+    /// may have moved a recovery point.
     async fn note(&self, occasion: Occasion) -> Result<bool, Error> {
         let mut deliveries = self.take_deliveries();
         let links = self.links().await?;
@@ -410,10 +412,10 @@ impl Shipment {
         links: &Links,
         occasion: Occasion,
     ) -> Result<(Heard, Vec<BucketId>, Vec<Taken>), Error> {
-        let mark = |progress: &LinkProgress| FarMark {
+        let recovery_point = |progress: &LinkProgress| RemoteRecoveryPoint {
             bucket: progress.link.destination.clone(),
             id: progress.link.destination_id,
-            until: links.mark(progress).filter(|_| !progress.link.is_copying()),
+            until: links.recovery_point(progress).filter(|_| !progress.link.is_copying()),
             except: progress.link.except(),
         };
         let at = self.context.proposer.clock().now().max(links.clock);
@@ -423,20 +425,22 @@ impl Shipment {
             shards: self.context.proposer.catalog().cluster().shards,
             receipt: links.heard(&self.remote).map(|heard| heard.receipt).unwrap_or_default(),
             sent_at: at,
-            marks: links.links.iter().map(mark).collect(),
+            recovery_points: links.links.iter().map(recovery_point).collect(),
             lost_at: links.contact(&self.remote).map(|contact| contact.lost_at).unwrap_or_default(),
             sources: asked.map(|progress| self.source(&progress.link)).collect(),
         };
         let error = match self.ask_twice(RegionRequest::Note(note)).await {
-            Ok(RegionAnswer::Noted { cluster, receipt, is_mending, buckets, taken })
+            Ok(RegionAnswer::Noted { cluster, receipt, is_repairing, buckets, taken })
                 if buckets.len() == links.links.len() =>
             {
-                let notes =
-                    queries::mark_notes(self.context.proposer.catalog(), Consistency::Stale)
-                        .await?;
-                let put_back_at = replication::put_back_at(&notes, cluster);
+                let notes = queries::recovery_point_notes(
+                    self.context.proposer.catalog(),
+                    Consistency::Stale,
+                )
+                .await?;
+                let rolled_back_at = replication::rolled_back_at(&notes, cluster);
                 return Ok((
-                    Heard { cluster, receipt, at, is_mending, put_back_at },
+                    Heard { cluster, receipt, at, is_repairing, rolled_back_at },
                     buckets.into_iter().map(BucketId).collect(),
                     taken,
                 ));
@@ -479,11 +483,11 @@ impl Shipment {
         problem: String,
         links: Vec<LinkNews>,
     ) -> Result<(), Error> {
-        let (remote, brake_percent) = (self.remote.clone(), self.context.garbage.brake_percent);
+        let (remote, guard_percent) = (self.remote.clone(), self.context.garbage.guard_percent);
         let is_foreign = self.region.foreign().is_some()
             && self.context.proposer.catalog().supports(FOREIGN_CONTACT_LEVEL);
         let contact =
-            Contact { remote, heard, problem, brake_percent, is_foreign, ..Contact::default() };
+            Contact { remote, heard, problem, guard_percent, is_foreign, ..Contact::default() };
         let sent = ReplicasSent { contact, links };
         self.context
             .proposer

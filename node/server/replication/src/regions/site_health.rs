@@ -76,7 +76,7 @@ fn of_bucket(bucket: &Bucket, now: TimeMs) -> Vec<Problem> {
     let name = bucket.name.as_str();
     let mut problems = Vec::new();
 
-    if bucket.rules.handed_over_until > Some(now) {
+    if bucket.rules.switchover_until > Some(now) {
         let message = format!(
             "bucket {name} refuses writes because of a switchover; before clients return, run \
              `vaultaire replication switchover {name} --cancel` at this site"
@@ -161,6 +161,5 @@ async fn disk_missing_after_restore(catalog: &dyn Catalog) -> Result<Option<Stri
 /// switchover in progress, since the other site may still lack writes.
 async fn is_switched_over(proposer: &Proposer) -> Result<bool, Error> {
     let all = buckets::all(proposer).await?;
-    Ok(!all.is_empty()
-        && all.iter().all(|bucket| bucket.rules.handed_over_until == UNTIL_CANCELLED))
+    Ok(!all.is_empty() && all.iter().all(|bucket| bucket.rules.switchover_until == UNTIL_CANCELLED))
 }

@@ -49,15 +49,18 @@ async fn status(
         return Ok(admin::GetReplicationStatusResponse::default());
     }
     let (links, now) = links(ctx, bucket).await?;
-    let (notes, mut received) = (queries::mark_notes(catalog, STALE).await?, Vec::new());
-    let is_mending = ctx.reader.is_mending().await?;
-    for (sender, mark) in replication::marks(&notes) {
-        if bucket.is_none_or(|bucket| bucket == mark.bucket) {
-            received.push(admin::ReceivedMark {
-                bucket: name_of(catalog, mark.bucket).await?,
+    let (notes, mut received) = (queries::recovery_point_notes(catalog, STALE).await?, Vec::new());
+    let is_repairing = ctx.reader.is_repairing().await?;
+    for (sender, recovery_point) in replication::recovery_points(&notes) {
+        if bucket.is_none_or(|bucket| bucket == recovery_point.bucket) {
+            received.push(admin::ReceivedRecoveryPoint {
+                bucket: name_of(catalog, recovery_point.bucket).await?,
                 sender: sender.to_owned(),
-                complete_until_ms: mark.until.filter(|_| !is_mending).map(|until| until.0),
-                except: mark.except,
+                complete_until_ms: recovery_point
+                    .until
+                    .filter(|_| !is_repairing)
+                    .map(|until| until.0),
+                except: recovery_point.except,
             });
         }
     }
@@ -119,7 +122,7 @@ async fn summed(
         sum.lag_ms = sum.lag_ms.max(progress.lag_ms(now));
         sum.waiting += link.new.count + link.existing.count;
         sum.waiting_bytes += link.new.size_bytes + link.existing.size_bytes;
-        sum.parked += link.parked.count;
+        sum.failed += link.failed.count;
         sum.held += link.held.count;
         sum.skipped += link.skipped;
         sum.is_disabled |= link.is_disabled;
@@ -134,10 +137,12 @@ async fn summed(
             .saturating_sub(link.existing.size_bytes);
     }
     // A shard that has not learned of the rule yet promises nothing.
-    let marks = parts.iter().map(|part| part.links.mark(part.progress)).min().flatten();
-    sum.complete_until_ms =
-        marks.filter(|_| parts.len() == usize::from(catalog.cluster().shards)).map(|mark| mark.0);
-    // Nothing is sent while the link is disabled, so new writes do not move the mark.
+    let recovery_points =
+        parts.iter().map(|part| part.links.recovery_point(part.progress)).min().flatten();
+    sum.complete_until_ms = recovery_points
+        .filter(|_| parts.len() == usize::from(catalog.cluster().shards))
+        .map(|recovery_point| recovery_point.0);
+    // Nothing is sent while the link is disabled, so new writes do not move the recovery point.
     sum.complete_until_ms = sum.complete_until_ms.filter(|_| !sum.is_disabled);
     let any = |holds: fn(&Link) -> bool| parts.iter().any(|part| holds(&part.progress.link));
     let percent = u32::try_from(u128::from(copied_bytes) * 100 / u128::from(size_bytes.max(1)))
@@ -158,12 +163,12 @@ async fn notes(
     sum: &ReplicationLink,
     parts: &[LinkPart<'_>],
 ) -> Result<Vec<String>, Error> {
-    let ReplicationLink { bucket, remote, parked, held, .. } = sum;
+    let ReplicationLink { bucket, remote, failed, held, .. } = sum;
     let contacts = || parts.iter().filter_map(|part| part.links.contact(remote));
     let mut notes = Vec::new();
     if sum.is_disabled {
         // A disabled rule needs attention only while it keeps a backlog.
-        if sum.waiting + parked + held > 0 {
+        if sum.waiting + failed + held > 0 {
             notes
                 .push("the rule is disabled, and its backlog waits until it is enabled".to_owned());
         }
@@ -179,7 +184,7 @@ async fn notes(
         notes.extend(problem.map(str::to_owned));
     }
     notes.extend(gaps::notes(sum));
-    if contacts().any(|contact| contact.heard.is_some_and(|heard| heard.is_mending)) {
+    if contacts().any(|contact| contact.heard.is_some_and(|heard| heard.is_repairing)) {
         notes
             .push(format!("{remote} has lost a backend, and has not yet repaired all of its data"));
     }
@@ -191,22 +196,22 @@ async fn notes(
         ));
     }
     if let Some(LinkPart { shard, progress: LinkProgress { link, .. }, .. }) =
-        parts.iter().find(|part| part.progress.link.parked.count > 0)
+        parts.iter().find(|part| part.progress.link.failed.count > 0)
     {
         let first = queries::unsent(
             catalog,
             STALE,
             *shard,
             (link.bucket, link.id),
-            Lane::Parked,
-            link.parked.first,
+            Lane::Failed,
+            link.failed.first,
             1,
         );
         notes.extend(
             first
                 .await?
                 .first()
-                .map(|row| format!("{parked} failed, such as {:?}: {}", row.key, row.refusal)),
+                .map(|row| format!("{failed} failed, such as {:?}: {}", row.key, row.refusal)),
         );
     }
     Ok(notes)
@@ -223,7 +228,7 @@ async fn requeue(
     let (lane, change) = if request.held {
         (Lane::Held, LinkChange::Release)
     } else {
-        (Lane::Parked, LinkChange::Retry)
+        (Lane::Failed, LinkChange::Retry)
     };
     let mut count = 0;
     for shard in ctx.proposer.shards() {
@@ -244,7 +249,7 @@ pub async fn purge_removed_links(ctx: &ReplicationContext, bucket: BucketId) -> 
         let links = queries::links(ctx.proposer.catalog(), FRESH, shard, Some(bucket)).await?.links;
 
         for LinkProgress { link, .. } in links.iter().filter(|one| one.link.needs_purge()) {
-            let rows = link.new.count + link.existing.count + link.parked.count + link.held.count;
+            let rows = link.new.count + link.existing.count + link.failed.count + link.held.count;
             change_rows(ctx, shard, link, LinkChange::Purge, rows).await?;
         }
     }

@@ -257,7 +257,7 @@ impl Transfer {
         Ok(Payload { size_bytes, stream: Box::pin(counted) })
     }
 
-    /// The row is parked meanwhile, and tried again by itself.
+    /// The row is failed meanwhile, and tried again by itself.
     async fn restore(&self, row: &Unsent) -> Result<(), CatalogError> {
         let catalog = self.proposer.catalog();
         let Some(bucket) = queries::bucket_by_id(catalog, Consistency::Stale, self.bucket).await?

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ring::digest::{SHA256, digest};
 use tokio::time::timeout;
-use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer};
+use vaultaire_cluster::data_dir::secrets::{Credentials, SecretCipher};
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
 use vaultaire_proto::level::COMMAND_LEVEL;
@@ -26,14 +26,14 @@ pub const CALL: &str = "site call";
 
 /// What an answer is encrypted for. Each encrypted call has a random nonce, so no earlier answer can be
 /// replayed to it.
-pub fn answer_to(sealed_call: &[u8]) -> String {
-    format!("site answer/{}", hex::encode(digest(&SHA256, sealed_call)))
+pub fn answer_to(encrypted_call: &[u8]) -> String {
+    format!("site answer/{}", hex::encode(digest(&SHA256, encrypted_call)))
 }
 
 #[derive(Clone, Debug)]
 pub struct SiteClient {
     region: Arc<dyn Region>,
-    sealer: Arc<Sealer>,
+    cipher: Arc<SecretCipher>,
 }
 
 /// The texts follow the name of the site.
@@ -85,7 +85,7 @@ impl SiteClient {
         credentials: &Credentials,
     ) -> Result<Self, Error> {
         let region = ctx.regions.connect(&signed(ctx, address, credentials))?;
-        Ok(Self { region, sealer: Arc::new(Sealer::between_sites(&credentials.secret_key)) })
+        Ok(Self { region, cipher: Arc::new(SecretCipher::between_sites(&credentials.secret_key)) })
     }
 
     /// A client that signs as this site.
@@ -104,16 +104,17 @@ impl SiteClient {
         patience: Duration,
     ) -> Result<SiteAnswer, SiteError> {
         let call = SiteCall { level: COMMAND_LEVEL, request };
-        let sealed = self.sealer.encrypt(CALL, &call.encode());
-        let purpose = answer_to(&sealed);
-        let request = RegionRequest::Site { sealed };
+        let encrypted = self.cipher.encrypt(CALL, &call.encode());
+        let purpose = answer_to(&encrypted);
+        let request = RegionRequest::Site { encrypted };
         let late = |_| {
             RegionError::Unreachable(format!("it has not answered within {} s", patience.as_secs()))
         };
         let answer = timeout(patience, self.region.ask(request, None)).await.map_err(late)??;
 
-        let RegionAnswer::Site { sealed } = answer else { return Err(SiteError::unexpected()) };
-        let message = self.sealer.decrypt(&purpose, &sealed).ok_or_else(SiteError::unexpected)?;
+        let RegionAnswer::Site { encrypted } = answer else { return Err(SiteError::unexpected()) };
+        let message =
+            self.cipher.decrypt(&purpose, &encrypted).ok_or_else(SiteError::unexpected)?;
         match SiteAnswer::decode(&message).map_err(|_| SiteError::unexpected())? {
             SiteAnswer::Refused { reason } => Err(SiteError::Other(reason)),
             answer => Ok(answer),
@@ -145,8 +146,8 @@ pub fn is_of_operator(remote: &Remote) -> bool {
 }
 
 pub fn signed(ctx: &ReplicationContext, address: Remote, credentials: &Credentials) -> Remote {
-    let sealed_secret = ctx.sealer.seal_remote_secret(&address.name, &credentials.secret_key);
-    Remote { access_key: credentials.access_key.clone(), sealed_secret, ..address }
+    let encrypted_secret = ctx.cipher.encrypt_remote_secret(&address.name, &credentials.secret_key);
+    Remote { access_key: credentials.access_key.clone(), encrypted_secret, ..address }
 }
 
 pub fn pair_keys(
@@ -154,7 +155,7 @@ pub fn pair_keys(
     roster: &Roster,
     peer: &SiteMember,
 ) -> Result<PairKeys, Error> {
-    SiteKey::open(&ctx.sealer, &roster.membership)?.pair_with(peer)
+    SiteKey::open(&ctx.cipher, &roster.membership)?.pair_with(peer)
 }
 
 #[cfg(test)]
@@ -165,12 +166,12 @@ mod tests {
 
     #[test]
     fn an_answer_fits_only_its_own_call() {
-        let sealer = Sealer::between_sites(&generate_token());
-        let [earlier, later] = [(); 2].map(|()| sealer.encrypt(CALL, b"the same request"));
-        let answer = sealer.encrypt(&answer_to(&earlier), b"done");
+        let cipher = SecretCipher::between_sites(&generate_token());
+        let [earlier, later] = [(); 2].map(|()| cipher.encrypt(CALL, b"the same request"));
+        let answer = cipher.encrypt(&answer_to(&earlier), b"done");
 
-        assert!(sealer.decrypt(&answer_to(&earlier), &answer).is_some());
-        assert!(sealer.decrypt(&answer_to(&later), &answer).is_none());
-        assert!(sealer.decrypt(CALL, &answer).is_none());
+        assert!(cipher.decrypt(&answer_to(&earlier), &answer).is_some());
+        assert!(cipher.decrypt(&answer_to(&later), &answer).is_none());
+        assert!(cipher.decrypt(CALL, &answer).is_none());
     }
 }

@@ -142,17 +142,20 @@ impl Comparison {
         let outgoing = links.iter().find(|link| {
             let is_copying =
                 [ExistingVersions::Copying, ExistingVersions::Refilling].contains(&link.existing());
-            let is_blocked = link.is_paused || link.parked + link.held + link.skipped > 0;
+            let is_blocked = link.is_paused || link.failed + link.held + link.skipped > 0;
             let is_of_peer = link.remote == self.peer.name && link.destination == link.bucket;
             is_of_peer && !is_copying && !is_blocked
         });
         let sent_until = outgoing.and_then(|link| link.complete_until_ms).map(TimeMs);
 
-        let notes = queries::mark_notes(catalog, STALE).await?;
-        let incoming = replication::marks(&notes).into_iter().find(|(sender, mark)| {
-            *sender == self.peer.name && mark.bucket == bucket.id && mark.except == 0
-        });
-        let received_until = incoming.and_then(|(_, mark)| mark.until);
+        let notes = queries::recovery_point_notes(catalog, STALE).await?;
+        let incoming =
+            replication::recovery_points(&notes).into_iter().find(|(sender, recovery_point)| {
+                *sender == self.peer.name
+                    && recovery_point.bucket == bucket.id
+                    && recovery_point.except == 0
+            });
+        let received_until = incoming.and_then(|(_, recovery_point)| recovery_point.until);
 
         let name = SharedName { name: bucket.name.to_string(), lineage: entry.lineage() };
         Ok(sent_until.min(received_until).map(|cutoff| Compared { bucket, name, cutoff }))

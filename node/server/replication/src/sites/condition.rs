@@ -36,7 +36,7 @@ pub async fn shared_buckets(ctx: &ReplicationContext) -> Result<Vec<Bucket>, Err
 pub async fn blocked_buckets(ctx: &ReplicationContext) -> Result<Vec<String>, Error> {
     let now = Some(ctx.proposer.clock().now());
     let mut shared = shared_buckets(ctx).await?;
-    shared.retain(|bucket| bucket.rules.handed_over_until > now);
+    shared.retain(|bucket| bucket.rules.switchover_until > now);
     Ok(shared.iter().map(|bucket| bucket.name.to_string()).collect())
 }
 

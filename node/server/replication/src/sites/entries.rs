@@ -1,7 +1,7 @@
 //! Reads this site's entries, proposes changes of them, and converts their secrets for the way between
 //! sites.
 
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::level::SITES_LEVEL;
@@ -184,16 +184,16 @@ pub async fn settle_buckets(ctx: &ReplicationContext) -> Result<(), Error> {
 }
 
 /// The entry as another site receives it: with plain secrets, and without its local state.
-pub fn opened(sealer: &Sealer, entry: SiteEntry) -> Result<SiteEntry, Error> {
+pub fn opened(cipher: &SecretCipher, entry: SiteEntry) -> Result<SiteEntry, Error> {
     let unreadable =
-        Error::Sealed { subject: entry.subject.to_string(), path: sealer.path().to_owned() };
-    convert(entry, |secret| sealer.decrypt(&secret.purpose, &secret.bytes)).ok_or(unreadable)
+        Error::Undecryptable { subject: entry.subject.to_string(), path: cipher.path().to_owned() };
+    convert(entry, |secret| cipher.decrypt(&secret.purpose, &secret.bytes)).ok_or(unreadable)
 }
 
 /// An entry of another site, with its secrets encrypted by this cluster's key file.
-pub fn sealed(sealer: &Sealer, entry: SiteEntry) -> Result<SiteEntry, Error> {
+pub fn encrypted(cipher: &SecretCipher, entry: SiteEntry) -> Result<SiteEntry, Error> {
     let malformed = Error::Unmet(format!("the entry of {} is malformed", entry.subject));
-    convert(entry, |secret| Some(sealer.encrypt(&secret.purpose, &secret.bytes))).ok_or(malformed)
+    convert(entry, |secret| Some(cipher.encrypt(&secret.purpose, &secret.bytes))).ok_or(malformed)
 }
 
 fn convert(

@@ -90,8 +90,10 @@ async fn join(
     };
     let known = there.into_values().filter(is_needed).chain(admitted);
     let begin = SiteChange::Begin {
-        known: known.map(|entry| entries::sealed(&ctx.sealer, entry)).collect::<Result<_, _>>()?,
-        sealed_private_key: key.sealed(&ctx.sealer),
+        known: known
+            .map(|entry| entries::encrypted(&ctx.cipher, entry))
+            .collect::<Result<_, _>>()?,
+        encrypted_private_key: key.encrypted(&ctx.cipher),
         member: own,
         excluded: request.excluded_buckets,
         is_empty,
@@ -248,7 +250,7 @@ async fn plan(
 
     let mut here = Entries::new();
     for entry in entries::read_all(ctx, None, entries::inventory).await? {
-        here.insert(entry.subject.clone(), entries::opened(&ctx.sealer, entry)?);
+        here.insert(entry.subject.clone(), entries::opened(&ctx.cipher, entry)?);
     }
     let deleted_here = entries::deleted(ctx).await?;
     let blocked_here = entries::blocked_accounts(ctx).await?;

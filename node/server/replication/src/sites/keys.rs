@@ -7,7 +7,7 @@ use p521::elliptic_curve::sec1::ToSec1Point;
 use p521::{PublicKey, SecretKey};
 use rand::RngExt;
 use ring::hkdf::{HKDF_SHA256, Salt};
-use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer, Secret};
+use vaultaire_cluster::data_dir::secrets::{Credentials, Secret, SecretCipher};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::site::membership::{SiteMember, SiteMembership};
 
@@ -16,7 +16,7 @@ const PRIVATE_KEY_BYTES: usize = 66;
 const SECRET_BYTES: usize = 32;
 const SALT: &[u8] = b"vaultaire site replication 1";
 
-/// What `secrets.key` seals the private key for. No access key has a slash.
+/// What `secrets.key` encrypts the private key for. No access key has a slash.
 const PURPOSE: &str = "site/private key";
 
 /// The private key of this site.
@@ -44,18 +44,18 @@ impl SiteKey {
         Ok(Self { access_key, private_key })
     }
 
-    pub fn open(sealer: &Sealer, membership: &SiteMembership) -> Result<Self, Error> {
-        let bytes = sealer.decrypt(PURPOSE, &membership.sealed_private_key);
+    pub fn open(cipher: &SecretCipher, membership: &SiteMembership) -> Result<Self, Error> {
+        let bytes = cipher.decrypt(PURPOSE, &membership.encrypted_private_key);
         let private_key = bytes.and_then(|bytes| SecretKey::from_slice(&bytes).ok());
-        let private_key = private_key.ok_or_else(|| Error::Sealed {
+        let private_key = private_key.ok_or_else(|| Error::Undecryptable {
             subject: "the private key of this site".to_owned(),
-            path: sealer.path().to_owned(),
+            path: cipher.path().to_owned(),
         })?;
         Ok(Self { access_key: membership.access_key.clone(), private_key })
     }
 
-    pub fn sealed(&self, sealer: &Sealer) -> Vec<u8> {
-        sealer.encrypt(PURPOSE, &self.private_key.to_bytes())
+    pub fn encrypted(&self, cipher: &SecretCipher) -> Vec<u8> {
+        cipher.encrypt(PURPOSE, &self.private_key.to_bytes())
     }
 
     pub fn public_key(&self) -> Vec<u8> {

@@ -7,7 +7,7 @@ use vaultaire_data::{buckets, region_clients};
 use vaultaire_proto::BucketName;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::named_key::{self, OF_RING};
-use vaultaire_proto::row::replication::{MarkNote, ReplicationRule};
+use vaultaire_proto::row::replication::{RecoveryPointNote, ReplicationRule};
 use vaultaire_proto::row::{Bucket, BucketExtras};
 use vaultaire_proto::site::call::{BucketObstacle, SiteAnswer, SiteObstacles};
 use vaultaire_proto::site::entry::SiteEntry;
@@ -28,7 +28,7 @@ pub async fn all(ctx: &ReplicationContext, others: &[SiteMember]) -> Result<Site
     sites.extend(Roster::read(ctx, FRESH).await?.iter().flat_map(Roster::peers));
 
     let now = ctx.proposer.clock().now();
-    let mut notes = queries::mark_notes(catalog, FRESH).await?;
+    let mut notes = queries::recovery_point_notes(catalog, FRESH).await?;
     notes.retain(|note| {
         now.since_ms(note.noted_at) < SILENCE_MAX_MS
             && sites.iter().all(|site| site.cluster != note.cluster)
@@ -57,13 +57,14 @@ pub async fn all(ctx: &ReplicationContext, others: &[SiteMember]) -> Result<Site
 }
 
 /// `notes` are those of the regions that are not sites.
-fn of_bucket(bucket: &Bucket, notes: &[MarkNote]) -> Option<BucketObstacle> {
+fn of_bucket(bucket: &Bucket, notes: &[RecoveryPointNote]) -> Option<BucketObstacle> {
     let is_adopted = bucket.rules.adoption.is_some();
     let reason = if is_adopted {
         "is an adopted bucket, which cannot replicate; detach it".to_owned()
     } else {
-        let note =
-            notes.iter().find(|note| note.marks.iter().any(|mark| mark.bucket == bucket.id))?;
+        let note = notes.iter().find(|note| {
+            note.recovery_points.iter().any(|recovery_point| recovery_point.bucket == bucket.id)
+        })?;
         format!(
             "receives replicas from region {}, and does not pass them on; that region needs a rule for each site",
             note.sender

@@ -197,7 +197,7 @@ impl Puller {
     }
 
     async fn merge(&self, entry: &SiteEntry) -> Result<(), Error> {
-        let entry = entries::sealed(&self.ctx.sealer, entry.clone())?;
+        let entry = entries::encrypted(&self.ctx.cipher, entry.clone())?;
         let known = entries::find(&self.ctx, STALE, entry.subject.clone()).await?;
         if known.is_some_and(|mut known| !known.merge(&entry)) {
             return Ok(());

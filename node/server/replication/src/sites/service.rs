@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use tokio::time::{Instant, sleep};
-use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer};
+use vaultaire_cluster::data_dir::secrets::{Credentials, SecretCipher};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::site::call::{SiteAnswer, SiteCall, SiteRequest};
@@ -46,7 +46,7 @@ impl SiteService {
 
 #[async_trait]
 impl Sites for SiteService {
-    async fn answer(&self, access_key: &str, sealed: &[u8]) -> Result<Vec<u8>, S3Error> {
+    async fn answer(&self, access_key: &str, encrypted: &[u8]) -> Result<Vec<u8>, S3Error> {
         let ctx = self.0.get().and_then(Weak::upgrade);
         let ctx = ctx.ok_or_else(|| S3Error::new(Code::ServiceUnavailable))?;
         let unavailable = |error: Error| S3Error::with(Code::ServiceUnavailable, error.to_string());
@@ -61,14 +61,14 @@ impl Sites for SiteService {
         let identified = identify(&ctx, &roster, access_key).await.map_err(unavailable)?;
         let (caller, credentials) = identified.ok_or_else(denied)?;
 
-        let sealer = Sealer::between_sites(&credentials.secret_key);
-        let message = sealer.decrypt(CALL, sealed).ok_or_else(denied)?;
+        let cipher = SecretCipher::between_sites(&credentials.secret_key);
+        let message = cipher.decrypt(CALL, encrypted).ok_or_else(denied)?;
         let call = SiteCall::decode(&message)
             .map_err(|error| S3Error::with(Code::NotImplemented, error.to_string()))?;
 
         let answer = dispatch(&ctx, &roster, (caller, &credentials), call.request).await;
         let answer = answer.unwrap_or_else(|error| refused(&format!("has failed: {error}")));
-        Ok(sealer.encrypt(&answer_to(sealed), &answer.encode()))
+        Ok(cipher.encrypt(&answer_to(encrypted), &answer.encode()))
     }
 }
 
@@ -88,7 +88,7 @@ async fn identify(
         None if user.is_some_and(|user| user.name == INVITATION_USER) => Caller::TokenHolder,
         None => return Ok(None),
     };
-    let secret_key = ctx.sealer.unseal(access_key, &row.sealed_secret)?;
+    let secret_key = ctx.cipher.decrypt_secret_key(access_key, &row.encrypted_secret)?;
     Ok(Some((caller, Credentials { access_key: row.access_key, secret_key })))
 }
 
@@ -214,8 +214,8 @@ async fn admit(
     tracing::info!(site = member.name, url = member.url, "admitting a site");
     let subject = SubjectKind::Member.named(&member.name);
     let secret = client::pair_keys(ctx, roster, &member)?.incoming.secret_key;
-    let sealed_secret = ctx.sealer.seal(&member.access_key, &secret);
-    entries::commit(ctx, SiteChange::Admit { member, sealed_secret }).await?;
+    let encrypted_secret = ctx.cipher.encrypt_secret_key(&member.access_key, &secret);
+    entries::commit(ctx, SiteChange::Admit { member, encrypted_secret }).await?;
 
     let admitted = entries::find(ctx, FRESH, subject).await?.into_iter().collect();
     Ok(SiteAnswer::Entries { entries: opened(ctx, admitted)?, until: 0, has_more: false })
@@ -243,5 +243,5 @@ async fn changes(
 }
 
 fn opened(ctx: &ReplicationContext, page: Vec<SiteEntry>) -> Result<Vec<SiteEntry>, Error> {
-    page.into_iter().map(|entry| entries::opened(&ctx.sealer, entry)).collect()
+    page.into_iter().map(|entry| entries::opened(&ctx.cipher, entry)).collect()
 }

@@ -131,7 +131,7 @@ pub(super) async fn outgoing(
                 [ExistingVersions::Copying, ExistingVersions::Refilling].contains(&link.existing());
             direction.pending_versions += link.waiting;
             direction.version_lag_ms = direction.version_lag_ms.max(link.lag_ms);
-            direction.blocked_versions += link.parked + link.held + link.skipped;
+            direction.blocked_versions += link.failed + link.held + link.skipped;
             direction.copying_buckets += u64::from(is_copying);
             direction.lacks_recovery_point |= link.complete_until_ms.is_none();
             if direction.note.is_empty() && !link.note.is_empty() {

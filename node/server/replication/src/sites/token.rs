@@ -58,7 +58,9 @@ async fn create(
     let key = AccessKey {
         access_key: credentials.access_key.clone(),
         user,
-        sealed_secret: ctx.sealer.seal(&credentials.access_key, &credentials.secret_key),
+        encrypted_secret: ctx
+            .cipher
+            .encrypt_secret_key(&credentials.access_key, &credentials.secret_key),
         limits: KeyLimits { expires: Some(expires), policy: String::new() },
         description: description.to_owned(),
         ..AccessKey::default()
@@ -171,7 +173,7 @@ async fn found(ctx: &ReplicationContext, address: admin::SiteAddress) -> Result<
     let (member, key) = new_member(ctx, address)?;
     let begin = SiteChange::Begin {
         member: member.clone(),
-        sealed_private_key: key.sealed(&ctx.sealer),
+        encrypted_private_key: key.encrypted(&ctx.cipher),
         known: Vec::new(),
         excluded: Vec::new(),
         is_empty: filling::is_unused(&ctx.proposer, ctx.requires_remote).await?,

@@ -89,7 +89,7 @@ impl SiteWorker {
 
     pub async fn step(&mut self, context: &WorkerContext) {
         let outcome = self.try_step(context).await;
-        let has_lost_key = matches!(outcome, Err(Error::Sealed { .. }));
+        let has_lost_key = matches!(outcome, Err(Error::Undecryptable { .. }));
         let problem =
             has_lost_key.then(|| health::Problem::new(Code::SiteKeyLost, CLUSTER, LOST_KEY));
         context.metrics.health.set("sites", problem);
@@ -253,7 +253,7 @@ impl SiteWorker {
             let is_current = |remote: &Remote| {
                 // The secret changes if the other site joins again.
                 let secret =
-                    self.ctx.sealer.unseal_remote_secret(&remote.name, &remote.sealed_secret);
+                    self.ctx.cipher.decrypt_remote_secret(&remote.name, &remote.encrypted_secret);
                 let is_same = remote.access_key == roster.membership.access_key
                     && secret.is_ok_and(|secret| secret == keys.outgoing.secret_key)
                     && remote.url == peer.url
@@ -327,8 +327,9 @@ impl SiteWorker {
         };
 
         let access_key = keys.incoming.access_key.clone();
-        let sealed_secret = self.ctx.sealer.seal(&access_key, &keys.incoming.secret_key);
-        SiteChange::AcceptKey { access_key, sealed_secret }
+        let encrypted_secret =
+            self.ctx.cipher.encrypt_secret_key(&access_key, &keys.incoming.secret_key);
+        SiteChange::AcceptKey { access_key, encrypted_secret }
     }
 
     async fn unapplied(&self) -> Result<Vec<SiteEntry>, Error> {

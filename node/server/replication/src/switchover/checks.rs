@@ -176,8 +176,10 @@ impl Scope<'_> {
             steps.join(" and ")
         );
 
-        let notes = queries::mark_notes(catalog, STALE).await?;
-        let receives = replication::marks(&notes).iter().any(|(_, mark)| mark.bucket == bucket.id);
+        let notes = queries::recovery_point_notes(catalog, STALE).await?;
+        let receives = replication::recovery_points(&notes)
+            .iter()
+            .any(|(_, recovery_point)| recovery_point.bucket == bucket.id);
         Err(if receives { Obstacle::Converging(why) } else { Obstacle::Permanent(why) })
     }
 

@@ -28,10 +28,11 @@ pub struct Gc {
     /// [mass-deletion guard](../concepts/durability.md#mass-deletion-guard). Also the percentage of
     /// a bucket that new [lifecycle rules](../guides/lifecycle.md) may remove at once. Default:
     /// `50`.
-    pub brake_percent: Option<u32>,
+    #[serde(rename = "brake_percent")]
+    pub guard_percent: Option<u32>,
     /// Amount that the mass-deletion guard always allows within an hour. Default: `"64GiB"`.
-    #[serde(default, deserialize_with = "size")]
-    pub brake_floor: Option<ByteSize>,
+    #[serde(rename = "brake_floor", default, deserialize_with = "size")]
+    pub guard_floor: Option<ByteSize>,
 }
 
 /// Reads a duration such as `15m`.
@@ -69,14 +70,14 @@ impl Gc {
             Some(times) => times.into_iter().map(millis).collect(),
             None => defaults.resweep_ms,
         };
-        let floor = self.brake_floor.map(|size| size.as_u64());
+        let floor = self.guard_floor.map(|size| size.as_u64());
         let garbage = GcSettings {
             upload_grace_ms: self.upload_grace.map_or(defaults.upload_grace_ms, millis),
             drain_ms: self.drain.map_or(defaults.drain_ms, millis),
             resweep_ms,
             deletes_per_second: self.deletes_per_second.unwrap_or(defaults.deletes_per_second),
-            brake_percent: self.brake_percent.unwrap_or(defaults.brake_percent),
-            brake_floor_bytes: floor.unwrap_or(defaults.brake_floor_bytes),
+            guard_percent: self.guard_percent.unwrap_or(defaults.guard_percent),
+            guard_floor_bytes: floor.unwrap_or(defaults.guard_floor_bytes),
         };
         check(&garbage)?;
         Ok(garbage)
@@ -92,8 +93,8 @@ fn check(garbage: &GcSettings) -> Result<(), Error> {
     if garbage.deletes_per_second == 0 {
         return Err(Error::setting("gc.deletes_per_second", "must be more than zero"));
     }
-    if garbage.brake_percent > 100 {
-        let percent = garbage.brake_percent;
+    if garbage.guard_percent > 100 {
+        let percent = garbage.guard_percent;
         let rule = "a percentage of a backend's live bytes, from 0 to 100; 100 disables the mass-deletion guard";
         return Err(Error::setting("gc.brake_percent", format!("{percent} is not {rule}")));
     }
@@ -128,15 +129,18 @@ mod tests {
     }
 
     #[test]
-    fn the_brake_is_a_share_and_a_size() {
+    fn the_guard_is_a_share_and_a_size() {
         let settle = |text: &str| Config::parse(&format!("[gc]\n{text}")).unwrap().gc.settle();
-        let brake = |text: &str| {
+        let deletion_guard = |text: &str| {
             let garbage = settle(text).unwrap();
-            (garbage.brake_percent, garbage.brake_floor_bytes)
+            (garbage.guard_percent, garbage.guard_floor_bytes)
         };
-        assert_eq!(brake(""), (50, 64 << 30));
-        assert_eq!(brake("brake_percent = 0\nbrake_floor = \"0B\""), (0, 0));
-        assert_eq!(brake("brake_percent = 100\nbrake_floor = \"500MB\""), (100, 500_000_000));
+        assert_eq!(deletion_guard(""), (50, 64 << 30));
+        assert_eq!(deletion_guard("brake_percent = 0\nbrake_floor = \"0B\""), (0, 0));
+        assert_eq!(
+            deletion_guard("brake_percent = 100\nbrake_floor = \"500MB\""),
+            (100, 500_000_000)
+        );
         let error = settle("brake_percent = 101").unwrap_err().to_string();
         assert!(error.contains("gc.brake_percent: 101") && error.contains("0 to 100"), "{error}");
         let error = Config::parse("[gc]\nbrake_floor = \"much\"").unwrap_err();

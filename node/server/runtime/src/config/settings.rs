@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer, Secret};
+use vaultaire_cluster::data_dir::secrets::{Credentials, Secret, SecretCipher};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::BucketName;
 use vaultaire_proto::id::SHARDS_MAX;
@@ -182,10 +182,10 @@ pub struct GcSettings {
     /// Blobs that are deleted per second on one backend.
     pub deletes_per_second: u32,
     /// The share of a shard's bytes on a backend that may be deleted within an hour, in percent;
-    /// 100 turns the safety brake off.
-    pub brake_percent: u32,
+    /// 100 turns the safety mass-deletion guard off.
+    pub guard_percent: u32,
     /// Bytes on one backend that all shards together may always delete within an hour.
-    pub brake_floor_bytes: u64,
+    pub guard_floor_bytes: u64,
 }
 
 impl Default for GcSettings {
@@ -195,8 +195,8 @@ impl Default for GcSettings {
             drain_ms: 10 * MINUTE_MS,
             resweep_ms: vec![HOUR_MS, 24 * HOUR_MS, 7 * 24 * HOUR_MS],
             deletes_per_second: 500,
-            brake_percent: 50,
-            brake_floor_bytes: 64 * GIB,
+            guard_percent: 50,
+            guard_floor_bytes: 64 * GIB,
         }
     }
 }
@@ -302,7 +302,7 @@ impl Settings {
 
     /// The file that opens all secrets and keys.
     pub fn secrets_path(&self) -> PathBuf {
-        self.secrets_file.clone().unwrap_or_else(|| Sealer::path_in(&self.data_dir))
+        self.secrets_file.clone().unwrap_or_else(|| SecretCipher::path_in(&self.data_dir))
     }
 
     /// Refuses settings with which a node would start and then fail or be unsafe.

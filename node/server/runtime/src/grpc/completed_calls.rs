@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
 use vaultaire_cluster::catalog::attribution;
 use vaultaire_cluster::catalog::commands::{accepted, rejected};
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::idempotency;
 use vaultaire_proto::catalog::queries;
@@ -45,14 +45,14 @@ pub enum OnRepeat {
 pub struct CompletedCalls {
     control: ControlPlane,
     /// Responses can contain tokens.
-    sealer: Arc<Sealer>,
+    cipher: Arc<SecretCipher>,
     /// Responses with their expiry, from the time when some node could not store them yet.
     during_upgrade: Arc<RecentRequests<(Vec<u8>, TimeMs)>>,
 }
 
 impl CompletedCalls {
-    pub fn new(control: ControlPlane, sealer: Arc<Sealer>) -> Self {
-        Self { control, sealer, during_upgrade: Arc::default() }
+    pub fn new(control: ControlPlane, cipher: Arc<SecretCipher>) -> Self {
+        Self { control, cipher, during_upgrade: Arc::default() }
     }
 
     /// Runs the handler of a unary call, unless the call has already succeeded. Also returns whether
@@ -67,11 +67,11 @@ impl CompletedCalls {
             return Ok((handler.await?, false));
         }
 
-        if let Some(sealed) = self.load(call).await? {
-            if sealed.is_empty() {
+        if let Some(encrypted) = self.load(call).await? {
+            if encrypted.is_empty() {
                 return Err(not_stored(on_repeat));
             }
-            return Ok((unary(self.decrypt(call, &sealed)?.into()), true));
+            return Ok((unary(self.decrypt(call, &encrypted)?.into()), true));
         }
 
         let message = RUNNING.scope((self.clone(), call), handler).await?.message().await;
@@ -86,10 +86,10 @@ impl CompletedCalls {
     async fn load(&self, call: RequestId) -> Result<Option<Vec<u8>>, Error> {
         let proposer = &self.control.proposer;
         let now = proposer.clock().now();
-        if let Some((sealed, expires_at)) = self.during_upgrade.outcome(call)
+        if let Some((encrypted, expires_at)) = self.during_upgrade.outcome(call)
             && expires_at >= now
         {
-            return Ok(Some(sealed));
+            return Ok(Some(encrypted));
         }
         if !queries::knows(proposer.catalog(), COMPLETED_CALLS_LEVEL).await? {
             return Ok(None);
@@ -97,23 +97,23 @@ impl CompletedCalls {
 
         let row =
             queries::completed_call(proposer.catalog(), Consistency::Linearizable, call).await?;
-        Ok(row.filter(|row| row.expires_at >= now).map(|row| row.sealed_response))
+        Ok(row.filter(|row| row.expires_at >= now).map(|row| row.encrypted_response))
     }
 
     async fn store(&self, call: RequestId, response: Option<&[u8]>) -> Result<(), Error> {
-        let sealed = response.map(|bytes| self.sealer.encrypt(&subject_of(call), bytes));
-        let sealed_response = sealed.unwrap_or_default();
+        let encrypted = response.map(|bytes| self.cipher.encrypt(&subject_of(call), bytes));
+        let encrypted_response = encrypted.unwrap_or_default();
 
         let proposer = &self.control.proposer;
         if !queries::knows(proposer.catalog(), COMPLETED_CALLS_LEVEL).await? {
             if self.load(call).await?.is_none() {
                 let expires_at = proposer.clock().now().plus_ms(Settings::default().dedupe_ms);
-                self.during_upgrade.remember(call, (sealed_response, expires_at));
+                self.during_upgrade.remember(call, (encrypted_response, expires_at));
             }
             return Ok(());
         }
 
-        let operation = Operation::CompleteCall { call, sealed_response };
+        let operation = Operation::CompleteCall { call, encrypted_response };
         self.control.ensure_supported(&operation).await?;
 
         // This command is not the caller's change, so it must not leave the audit record.
@@ -132,13 +132,13 @@ impl CompletedCalls {
             self.store(step, current).await?;
         }
 
-        self.load(step).await?.map(|sealed| self.decrypt(step, &sealed)).transpose()
+        self.load(step).await?.map(|encrypted| self.decrypt(step, &encrypted)).transpose()
     }
 
-    fn decrypt(&self, call: RequestId, sealed: &[u8]) -> Result<Vec<u8>, Error> {
-        self.sealer.decrypt(&subject_of(call), sealed).ok_or_else(|| Error::Sealed {
+    fn decrypt(&self, call: RequestId, encrypted: &[u8]) -> Result<Vec<u8>, Error> {
+        self.cipher.decrypt(&subject_of(call), encrypted).ok_or_else(|| Error::Undecryptable {
             subject: "the stored response of this request".to_owned(),
-            path: self.sealer.path().to_owned(),
+            path: self.cipher.path().to_owned(),
         })
     }
 }

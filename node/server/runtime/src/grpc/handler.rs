@@ -9,7 +9,7 @@ use tonic::metadata::MetadataValue;
 use tonic::{Response, Status};
 use ulid::Ulid;
 use vaultaire_cluster::catalog::attribution;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::idempotency;
 use vaultaire_cluster::status::{self, Reply};
@@ -173,14 +173,14 @@ impl AdminApi {
         routes: Vec<Route>,
         paths: &[&str],
         control: ControlPlane,
-        sealer: Arc<Sealer>,
+        cipher: Arc<SecretCipher>,
     ) -> Self {
         for path in paths {
             let handlers = routes.iter().filter(|route| route.path == *path).count();
             assert_eq!(handlers, 1, "{path} needs exactly one handler in `start::contexts`");
         }
 
-        let completed = CompletedCalls::new(control.clone(), sealer);
+        let completed = CompletedCalls::new(control.clone(), cipher);
         Self { routes, control, completed, recorded_batches: RecentRequests::default() }
     }
 

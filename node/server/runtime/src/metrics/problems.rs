@@ -40,7 +40,7 @@ impl Metrics {
         let gauges = [
             (
                 Code::MovesSuspended,
-                &self.parked_moves,
+                &self.suspended_moves,
                 "move(s) between tiers are suspended after repeated failures",
             ),
             (
@@ -166,7 +166,7 @@ impl LinkGauges {
                 self.lag_ms > REPLICATION_LAG_MS_MAX,
                 "lags by more than five minutes",
             ),
-            (Code::ReplicationStuck, self.parked + self.held > 0, "has failed or blocked versions"),
+            (Code::ReplicationStuck, self.failed + self.held > 0, "has failed or blocked versions"),
             (Code::ReplicationSkipped, self.skipped > 0, "has skipped versions"),
         ];
 

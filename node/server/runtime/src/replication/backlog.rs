@@ -51,7 +51,7 @@ pub fn pending(link: &ReplicationLink) -> String {
 
 /// The changes that the recovery point passes over.
 pub fn exceptions(link: &ReplicationLink) -> u64 {
-    link.parked + link.held + link.skipped
+    link.failed + link.held + link.skipped
 }
 
 pub fn is_copying(link: &ReplicationLink) -> bool {

@@ -30,7 +30,7 @@ use vaultaire_data::tiers::mover::{self, Mover};
 use vaultaire_planning::capacity::{self, ReadHistory, WatermarkKeeper};
 use vaultaire_planning::promotion::ReadAccounts;
 use vaultaire_planning::promotion::promoter::{self, Promoter};
-use vaultaire_router::custody::Custodian;
+use vaultaire_router::migration::Migrator;
 use vaultaire_runtime::workers::{Worker, Workers};
 
 pub struct StorageParts {
@@ -40,7 +40,7 @@ pub struct StorageParts {
     /// `None`: the caller keeps the list of backends up to date.
     pub backends: Option<Arc<BackendSync>>,
     /// `None`: the objects of adopted buckets are not moved.
-    pub custodian: Option<Custodian>,
+    pub migrator: Option<Migrator>,
     /// `None`: the cluster has no other sites.
     pub regions: Option<Arc<RegionClients>>,
     pub read_accounts: Arc<ReadAccounts>,
@@ -112,8 +112,8 @@ impl StorageParts {
 
     fn mover(&self, lane: Lane) -> Mover {
         let mover = Mover::new(Arc::clone(&self.move_limits)).in_lane(lane);
-        match &self.custodian {
-            Some(custodian) => mover.with_origins(custodian.clone()),
+        match &self.migrator {
+            Some(migrator) => mover.with_origins(migrator.clone()),
             None => mover,
         }
     }

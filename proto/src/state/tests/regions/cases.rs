@@ -217,7 +217,7 @@ fn a_version_that_changes_during_its_transfer_still_waits() {
     let delivery = us.accept(&parcel);
     eu.note(&mut us, vec![delivery]);
     assert_eq!(
-        (status(&eu, K), eu.mark("us")),
+        (status(&eu, K), eu.recovery_point("us")),
         (ReplicationStatus::Pending, Some(TimeMs(written.0 - 1)))
     );
     assert_eq!(eu.send_all(&mut us), 1);
@@ -253,7 +253,7 @@ fn a_hold_that_overtakes_its_version_reaches_the_third_region() {
 }
 
 /// Deletes objects until a marker is held, and returns its key.
-fn brake(site: &mut Site, remote: &str) -> String {
+fn deletion_guard(site: &mut Site, remote: &str) -> String {
     let mut keys = (0..2000).map(|number| format!("many/{number}"));
     let held = keys.find(|key| {
         site.put(key);
@@ -264,9 +264,9 @@ fn brake(site: &mut Site, remote: &str) -> String {
 }
 
 #[test]
-fn the_brake_holds_markers_until_they_are_released() {
+fn the_guard_holds_markers_until_they_are_released() {
     let (mut eu, mut us) = eu_and_us();
-    let (held, deleted_at) = (brake(&mut eu, "us"), eu.shard.now);
+    let (held, deleted_at) = (deletion_guard(&mut eu, "us"), eu.shard.now);
     assert!(eu.link("us").new.count > 2 * 1000, "1,000 objects may always go");
     // Neither a second marker gets past it, nor one of a key that is gone here.
     eu.hide(&held);
@@ -277,21 +277,24 @@ fn the_brake_holds_markers_until_they_are_released() {
     eu.wait_ms(2 * 60 * MINUTE_MS);
     eu.send_all(&mut us);
     assert!(us.head(&held).is_some() && us.head(K).is_some());
-    let mark = us.mark_from("eu").unwrap();
-    assert!(mark.until > Some(deleted_at) && mark.except == 3, "{mark:?}");
+    let recovery_point = us.recovery_point_from("eu").unwrap();
+    assert!(
+        recovery_point.until > Some(deleted_at) && recovery_point.except == 3,
+        "{recovery_point:?}"
+    );
 
     assert!(!eu.change("us", LinkChange::Release));
-    assert!(eu.mark("us") < Some(deleted_at), "the mark goes back to them");
+    assert!(eu.recovery_point("us") < Some(deleted_at), "the mark goes back to them");
     eu.send_all(&mut us);
     assert_eq!((us.head(&held), us.ids(&held), us.head(K)), (None, eu.ids(&held), None));
-    assert_eq!(us.mark_from("eu").unwrap().except, 0);
+    assert_eq!(us.recovery_point_from("eu").unwrap().except, 0);
 }
 
 #[test]
-fn a_marker_before_the_first_contact_does_not_tighten_the_brake() {
+fn a_marker_before_the_first_contact_does_not_tighten_the_guard() {
     let mut eu = Site::with_rules("eu", vec![rule("us")]);
     eu.hide(K);
-    let contact = Contact { remote: "us".to_owned(), brake_percent: 100, ..Contact::default() };
+    let contact = Contact { remote: "us".to_owned(), guard_percent: 100, ..Contact::default() };
     eu.shard.done(Operation::ReplicasSent(ReplicasSent { contact, links: Vec::new() }));
     for number in 0..2000 {
         eu.hide(&format!("many/{number}"));
@@ -301,7 +304,7 @@ fn a_marker_before_the_first_contact_does_not_tighten_the_brake() {
 }
 
 #[test]
-fn a_refused_version_is_parked_and_counted_until_it_is_tried_again() {
+fn a_refused_version_is_failed_and_counted_until_it_is_tried_again() {
     let (mut eu, mut us) = eu_and_us();
     let id = eu.put(K);
     let written = Some(eu.shard.now);
@@ -309,11 +312,11 @@ fn a_refused_version_is_parked_and_counted_until_it_is_tried_again() {
     eu.note(&mut us, vec![refused]);
     assert_eq!(eu.send_all(&mut us), 0);
     assert_eq!(
-        (status(&eu, K), eu.mark("us"), eu.link("us").except()),
+        (status(&eu, K), eu.recovery_point("us"), eu.link("us").except()),
         (ReplicationStatus::Failed, written, 1)
     );
     eu.change("us", LinkChange::Retry);
-    assert!(eu.mark("us") < written);
+    assert!(eu.recovery_point("us") < written);
     eu.send_all(&mut us);
     assert_eq!((status(&eu, K), us.head(K)), (ReplicationStatus::Completed, Some(id)));
 }
@@ -376,26 +379,26 @@ fn lost_answers_and_late_news_begin_no_refill() {
     eu.exchange(&mut us, Vec::new());
     eu.wait_ms(10);
     eu.note(&mut us, Vec::new());
-    let mark = eu.mark("us");
+    let recovery_point = eu.recovery_point("us");
     eu.shard.done(late);
-    assert_eq!((eu.mark("us"), eu.link("us").pass), (mark, None));
+    assert_eq!((eu.recovery_point("us"), eu.link("us").pass), (recovery_point, None));
 }
 
 #[test]
-fn a_region_that_was_put_back_is_refilled_with_its_own_versions_too() {
+fn a_region_that_was_rollback_is_refilled_with_its_own_versions_too() {
     let (mut eu, mut us) = eu_and_us();
     let copy = us.clone();
     let (own, _) = (us.put(K), us.send_all(&mut eu));
     let (other, _) = (eu.put(K), eu.send_all(&mut us));
-    us.put_back(&copy);
+    us.rollback(&copy);
     // The first answer that tells of it is lost.
     eu.exchange(&mut us, Vec::new());
-    assert_eq!(us.mark_from("eu").unwrap().until, None);
+    assert_eq!(us.recovery_point_from("eu").unwrap().until, None);
     eu.note(&mut us, Vec::new());
-    assert!(eu.link("us").is_refilling() && eu.mark("us").is_none());
+    assert!(eu.link("us").is_refilling() && eu.recovery_point("us").is_none());
     eu.send_all(&mut us);
     assert_eq!(us.ids(K), [other, own]);
-    assert!(us.mark_from("eu").unwrap().until >= Some(us.versions(K)[0].modified()));
+    assert!(us.recovery_point_from("eu").unwrap().until >= Some(us.versions(K)[0].modified()));
 }
 
 /// No note follows the transfer. Writes after the return may have taken the number of the lost row.
@@ -406,7 +409,7 @@ fn a_region_that_has_only_sent_since_its_copy_gets_its_own_versions_back() {
         let copy = us.clone();
         let own = [us.put(K), us.put(K)];
         us.parcels("eu", Lane::New).iter().rev().for_each(|parcel| _ = eu.accept(parcel));
-        us.put_back(&copy);
+        us.rollback(&copy);
         us.wait_ms(MINUTE_MS);
         (0..later_writes).for_each(|_| _ = us.put("later"));
         us.send_all(&mut eu);
@@ -441,7 +444,7 @@ fn a_lost_change_of_a_waiting_version_comes_back() {
         intact.make_contact(&mut eu);
         assert_eq!(link::progress(&intact.shard.tables, None).contacts[0].lost_at, TimeMs(0));
 
-        us.put_back(&copy);
+        us.rollback(&copy);
         us.wait_ms(MINUTE_MS);
         (0..later_writes).for_each(|_| _ = us.put("later"));
         us.send_all(&mut eu);
@@ -469,7 +472,7 @@ fn a_region_that_was_only_cut_off_is_not_refilled() {
 }
 
 #[test]
-fn a_region_that_was_put_back_gives_no_id_twice() {
+fn a_region_that_was_rollback_gives_no_id_twice() {
     for names in BOTH_ORDERS {
         let (mut ahead, mut behind) = pair(names);
         ahead.wait_ms(5 * MINUTE_MS);
@@ -478,7 +481,7 @@ fn a_region_that_was_put_back_gives_no_id_twice() {
         let copy = behind.clone();
         let lost = behind.put(K);
         behind.send_all(&mut ahead);
-        behind.put_back(&copy);
+        behind.rollback(&copy);
         behind.wait_ms(MINUTE_MS);
         assert_ne!(behind.put(K), lost);
     }
@@ -486,43 +489,43 @@ fn a_region_that_was_put_back_gives_no_id_twice() {
 
 /// New tags make a version of a refill wait with the new ones, before or after the pass finds it.
 #[test]
-fn the_mark_stays_withdrawn_while_a_version_of_a_refill_waits_with_new_ones() {
+fn the_recovery_point_stays_withdrawn_while_a_version_of_a_refill_waits_with_new_ones() {
     for is_found_first in [true, false] {
         let (mut eu, mut us) = eu_and_us();
         let copy = us.clone();
         eu.put(K);
         let written = Some(eu.shard.now);
         eu.send_all(&mut us);
-        us.put_back(&copy);
+        us.rollback(&copy);
         eu.note(&mut us, Vec::new());
         if is_found_first {
             eu.change("us", LinkChange::ContinuePass);
         }
         eu.tag(K, None, "new");
         eu.change("us", LinkChange::ContinuePass);
-        assert!(eu.mark("us") < written, "{:?}", eu.link("us"));
+        assert!(eu.recovery_point("us") < written, "{:?}", eu.link("us"));
         eu.send_all(&mut us);
-        assert!(us.head(K).is_some() && eu.mark("us") >= written);
+        assert!(us.head(K).is_some() && eu.recovery_point("us") >= written);
     }
 }
 
 #[test]
-fn a_parked_version_of_a_refill_withdraws_the_mark_again_despite_a_later_pass() {
+fn a_failed_version_of_a_refill_withdraws_the_mark_again_despite_a_later_pass() {
     let (mut eu, mut us) = eu_and_us();
     let copy = us.clone();
     eu.put(K);
     let written = Some(eu.shard.now);
     eu.send_all(&mut us);
-    us.put_back(&copy);
+    us.rollback(&copy);
     eu.note(&mut us, Vec::new());
     eu.change("us", LinkChange::ContinuePass);
     let refused = eu.parcels("us", Lane::Existing)[0].refused();
     eu.note(&mut us, vec![refused]);
     eu.change("us", LinkChange::BeginPass);
     eu.change("us", LinkChange::Retry);
-    assert!(eu.mark("us") < written, "{:?}", eu.link("us"));
+    assert!(eu.recovery_point("us") < written, "{:?}", eu.link("us"));
     eu.send_all(&mut us);
-    assert!(us.head(K).is_some() && eu.mark("us") >= written);
+    assert!(us.head(K).is_some() && eu.recovery_point("us") >= written);
 }
 
 #[test]
@@ -531,10 +534,13 @@ fn a_bucket_that_was_made_again_is_refilled() {
     let id = eu.put(K);
     eu.send_all(&mut us);
     (us.shard, us.bucket) = (Site::new("us", Versioning::Enabled).shard, BucketId(2));
-    assert_eq!(us.mark_from("eu"), None);
+    assert_eq!(us.recovery_point_from("eu"), None);
     eu.note(&mut us, Vec::new());
-    assert_eq!((eu.mark("us"), us.mark_from("eu").unwrap().until), (None, None));
+    assert_eq!(
+        (eu.recovery_point("us"), us.recovery_point_from("eu").unwrap().until),
+        (None, None)
+    );
     eu.send_all(&mut us);
     assert_eq!(us.head(K), Some(id));
-    assert!(us.mark_from("eu").unwrap().until >= Some(us.versions(K)[0].modified()));
+    assert!(us.recovery_point_from("eu").unwrap().until >= Some(us.versions(K)[0].modified()));
 }

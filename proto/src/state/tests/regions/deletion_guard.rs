@@ -156,7 +156,7 @@ fn purging_keys_that_were_deleted_long_ago_counts_nothing() {
     for id in [marker, version] {
         eu.delete("lock", Some(VersionSelector::Id(id)));
     }
-    assert_eq!(eu.link("us").brake.left, ALLOWED as u64);
+    assert_eq!(eu.link("us").deletion_guard.left, ALLOWED as u64);
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn a_disabled_rule_keeps_its_backlog_and_counts_what_is_written_meanwhile() {
     eu.set_rules(vec![rule("us")]);
     eu.send_all(&mut us);
     assert_eq!((us.head("queued"), us.head("skipped")), (Some(queued), None));
-    assert_eq!(us.mark_from("eu").unwrap().except, 1);
+    assert_eq!(us.recovery_point_from("eu").unwrap().except, 1);
 
     eu.set_rules(vec![with_existing("us")]);
     eu.send_all(&mut us);
@@ -73,7 +73,7 @@ fn a_shard_that_was_rolled_back_records_the_loss_in_its_link() {
     eu.send_all(&mut us);
     assert_eq!(eu.link("us").lost_at, TimeMs(0));
 
-    eu.put_back(&copy);
+    eu.rollback(&copy);
     eu.make_contact(&mut us);
     assert!(eu.link("us").lost_at > TimeMs(0));
 }
@@ -105,10 +105,10 @@ fn the_recovery_point_is_withdrawn_until_skipped_versions_have_arrived() {
 
     eu.set_rules(vec![with_existing("us")]);
     eu.change("us", LinkChange::ContinuePass);
-    assert_eq!((eu.link("us").except(), eu.mark("us")), (0, None));
+    assert_eq!((eu.link("us").except(), eu.recovery_point("us")), (0, None));
 
     eu.send_all(&mut us);
-    assert!(eu.mark("us").is_some());
+    assert!(eu.recovery_point("us").is_some());
 }
 
 #[test]

@@ -126,7 +126,7 @@ fn a_region_that_was_rolled_back_receives_the_undelete_again() {
     remove(&mut eu, marker);
     exchange(&mut eu, &mut us);
 
-    eu.put_back(&backup);
+    eu.rollback(&backup);
     resynchronize(&mut eu, &mut us, LinkChange::BeginPass);
     exchange(&mut eu, &mut us);
 
@@ -229,7 +229,7 @@ fn a_deleted_object_stays_deleted_after_a_rollback_although_its_marker_has_expir
     us.expire(K, Expiring::Marker(marker)).unwrap();
     exchange(&mut eu, &mut us);
 
-    eu.put_back(&backup);
+    eu.rollback(&backup);
     exchange(&mut eu, &mut us);
 
     assert_eq!((eu.ids(K), us.head(K)), (vec![marker, version], None));

@@ -18,7 +18,9 @@ use crate::row::Versioning;
 use crate::row::lifecycle::LifecycleFilter;
 use crate::row::link::{Contact, Heard, Lane, Link, LinkProgress, Links, Taken, Unsent};
 use crate::row::mirror::MirroredRemoval;
-use crate::row::replication::{self, Mark, MarkNote, ReplicationRule, ShardReplication};
+use crate::row::replication::{
+    self, RecoveryPoint, RecoveryPointNote, ReplicationRule, ShardReplication,
+};
 use crate::row::tombstone::far_bucket_id;
 use crate::state::query::merge::Listing;
 use crate::state::tests::control::Control;
@@ -196,18 +198,19 @@ impl Site {
         self.progress(remote).1.link
     }
 
-    /// The mark as the region that sends knows it.
-    pub fn mark(&self, remote: &str) -> Option<TimeMs> {
+    /// The recovery point as the region that sends knows it.
+    pub fn recovery_point(&self, remote: &str) -> Option<TimeMs> {
         let (links, progress) = self.progress(remote);
-        links.mark(&progress)
+        links.recovery_point(&progress)
     }
 
-    /// The mark as the region that receives knows it.
-    pub fn mark_from(&self, sender: &str) -> Option<Mark> {
+    /// The recovery point as the region that receives knows it.
+    pub fn recovery_point_from(&self, sender: &str) -> Option<RecoveryPoint> {
         let notes = remote::notes(&self.control.tables);
-        let mut marks = replication::marks(&notes).into_iter();
-        marks
-            .find_map(|(name, mark)| (name == sender && mark.bucket == self.bucket).then_some(mark))
+        let mut recovery_points = replication::recovery_points(&notes).into_iter();
+        recovery_points.find_map(|(name, recovery_point)| {
+            (name == sender && recovery_point.bucket == self.bucket).then_some(recovery_point)
+        })
     }
 
     pub fn check(&self) {
@@ -342,8 +345,8 @@ impl Site {
         let (links, progress) = self.progress(to.name);
         let (link, at) = (&progress.link, self.shard.now.max(links.clock));
         let counts = !link.is_copying() && link.destination_id == Some(to.bucket);
-        let until = links.mark(&progress).filter(|_| counts);
-        let note = MarkNote {
+        let until = links.recovery_point(&progress).filter(|_| counts);
+        let note = RecoveryPointNote {
             sender: self.name.to_owned(),
             cluster: self.cluster,
             shard: SHARD,
@@ -351,20 +354,25 @@ impl Site {
             receipt: links.heard(to.name).map(|heard| heard.receipt).unwrap_or_default(),
             sent_at: at,
             noted_at: TimeMs(0),
-            marks: vec![Mark { bucket: to.bucket, until, except: link.except() }],
+            recovery_points: vec![RecoveryPoint {
+                bucket: to.bucket,
+                until,
+                except: link.except(),
+            }],
             lost_at: links.contact(to.name).map(|contact| contact.lost_at).unwrap_or_default(),
-            put_back_at: TimeMs(0),
+            rolled_back_at: TimeMs(0),
             silent_from: TimeMs(0),
             silent_until: TimeMs(0),
         };
         to.control.now += 1;
-        let Response::Noted { receipt } = to.control.run(Operation::NoteMarks(note)) else {
+        let Response::Noted { receipt } = to.control.run(Operation::NoteRecoveryPoints(note))
+        else {
             panic!("no receipt")
         };
-        let put_back_at =
-            replication::put_back_at(&remote::notes(&self.control.tables), to.cluster);
+        let rolled_back_at =
+            replication::rolled_back_at(&remote::notes(&self.control.tables), to.cluster);
         let heard =
-            Some(Heard { cluster: to.cluster, receipt, at, is_mending: false, put_back_at });
+            Some(Heard { cluster: to.cluster, receipt, at, is_repairing: false, rolled_back_at });
         let (remote, problem) = (to.name.to_owned(), String::new());
         let news = LinkNews {
             bucket: BUCKET,
@@ -399,7 +407,7 @@ impl Site {
         self.shard.done(Operation::ReplicasSent(sent));
     }
 
-    /// Sends until only what is parked or held waits, and tells the mark. Returns how many rows went.
+    /// Sends until only what is failed or held waits, and tells the recovery point. Returns how many rows went.
     pub fn send_all(&mut self, to: &mut Self) -> usize {
         self.make_contact(to);
         let mut sent = 0;
@@ -421,7 +429,7 @@ impl Site {
     }
 
     /// Goes back to a copy of its files. The time of its machines goes on.
-    pub fn put_back(&mut self, copy: &Self) {
+    pub fn rollback(&mut self, copy: &Self) {
         let (now, control_now) = (self.shard.now, self.control.now);
         *self = copy.clone();
         (self.shard.now, self.control.now) = (now, control_now);

@@ -61,7 +61,7 @@ fn create_token(site: &mut Site, creator: &str, access_key: &str) {
     let key = AccessKey {
         access_key: access_key.into(),
         user: site.user(INVITATION_USER).unwrap(),
-        sealed_secret: vec![1],
+        encrypted_secret: vec![1],
         description: TOKEN_OF_UNKNOWN_CREATOR.into(),
         ..AccessKey::default()
     };
@@ -94,7 +94,7 @@ fn a_restored_site_is_marked_until_a_remote_is_resumed() {
     eu.accepts(Operation::PauseRemote { name: "us".into(), paused: true });
     assert!(!is_restored(&eu));
 
-    eu.accepts(Operation::BeginGeneration { generation: 2, survivor: NodeId(1) });
+    eu.accepts(Operation::BeginGeneration { generation: 2, recovered_node: NodeId(1) });
     assert!(is_restored(&eu));
     eu.accepts(Operation::PauseRemote { name: "us".into(), paused: false });
     assert!(!is_restored(&eu));

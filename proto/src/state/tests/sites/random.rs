@@ -50,7 +50,7 @@ fn operation(rng: &mut Random, site: &Site, step: u64) -> Operation {
         9..12 => Operation::CreateAccessKey {
             user,
             access_key: format!("KEY{}", step / 8),
-            sealed_secret: vec![step as u8],
+            encrypted_secret: vec![step as u8],
         },
         12 if some_key != format!("KEY{}", step / 8) => {
             Operation::DeleteAccessKey { access_key: some_key }

@@ -93,7 +93,7 @@ fn no_switchover_succeeds_after_its_block_has_ended() {
     let [mut eu, _] = upgraded_pair();
     let bucket = eu.bucket("photos").unwrap().id;
     eu.block(Some(bucket), 1, 0);
-    eu.accepts(Operation::ChangeBucket { bucket, change: BucketChange::HandOver(None) });
+    eu.accepts(Operation::ChangeBucket { bucket, change: BucketChange::BlockWrites(None) });
     assert_eq!(eu.step(Some(bucket), 1, succeed()), SUPERSEDED);
 
     for scope in eu.scopes() {

@@ -93,14 +93,14 @@ impl Site {
     }
 
     pub fn admit(&mut self, member: SiteMember) {
-        self.change(SiteChange::Admit { member, sealed_secret: vec![1] });
+        self.change(SiteChange::Admit { member, encrypted_secret: vec![1] });
     }
 
     pub fn begin(&mut self, known: Vec<SiteEntry>) {
         let member = member(self.name);
         self.change(SiteChange::Begin {
             member,
-            sealed_private_key: vec![1],
+            encrypted_private_key: vec![1],
             known,
             excluded: Vec::new(),
             is_empty: false,
@@ -160,7 +160,7 @@ impl Site {
 
         for member in self.view(SiteQuery::Members).entries.iter().filter_map(SiteEntry::member) {
             let accept =
-                SiteChange::AcceptKey { access_key: member.access_key, sealed_secret: vec![1] };
+                SiteChange::AcceptKey { access_key: member.access_key, encrypted_secret: vec![1] };
             self.run(Operation::ChangeSites(accept));
 
             let access_key = format!("{KEY_PREFIX}{}", self.name);
@@ -203,7 +203,7 @@ impl Site {
         self.accepts(Operation::CreateAccessKey {
             user,
             access_key: access_key.into(),
-            sealed_secret: vec![1],
+            encrypted_secret: vec![1],
         });
     }
 

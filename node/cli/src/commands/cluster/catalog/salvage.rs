@@ -40,7 +40,7 @@ pub struct Args {
 
 pub async fn run(target: &Target, args: Args, output: Output) -> Result<(), Error> {
     let (bucket, prefix) = s3_url::parse(&args.url, true)?;
-    let request = admin::TakeBackRequest {
+    let request = admin::SalvageRequest {
         bucket: format!("{BUCKETS}{bucket}"),
         prefix: prefix.to_owned(),
         validate_only: args.dry_run,
@@ -100,7 +100,7 @@ struct Totals {
 }
 
 impl Totals {
-    fn count(&mut self, object: &admin::TakeBackResponse) {
+    fn count(&mut self, object: &admin::SalvageResponse) {
         self.other_contents += object.contents.len().saturating_sub(1) as u64;
 
         if object.refusal.is_empty() {
@@ -154,7 +154,7 @@ impl Totals {
     }
 }
 
-fn object_text(bucket: &str, object: &admin::TakeBackResponse) -> String {
+fn object_text(bucket: &str, object: &admin::SalvageResponse) -> String {
     let mut notes = Vec::new();
     if object.refusal.is_empty() {
         if object.is_unverified {
@@ -198,11 +198,11 @@ fn content_text(content: &admin::SalvageContent) -> String {
 }
 
 /// The content that was salvaged or skipped.
-fn chosen(object: &admin::TakeBackResponse) -> Option<&admin::SalvageContent> {
+fn chosen(object: &admin::SalvageResponse) -> Option<&admin::SalvageContent> {
     object.contents.iter().find(|content| content.id == object.content_id)
 }
 
-fn parts(object: &admin::TakeBackResponse) -> u64 {
+fn parts(object: &admin::SalvageResponse) -> u64 {
     chosen(object).map_or(0, |content| content.parts)
 }
 
@@ -217,7 +217,7 @@ fn content_json(content: &admin::SalvageContent) -> Value {
     })
 }
 
-fn object_json(object: &admin::TakeBackResponse) -> Value {
+fn object_json(object: &admin::SalvageResponse) -> Value {
     json!({
         "key": object.key,
         "size_bytes": object.size_bytes,

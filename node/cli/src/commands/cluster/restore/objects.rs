@@ -168,7 +168,7 @@ impl ObjectReport {
         bucket: &admin::Bucket,
         since_ms: u64,
     ) -> Result<(), Error> {
-        let request = admin::TakeBackRequest {
+        let request = admin::SalvageRequest {
             bucket: bucket.name.clone(),
             // A label does not show whether its upload was acknowledged, so no choice is made here.
             unambiguous_only: true,

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use ulid::Ulid;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::journal::handle::Journal;
 use vaultaire_cluster::runtime::executor::blocking;
@@ -123,7 +123,7 @@ impl Chain {
     ) -> Result<Option<(TimeMs, StoredChanges)>, Error> {
         for object in increments.iter().rev().take(CORRUPT_TAIL_MAX + 1) {
             if let Some(last) =
-                changes::load(&self.backend, &object.key, Some(&self.source.sealer)).await?
+                changes::load(&self.backend, &object.key, Some(&self.source.cipher)).await?
             {
                 return Ok(Some((object.taken_at, last)));
             }
@@ -178,7 +178,7 @@ impl Chain {
 
             let increment =
                 StoredChanges { groups, complete_until_ms, ..self.empty_increment(plan) };
-            let bytes = changes::encode(&increment, self.sealer(plan).as_deref());
+            let bytes = changes::encode(&increment, self.cipher(plan).as_deref());
             let size_bytes = bytes.len() as u64;
 
             let name = self.next_name();
@@ -213,8 +213,8 @@ impl Chain {
         &self.end
     }
 
-    pub fn sealer(&self, plan: &Plan) -> Option<Arc<Sealer>> {
-        plan.is_encrypted.then(|| Arc::clone(&self.source.sealer))
+    pub fn cipher(&self, plan: &Plan) -> Option<Arc<SecretCipher>> {
+        plan.is_encrypted.then(|| Arc::clone(&self.source.cipher))
     }
 
     pub fn journal(&self) -> Result<Arc<Journal>, Error> {
@@ -258,7 +258,7 @@ impl Chain {
 pub fn fingerprint(source: &BackupSource, plan: &Plan) -> String {
     let passphrase = plan.passphrase.as_ref().map_or("", |passphrase| passphrase.expose());
     let has_peers = source.authority.is_some();
-    source.sealer.fingerprint(&format!("{} {has_peers} {passphrase}", plan.is_encrypted))
+    source.cipher.fingerprint(&format!("{} {has_peers} {passphrase}", plan.is_encrypted))
 }
 
 fn reaches(points: &[HistoryPoint], indexes: &[u64]) -> bool {

@@ -252,10 +252,10 @@ impl Destination {
             let file = MirrorFile::new(&disk, self.source.cluster.generation, began_at);
             let start = chain.empty_increment(plan);
             let journal = chain.journal()?;
-            let sealer = chain.sealer(plan);
+            let cipher = chain.cipher(plan);
             let other_disks = plan.other_disks.clone();
 
-            let attach = move || file.attach(&journal, start, sealer, other_disks);
+            let attach = move || file.attach(&journal, start, cipher, other_disks);
             let handle = blocking(&Executor::Threads, attach).await?;
             self.report.lock().mirror = handle;
             self.mirror_began = began_at;

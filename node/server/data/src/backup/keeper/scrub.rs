@@ -25,7 +25,7 @@ pub async fn check(source: &BackupSource, chain: &Chain, full: &StoredObject) ->
 
     let increments = changes::list(backend, &changes::prefix(source.cluster.cluster)).await?;
     for object in increments.iter().filter(|object| object.taken_at > full.taken_at) {
-        let loaded = changes::load(backend, &object.key, Some(&source.sealer)).await?;
+        let loaded = changes::load(backend, &object.key, Some(&source.cipher)).await?;
         let increment = loaded.ok_or_else(|| Error::Found(format!("{} is corrupt", object.key)))?;
 
         for changes in increment.groups {
@@ -62,14 +62,14 @@ async fn check_full(
         Ok(())
     };
 
-    let sealer = Arc::clone(&source.sealer);
+    let cipher = Arc::clone(&source.cipher);
     let name = full.key.to_string();
     let verifying = blocking(&Executor::Threads, move || {
         let mut file = BackupFile::read(received, Path::new(&name))?;
-        if ClusterKeys::open_with_secret(&file.header.recovery_keys, &sealer.text()).is_none() {
+        if ClusterKeys::open_with_secret(&file.header.recovery_keys, &cipher.text()).is_none() {
             return Err(file.damaged("its keys cannot be decrypted"));
         }
-        file.decrypt_with(Some(&sealer))?;
+        file.decrypt_with(Some(&cipher))?;
         file.verify()
     });
 

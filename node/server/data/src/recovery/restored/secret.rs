@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use vaultaire_cluster::data_dir::files;
-use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
+use vaultaire_cluster::data_dir::secrets::{Secret, SecretCipher};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::authority::Authority;
 use vaultaire_cluster::tables::table::{Table, Work, WorkResult};
@@ -14,7 +14,7 @@ use vaultaire_proto::state::key::{self, Prefix};
 use vaultaire_proto::state::{cluster_status, dedupe, key_ring, rows};
 use vaultaire_proto::tables::{Reader, Tables};
 use vaultaire_runtime::config::settings::Settings;
-use vaultaire_storage::pipeline::seal;
+use vaultaire_storage::pipeline::encrypt;
 
 use crate::backup::file::{Header, PLAIN_FORMAT};
 use crate::backup::keys::ClusterKeys;
@@ -25,8 +25,8 @@ pub fn find_keys(
     given: Option<&Secret>,
     settings: &Settings,
 ) -> Result<ClusterKeys, Error> {
-    let own = Sealer::open(&settings.secrets_path()).ok();
-    let secret = given.cloned().or_else(|| own.as_ref().map(Sealer::text));
+    let own = SecretCipher::open(&settings.secrets_path()).ok();
+    let secret = given.cloned().or_else(|| own.as_ref().map(SecretCipher::text));
 
     let mut refusal = None;
     for (header, secret) in headers.iter().zip(secret.iter().cycle()) {
@@ -38,10 +38,10 @@ pub fn find_keys(
 
     // Only the node's own tables are left, and the restore checks the key against them.
     if headers.is_empty()
-        && let Some(Ok(sealer)) =
-            secret.map(|secret| Sealer::of_text(&settings.secrets_path(), secret.expose()))
+        && let Some(Ok(cipher)) =
+            secret.map(|secret| SecretCipher::of_text(&settings.secrets_path(), secret.expose()))
     {
-        return Ok(ClusterKeys::of(&sealer, Authority::open(&settings.data_dir)?.as_ref()));
+        return Ok(ClusterKeys::of(&cipher, Authority::open(&settings.data_dir)?.as_ref()));
     }
 
     // Backups in clouds are encrypted even if no secret was saved.
@@ -76,7 +76,7 @@ pub fn has_site_key(control: &Table) -> bool {
 /// Gives the cluster a new key, and removes the access keys and ring keys that only the lost one opens. The
 /// rows can be written directly, since these tables are the only replica of the next generation.
 pub async fn replace_keys(control: &Arc<Table>) -> Result<ClusterKeys, Error> {
-    let sealer = Sealer::of_text(Path::new(""), &hex::encode(seal::random()))?;
+    let cipher = SecretCipher::of_text(Path::new(""), &hex::encode(encrypt::random()))?;
     let view = control.view();
     let meta = control.meta_of(&view)?;
 
@@ -89,8 +89,8 @@ pub async fn replace_keys(control: &Arc<Table>) -> Result<ClusterKeys, Error> {
     };
 
     let number = ring.last().map_or(0, |row| row.number) + 1;
-    let sealed_key = sealer.seal_ring_key(number, &seal::random());
-    let new = RingKey { number, sealed_key, created: dedupe::clock(&view).0 };
+    let encrypted_key = cipher.encrypt_ring_key(number, &encrypt::random());
+    let new = RingKey { number, encrypted_key, created: dedupe::clock(&view).0 };
 
     let work: Work = Box::new(move |tables| {
         ring.iter().for_each(|row| tables.delete(&key::ring_key(row.number)));
@@ -100,18 +100,18 @@ pub async fn replace_keys(control: &Arc<Table>) -> Result<ClusterKeys, Error> {
         WorkResult { meta, then: Box::new(|| ()) }
     });
     control.apply(work).await.map_err(|error| Error::engine("the new tables", error))?;
-    Ok(ClusterKeys::of(&sealer, None))
+    Ok(ClusterKeys::of(&cipher, None))
 }
 
 /// A different key at the path is kept beside it: it may be the only one of another cluster.
 pub fn save(keys: &ClusterKeys, path: &Path) -> Result<(), Error> {
-    let text = keys.sealer()?.text();
-    if Sealer::open(path).is_ok_and(|present| present.text() == text) {
+    let text = keys.cipher()?.text();
+    if SecretCipher::open(path).is_ok_and(|present| present.text() == text) {
         return Ok(());
     }
 
     if path.exists() {
         files::rename(path, &path.with_extension(format!("replaced-{}", ulid::Ulid::new())))?;
     }
-    Sealer::save(path, &text)
+    SecretCipher::save(path, &text)
 }

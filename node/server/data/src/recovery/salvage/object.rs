@@ -36,7 +36,7 @@ enum SalvageOutcome {
 pub(super) struct Salvage<'run> {
     pub ctx: &'run RecoveryContext,
     pub bucket: &'run Bucket,
-    pub request: &'run admin::TakeBackRequest,
+    pub request: &'run admin::SalvageRequest,
     pub search: &'run Search,
     pub access: AccessCheck,
     /// Why the source of a migration is unavailable. It is not asked again in this run.
@@ -56,7 +56,7 @@ impl Salvage<'_> {
         &self,
         key: &ObjectKey,
         mut found: Candidates,
-    ) -> Result<Option<admin::TakeBackResponse>, Error> {
+    ) -> Result<Option<admin::SalvageResponse>, Error> {
         // An id is unique only among the contents of one key.
         if self.is_chosen() && key.as_str() != self.request.prefix {
             return Ok(None);
@@ -100,7 +100,7 @@ impl Salvage<'_> {
             gap: one.gap.clone().unwrap_or_default(),
         });
 
-        Ok(Some(admin::TakeBackResponse {
+        Ok(Some(admin::SalvageResponse {
             key: key.to_string(),
             size_bytes: content.stored_bytes(),
             written_ms: content.newest().written_ms,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use vaultaire_cluster::data_dir::identity::Identity;
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::data_dir::{files, recovery_hints};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::journal;
@@ -84,16 +84,20 @@ impl Diagnosis {
 
     /// The end of a log mirror that has entries which this node lacks: its data directory is an older
     /// copy, or has lost the end of its journal.
-    pub async fn newer_mirror(&self, settings: &Settings, sealer: &Arc<Sealer>) -> Option<Points> {
+    pub async fn newer_mirror(
+        &self,
+        settings: &Settings,
+        cipher: &Arc<SecretCipher>,
+    ) -> Option<Points> {
         let own = self.log_ends()?;
         let reads = settings.backends.iter().filter_map(|named| {
             let BackendConfig::Disk(disk) = &named.config else { return None };
-            let sealer = Arc::clone(sealer);
+            let cipher = Arc::clone(cipher);
             let owner = (self.cluster, self.generation);
-            Some(read_disk(&disk.path, move |path| mirror_end(path, owner, &sealer)))
+            Some(read_disk(&disk.path, move |path| mirror_end(path, owner, &cipher)))
         });
 
-        // A failed disk must not keep the node from starting. `put_back` still looks for a rollback.
+        // A failed disk must not keep the node from starting. `rollback` still looks for a rollback.
         let ends = join_all(reads).await.into_iter().flatten().flatten();
         let newest = ends.max_by_key(|end| last_stamp(end))?;
 
@@ -157,7 +161,7 @@ fn inspect_journal(
 fn mirror_end(
     disk: &Path,
     (cluster, generation): (ClusterId, u32),
-    sealer: &Sealer,
+    cipher: &SecretCipher,
 ) -> Result<Option<Points>, Error> {
     let is_current = |file: &MirrorFile| file.generation == generation && file.was_attached();
     let Some(newest) = MirrorFile::list(disk)?.into_iter().rfind(is_current) else {
@@ -172,7 +176,7 @@ fn mirror_end(
         return Ok(None);
     }
     Ok(newest
-        .read(Some(sealer))?
+        .read(Some(cipher))?
         .map(|log| log.changes.groups.iter().map(history::end_of).collect()))
 }
 

@@ -22,7 +22,7 @@ use vaultaire_storage::backends::memory::faults::Faults;
 use super::lane::Lane;
 use super::{Mover, REST_MAX, REST_MIN};
 use crate::data::limits::MoveLimits;
-use crate::data::parking::{self, ATTEMPTS_MAX, PAID_ATTEMPTS_MAX};
+use crate::data::suspension::{self, ATTEMPTS_MAX, PAID_ATTEMPTS_MAX};
 use crate::garbage::tests::{add_memory, collect as collect_garbage, swap};
 use crate::verify::relink;
 use crate::world::{SHARD, START, TestCluster};
@@ -39,11 +39,11 @@ pub struct Tiers {
 
 impl Tiers {
     pub async fn new() -> Self {
-        // The allowance is zero: the brake must not count moved blobs.
+        // The allowance is zero: the mass-deletion guard must not count moved blobs.
         let garbage = GcSettings {
             drain_ms: 0,
-            brake_percent: 0,
-            brake_floor_bytes: 0,
+            guard_percent: 0,
+            guard_floor_bytes: 0,
             ..GcSettings::default()
         };
         let world = TestCluster::new(garbage).await;
@@ -174,7 +174,7 @@ impl Tiers {
 }
 
 #[tokio::test]
-async fn an_object_moves_there_and_back_and_the_brake_lets_its_former_bytes_go() {
+async fn an_object_moves_there_and_back_and_the_guard_lets_its_former_bytes_go() {
     let mut tiers = Tiers::new().await;
     let first = tiers.world.put("a", BYTES).await;
     tiers.world.put("b", BYTES).await;
@@ -311,7 +311,7 @@ async fn paid_failures_park_a_move_until_it_is_resumed() {
         assert!(tiers.problems().starts_with("1 move(s)"), "{}", tiers.problems());
 
         tiers.replace_cold(Faults::NONE);
-        parking::resume(&tiers.world.context.proposer).await.unwrap();
+        suspension::resume(&tiers.world.context.proposer).await.unwrap();
         tiers.attempt(1).await;
         assert_eq!(tiers.place("a").await, tiers.cold.id());
         assert_eq!(tiers.problems(), "");

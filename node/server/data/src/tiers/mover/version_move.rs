@@ -14,19 +14,19 @@ use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Blob, Body, Location, PARTS_PER_ROW, Version, VersionEntry};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::archive::ArchiveRules;
-use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::row::source_bucket::AdoptionMode;
 use vaultaire_proto::row::{BlobOwner, Bucket, CopyPolicy, Transition};
 use vaultaire_proto::steps::{self, CrashPoint};
 use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, Response};
-use vaultaire_router::custody::Custodian;
-use vaultaire_router::custody::fetch::Fetch;
+use vaultaire_router::migration::Migrator;
+use vaultaire_router::migration::fetch::Fetch;
 use vaultaire_router::pack_tiers::PackTiers;
 use vaultaire_router::place::plan::{BackendStates, Change, Desired, Step};
 use vaultaire_storage::backend::BlobAttributes;
 
 use crate::backends::blob_copy::{self, CopySource};
 use crate::data::limits::MoveLimits;
-use crate::data::parking::{self, AttemptError};
+use crate::data::suspension::{self, AttemptError};
 use crate::data::{DataContext, source_buckets};
 use crate::packs::gathering::Destination;
 use crate::packs::member::NewMember;
@@ -42,7 +42,7 @@ const BATCH_BYTES_MAX: u64 = 4 << 30;
 pub struct ObjectMove<'step> {
     pub context: &'step DataContext,
     pub limits: &'step MoveLimits,
-    pub custodian: Option<&'step Custodian>,
+    pub migrator: Option<&'step Migrator>,
     pub shard: GroupId,
     pub transition: u64,
     pub row: Transition,
@@ -76,8 +76,8 @@ struct BlobMove {
 
 impl ObjectMove<'_> {
     pub async fn run(self) -> MoveOutcome {
-        if let Err(parked) = parking::ensure_not_parked(&self.row) {
-            return MoveOutcome::Retry(parked.to_string());
+        if let Err(suspended) = suspension::ensure_not_suspended(&self.row) {
+            return MoveOutcome::Retry(suspended.to_string());
         }
         self.attempt().await.unwrap_or_else(|error| MoveOutcome::Failed(error.into()))
     }
@@ -176,7 +176,7 @@ impl ObjectMove<'_> {
     /// Whether a provider charges for copying this blob.
     fn is_billed(&self, BlobMove { blob, change, .. }: &BlobMove) -> bool {
         let mut backends = blob.copies.iter().map(|copy| &copy.backend).chain(&change.add);
-        backends.any(|id| self.archives.contains(id) || parking::is_store(self.context, *id))
+        backends.any(|id| self.archives.contains(id) || suspension::is_store(self.context, *id))
     }
 
     fn is_packed(&self, version: &Version, bucket: Option<&Bucket>) -> bool {
@@ -208,19 +208,23 @@ impl ObjectMove<'_> {
         (change.remove == blob.copies).then(|| MoveOutcome::Joins(Box::new(member), destination))
     }
 
-    /// Moves an object of an owned bucket that is still at its origin.
+    /// Moves an object of a migrating bucket that is still at its source bucket.
     async fn fetch(
         &self,
         bucket: Option<Bucket>,
         original: &Version,
     ) -> Result<MoveOutcome, Error> {
-        let (Some(custodian), Some(bucket)) = (self.custodian, bucket) else {
+        let (Some(migrator), Some(bucket)) = (self.migrator, bucket) else {
             return Err(unreadable_error());
         };
         let (catalog, stale) = (self.context.proposer.catalog(), Consistency::Stale);
-        let strays = queries::origin_totals(catalog, stale, bucket.id).await?.strays;
-        if strays > 0 && bucket.rules.adoption == Some(AdoptionMode::Owned) {
-            return Ok(MoveOutcome::Retry(source_buckets::with_strays(&bucket, strays)));
+        let out_of_band_writes =
+            queries::source_totals(catalog, stale, bucket.id).await?.out_of_band_writes;
+        if out_of_band_writes > 0 && bucket.rules.adoption == Some(AdoptionMode::Owned) {
+            return Ok(MoveOutcome::Retry(source_buckets::with_out_of_band_writes(
+                &bucket,
+                out_of_band_writes,
+            )));
         }
         let pace = &|size_bytes| {
             async move {
@@ -232,7 +236,7 @@ impl ObjectMove<'_> {
             .boxed()
         };
         let (bucket, Transition { key, tier, .. }) =
-            (&custodian.open(bucket).await.map_err(source_buckets::failed)?, &self.row);
+            (&migrator.open(bucket).await.map_err(source_buckets::failed)?, &self.row);
         let fetch = Fetch {
             bucket,
             key,

@@ -6,12 +6,12 @@ use vaultaire_proto::command::shard_of;
 use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::Transition;
-use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::row::source_bucket::AdoptionMode;
 use vaultaire_proto::{GroupId, ObjectKey, VersionId};
 use vaultaire_runtime::grpc::streams;
 
 use super::{ATTEMPTS_MAX, FRESH, POLL_INTERVAL, ProgressSender, Selection, Tally, TierTransfer};
-use crate::data::parking;
+use crate::data::suspension;
 
 /// How many transitions or versions are read at once.
 const PAGE: usize = 1000;
@@ -167,7 +167,7 @@ impl TierTransfer {
             if left == 0 || progress.send(Ok(tally.counts)).await.is_err() {
                 return Ok(());
             }
-            self.check_origin().await?;
+            self.check_source().await?;
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -194,7 +194,7 @@ impl TierTransfer {
             let found = queries::transitions(catalog, FRESH, shard, after, PAGE).await?;
             let mut in_range = found.rows.iter().filter(|(number, _)| *number <= last);
             let ours = in_range.clone().map(|(_, row)| row).filter(|row| is_selected(row));
-            ours.clone().try_for_each(parking::ensure_not_parked)?;
+            ours.clone().try_for_each(suspension::ensure_not_suspended)?;
 
             let ours = ours.count() as u64;
             match in_range.next_back().filter(|_| found.rows.len() == PAGE) {

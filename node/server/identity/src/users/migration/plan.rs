@@ -12,7 +12,7 @@ use vaultaire_proto::row::identity::Entity;
 use vaultaire_runtime::admin::{MigrateIdentitiesRequest, MigratedKey, MigratedUser, UserGroup};
 
 use super::marks::{self, Source};
-use crate::users::export::{KeyPermissions, Rights, Times, UserPermissions};
+use crate::users::export::{Identities, KeyPermissions, Times, UserPermissions};
 use crate::users::lifecycle::names_user;
 
 const OVERWRITE: &str = "--overwrite-identities";
@@ -53,7 +53,7 @@ enum Phase {
 
 struct Planner<'a> {
     request: &'a MigrateIdentitiesRequest,
-    here: &'a Rights,
+    here: &'a Identities,
     steps: Vec<(Phase, Step)>,
     notes: Vec<String>,
     blockers: Vec<String>,
@@ -66,7 +66,7 @@ struct Planner<'a> {
 }
 
 impl Plan {
-    pub fn new(request: &MigrateIdentitiesRequest, here: &Rights) -> Self {
+    pub fn new(request: &MigrateIdentitiesRequest, here: &Identities) -> Self {
         let mut planner = Planner {
             request,
             here,
@@ -371,8 +371,8 @@ impl Planner<'_> {
             return;
         }
 
-        for (bucket, rights) in &here.buckets {
-            if !rights.policy.is_empty() && names_user(&rights.policy, bucket, name) {
+        for (bucket, identities) in &here.buckets {
+            if !identities.policy.is_empty() && names_user(&identities.policy, bucket, name) {
                 self.blockers.push(format!(
                     "the policy of bucket {bucket} names {subject}, who would gain that access; remove the name from it"
                 ));

@@ -5,12 +5,12 @@ use vaultaire_runtime::admin::import_users_response::Outcome;
 
 use super::deletions::{USER_DELETED_HERE, remove_user};
 use super::{Plan, Step, times};
-use crate::users::export::{Account, Rights, Times};
+use crate::users::export::{Account, Identities, Times};
 use crate::users::plan::deletions::holder;
 
 impl Plan {
     /// Deletes the users whose accounts the file records as deleted under another name.
-    pub(super) fn deleted_accounts(&mut self, file: &mut Rights, here: &mut Rights) {
+    pub(super) fn deleted_accounts(&mut self, file: &mut Identities, here: &mut Identities) {
         for (name, account) in file.history.deleted_accounts.clone() {
             let Some(local_name) = holder(here, &account) else { continue };
             let tombstone = times(&file.history.users, &name);
@@ -38,7 +38,7 @@ impl Plan {
     }
 
     /// The file does not say when these accounts were deleted, so an operator decides about their users.
-    pub(super) fn earlier_accounts(&mut self, file: &Rights, here: &Rights) {
+    pub(super) fn earlier_accounts(&mut self, file: &Identities, here: &Identities) {
         for (name, account) in &file.history.earlier_accounts {
             let tombstone = times(&file.history.users, name);
             let why = format!("it has the SSO account of an earlier deleted user {name}");
@@ -58,10 +58,10 @@ impl Plan {
 
     /// Reports each deleted account of the file that could still get a new user here. Its record needs a
     /// name, which may belong to another person.
-    pub(super) fn unblocked_accounts(&mut self, file: &Rights, here: &Rights) {
+    pub(super) fn unblocked_accounts(&mut self, file: &Identities, here: &Identities) {
         for (name, account) in file.history.blocked_accounts() {
             let is_recorded = self.steps.iter().any(|(_, step)| {
-                matches!(step, Step::User { rights, .. } if rights.sso.as_ref() == Some(account))
+                matches!(step, Step::User { identities, .. } if identities.sso.as_ref() == Some(account))
             });
             let is_blocked = here.history.blocked_accounts().any(|(_, blocked)| blocked == account);
             if is_recorded || is_blocked || holder(here, account).is_some() {
@@ -77,7 +77,7 @@ impl Plan {
     }
 
     /// Disables the users whose accounts are disabled in the file under another name.
-    pub(super) fn disabled_accounts(&mut self, file: &mut Rights, here: &Rights) {
+    pub(super) fn disabled_accounts(&mut self, file: &mut Identities, here: &Identities) {
         let disabled = file.users.iter().filter(|(_, user)| user.is_disabled);
         let renamed: Vec<(String, String)> = disabled
             .filter_map(|(name, user)| Some((name.clone(), holder(here, user.sso.as_ref()?)?)))
@@ -103,7 +103,7 @@ impl Plan {
 
     /// Keeps a file from bringing back a deleted account, unless its cluster has seen that deletion, and an
     /// operator has linked the account again there.
-    pub(super) fn accounts_deleted_here(&mut self, file: &mut Rights, here: &Rights) {
+    pub(super) fn accounts_deleted_here(&mut self, file: &mut Identities, here: &Identities) {
         for (local_name, account) in here.history.blocked_accounts() {
             let Some(name) = holder(file, account) else { continue };
             if here.users.contains_key(&name) {
@@ -135,7 +135,7 @@ impl Plan {
 
 /// Whether this cluster has applied the deletion before, so that an operator has linked the account
 /// again since. An imported deletion keeps its time, under whichever name.
-fn was_imported(name: &str, tombstone: Times, file: &Rights, here: &Rights) -> bool {
+fn was_imported(name: &str, tombstone: Times, file: &Identities, here: &Identities) -> bool {
     here.history.users.iter().any(|(local_name, local)| {
         let is_other_deletion = local_name != name
             && times(&file.history.users, local_name).deleted_ms == local.deleted_ms;

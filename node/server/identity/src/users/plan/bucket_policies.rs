@@ -9,7 +9,7 @@ use super::grants::revokes;
 use super::permissions::FIX_SOURCE;
 use super::statements::Statements;
 use super::{Plan, Step, asks_for_number, compare, times};
-use crate::users::export::{BucketPermissions, History, Rights, Times};
+use crate::users::export::{BucketPermissions, History, Identities, Times};
 
 const BUCKET_DELETED_HERE: &str = "the bucket was deleted and created again here";
 const LIMITS_ACLS: &str = "it would remove a Deny that may limit the ACLs of this cluster";
@@ -20,8 +20,8 @@ impl Plan {
     pub(super) fn bucket_policy(
         &mut self,
         bucket: &str,
-        (source, file): (&BucketPermissions, &Rights),
-        (found, here): (&BucketPermissions, &Rights),
+        (source, file): (&BucketPermissions, &Identities),
+        (found, here): (&BucketPermissions, &Identities),
         namesake: Option<&str>,
     ) {
         let wanted = &source.policy;

@@ -4,7 +4,7 @@
 use vaultaire_runtime::admin::import_users_response::Outcome;
 
 use super::{Plan, Step, times};
-use crate::users::export::{Account, Rights, Times, UserPermissions, is_local};
+use crate::users::export::{Account, Identities, Times, UserPermissions, is_local};
 
 pub(super) const DELETED_HERE: &str = "it was deleted here; --restore-deleted restores it";
 
@@ -18,7 +18,11 @@ const HAS_MEMBERS: &str = "it still has members here. Remove them with `vaultair
 
 impl Plan {
     /// Plans the deletions, and returns what is left to compare of both sides.
-    pub(super) fn deletions(&mut self, mut file: Rights, mut here: Rights) -> (Rights, Rights) {
+    pub(super) fn deletions(
+        &mut self,
+        mut file: Identities,
+        mut here: Identities,
+    ) -> (Identities, Identities) {
         self.deleted_keys(&mut file, &mut here);
         self.deleted_accounts(&mut file, &mut here);
         self.earlier_accounts(&file, &here);
@@ -42,7 +46,7 @@ impl Plan {
     }
 
     /// The groups that the file lacks. One that it records as deleted goes once it has no members.
-    pub(super) fn other_groups(&mut self, file: &Rights, here: &Rights) {
+    pub(super) fn other_groups(&mut self, file: &Identities, here: &Identities) {
         for name in here.groups.keys().filter(|name| !file.groups.contains_key(*name)) {
             let keeps_members = here.users.iter().any(|(user, found)| {
                 found.groups.contains(name)
@@ -69,7 +73,7 @@ impl Plan {
     }
 
     /// An imported key keeps its time of creation, which tells it from another key with the same id.
-    fn deleted_keys(&mut self, file: &mut Rights, here: &mut Rights) {
+    fn deleted_keys(&mut self, file: &mut Identities, here: &mut Identities) {
         for (id, there) in &file.history.keys {
             if !file.keys.contains_key(id)
                 && is_tombstone_of(*there, times(&here.history.keys, id))
@@ -99,7 +103,13 @@ impl Plan {
         }
     }
 
-    fn deleted_user(&mut self, user: &str, there: Times, file: &mut Rights, here: &mut Rights) {
+    fn deleted_user(
+        &mut self,
+        user: &str,
+        there: Times,
+        file: &mut Identities,
+        here: &mut Identities,
+    ) {
         let sso = file.history.deleted_accounts.get(user).cloned();
 
         let Some(found) = here.users.get(user) else {
@@ -139,8 +149,8 @@ impl Plan {
         &mut self,
         user: &str,
         at_ms: u64,
-        file: &mut Rights,
-        here: &mut Rights,
+        file: &mut Identities,
+        here: &mut Identities,
     ) {
         let name = user.to_owned();
         let subject = format!("user {user}");
@@ -158,8 +168,8 @@ impl Plan {
         user: &str,
         at_ms: u64,
         why: &str,
-        file: &mut Rights,
-        here: &Rights,
+        file: &mut Identities,
+        here: &Identities,
     ) {
         if here.users.get(user).is_some_and(|found| !found.is_disabled) {
             let step = Step::UserStatus { name: user.to_owned(), is_disabled: true, at_ms };
@@ -170,7 +180,7 @@ impl Plan {
     }
 
     /// Whether the user who has this account was not deleted, and an operator must still act.
-    fn awaits_decision(&self, account: &Account, here: &Rights) -> bool {
+    fn awaits_decision(&self, account: &Account, here: &Identities) -> bool {
         let Some(name) = holder(here, account) else { return false };
         let subject = format!("deletion of user {name}");
         let mut lines = self.differences.iter().filter(|line| line.subject == subject);
@@ -178,7 +188,7 @@ impl Plan {
     }
 
     /// Keeps a user who may be the deleted one. An operator must decide, by setting its status.
-    pub(super) fn spare(&mut self, user: &str, why: &str, tombstone: Times, here: &Rights) {
+    pub(super) fn spare(&mut self, user: &str, why: &str, tombstone: Times, here: &Identities) {
         let subject = format!("deletion of user {user}");
         let is_decided = here.users.get(user).is_some_and(|found| found.is_disabled)
             || times(&here.history.users, user).status_changed_ms > tombstone.deleted_ms;
@@ -200,7 +210,7 @@ impl Plan {
         user: &str,
         sso: Option<Account>,
         there: Times,
-        here: &Rights,
+        here: &Identities,
     ) {
         if sso.is_some() && here.users.values().any(|other| other.sso == sso) {
             return;
@@ -209,8 +219,8 @@ impl Plan {
         let subject = format!("user {user}");
         let note =
             if sso.is_some() { "its SSO account is blocked" } else { "the deletion is recorded" };
-        let rights = UserPermissions { sso, is_disabled: true, ..UserPermissions::default() };
-        let creation = Step::User { name: user.to_owned(), rights, at_ms: there.created_ms };
+        let identities = UserPermissions { sso, is_disabled: true, ..UserPermissions::default() };
+        let creation = Step::User { name: user.to_owned(), identities, at_ms: there.created_ms };
         let deletion = Step::DeleteUser { name: user.to_owned(), at_ms: there.deleted_ms };
         self.steps.push((subject.clone(), creation));
         self.change(subject, Outcome::Deleted, note, deletion);
@@ -229,12 +239,12 @@ fn is_tombstone_of(tombstone: Times, key: Times) -> bool {
 }
 
 /// Returns whether there was such a user.
-pub(super) fn remove_user(rights: &mut Rights, name: &str) -> bool {
-    rights.keys.retain(|_, key| key.user != name);
-    rights.users.remove(name).is_some()
+pub(super) fn remove_user(identities: &mut Identities, name: &str) -> bool {
+    identities.keys.retain(|_, key| key.user != name);
+    identities.users.remove(name).is_some()
 }
 
-pub fn holder(rights: &Rights, account: &Account) -> Option<String> {
-    let found = rights.users.iter().find(|(_, user)| user.sso.as_ref() == Some(account));
+pub fn holder(identities: &Identities, account: &Account) -> Option<String> {
+    let found = identities.users.iter().find(|(_, user)| user.sso.as_ref() == Some(account));
     found.map(|(name, _)| name.clone())
 }

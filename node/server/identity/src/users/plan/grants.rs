@@ -7,7 +7,7 @@ use vaultaire_runtime::admin::import_users_response::Outcome;
 use super::deletions::{DELETED_HERE, supersedes};
 use super::statements::Statements;
 use super::{Plan, Step, times};
-use crate::users::export::{Rights, Times};
+use crate::users::export::{Identities, Times};
 
 const CHANGED_HERE: &str = "it was changed here later; --restore-deleted replaces it";
 
@@ -24,7 +24,7 @@ impl Plan {
     }
 
     /// Plans the deletions of grants, and takes out of the file what was superseded here.
-    pub(super) fn reconcile_grants(&mut self, file: &mut Rights, here: &mut Rights) {
+    pub(super) fn reconcile_grants(&mut self, file: &mut Identities, here: &mut Identities) {
         for (name, wanted) in &mut file.users {
             let Some(found) = here.users.get_mut(name) else { continue };
 
@@ -74,7 +74,7 @@ impl Plan {
         }
     }
 
-    fn leave_out_group(&mut self, group: &str, file: &mut Rights, here: &mut Rights) {
+    fn leave_out_group(&mut self, group: &str, file: &mut Identities, here: &mut Identities) {
         file.groups.remove(group);
         self.tell(format!("group {group}"), Outcome::LeftOut, DELETED_HERE);
 

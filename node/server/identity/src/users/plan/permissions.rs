@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::Step;
 use super::statements::{Statement, Statements};
-use crate::users::export::{Rights, UserPermissions};
+use crate::users::export::{Identities, UserPermissions};
 
 /// No user has this id. It stands for that of a user who does not exist in a cluster yet.
 const NO_USER_ID: u64 = 0;
@@ -14,7 +14,7 @@ pub const FIX_SOURCE: &str = "Do not copy the policy here: remove the names of d
 
 /// The parsed policies of one cluster.
 pub struct Policies<'a> {
-    pub rights: &'a Rights,
+    pub identities: &'a Identities,
     users: BTreeMap<&'a str, Statements>,
     groups: BTreeMap<&'a str, Statements>,
     buckets: BTreeMap<&'a str, Statements>,
@@ -41,13 +41,13 @@ enum Source<'a> {
 
 impl<'a> Policies<'a> {
     /// Only the policies of `buckets` are read.
-    pub fn new(rights: &'a Rights, buckets: &[&'a str]) -> Self {
+    pub fn new(identities: &'a Identities, buckets: &[&'a str]) -> Self {
         let parse = |name: &'a str, policy: &str| (name, Statements::parse(policy));
-        let of_bucket = |name: &&'a str| Some(parse(name, &rights.buckets.get(*name)?.policy));
+        let of_bucket = |name: &&'a str| Some(parse(name, &identities.buckets.get(*name)?.policy));
         Self {
-            rights,
-            users: rights.users.iter().map(|(name, user)| parse(name, &user.policy)).collect(),
-            groups: rights.groups.iter().map(|(name, policy)| parse(name, policy)).collect(),
+            identities,
+            users: identities.users.iter().map(|(name, user)| parse(name, &user.policy)).collect(),
+            groups: identities.groups.iter().map(|(name, policy)| parse(name, policy)).collect(),
             buckets: buckets.iter().filter_map(of_bucket).collect(),
             of_owner: Statement::of_owner(),
             none: Statements::default(),
@@ -67,7 +67,7 @@ impl<'a> Policies<'a> {
     }
 
     pub fn memberships(&self, user: &str) -> &[String] {
-        self.rights.users.get(user).map(|user| user.groups.as_slice()).unwrap_or_default()
+        self.identities.users.get(user).map(|user| user.groups.as_slice()).unwrap_or_default()
     }
 
     pub fn permissions(&self, user: &str) -> Permissions<'_> {
@@ -79,10 +79,11 @@ impl<'a> Policies<'a> {
             rules.extend(self.of_group(group).iter().map(|statement| Rule { source, statement }));
         }
 
-        let is_unrestricted = self.rights.users.get(user).is_some_and(|user| !user.is_restricted);
+        let is_unrestricted =
+            self.identities.users.get(user).is_some_and(|user| !user.is_restricted);
         for bucket in self.buckets.keys() {
             rules.extend(self.permissions_in(bucket, user).0);
-            if is_unrestricted && self.rights.buckets[*bucket].owner == user {
+            if is_unrestricted && self.identities.buckets[*bucket].owner == user {
                 rules.push(Rule { source: Source::Bucket(bucket), statement: &self.of_owner });
             }
         }
@@ -91,7 +92,7 @@ impl<'a> Policies<'a> {
 
     /// The statements of one bucket policy that apply to a user.
     pub fn permissions_in<'b>(&'b self, bucket: &'b str, user: &str) -> Permissions<'b> {
-        let id = self.rights.users.get(user).map_or(Some(NO_USER_ID), |user| user.id);
+        let id = self.identities.users.get(user).map_or(Some(NO_USER_ID), |user| user.id);
         let statements = self.of_bucket(bucket).iter().filter(|one| one.applies_to(user, id));
         let source = Source::Bucket(bucket);
         Permissions(statements.map(|statement| Rule { source, statement }).collect())
@@ -200,7 +201,7 @@ impl Rule<'_> {
 }
 
 /// The users, groups and bucket policies of a cluster after these steps.
-pub fn after_steps(before: &Rights, steps: &[(String, Step)]) -> Rights {
+pub fn after_steps(before: &Identities, steps: &[(String, Step)]) -> Identities {
     let mut after = before.clone();
     for (_, step) in steps {
         match step {
@@ -210,11 +211,11 @@ pub fn after_steps(before: &Rights, steps: &[(String, Step)]) -> Rights {
             Step::DeleteGroup { name, .. } => {
                 after.groups.remove(name);
             }
-            Step::User { name, rights, .. } => {
+            Step::User { name, identities, .. } => {
                 let user = UserPermissions {
                     id: Some(NO_USER_ID),
-                    is_restricted: rights.is_restricted,
-                    is_disabled: rights.is_disabled,
+                    is_restricted: identities.is_restricted,
+                    is_disabled: identities.is_disabled,
                     ..UserPermissions::default()
                 };
                 after.users.insert(name.clone(), user);
@@ -249,8 +250,8 @@ pub fn after_steps(before: &Rights, steps: &[(String, Step)]) -> Rights {
 }
 
 /// A user who has or had a policy or a group is restricted.
-fn restricted<'a>(rights: &'a mut Rights, name: &str) -> &'a mut UserPermissions {
-    let user = rights.users.entry(name.to_owned()).or_default();
+fn restricted<'a>(identities: &'a mut Identities, name: &str) -> &'a mut UserPermissions {
+    let user = identities.users.entry(name.to_owned()).or_default();
     user.is_restricted = true;
     user
 }

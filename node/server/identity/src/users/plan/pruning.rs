@@ -7,16 +7,16 @@ use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin::import_users_response::{Difference, Outcome};
 
 use super::{Plan, Step, refuse};
-use crate::users::export::Rights;
+use crate::users::export::Identities;
 
 const NOT_PRUNED: &str = "it was deleted in the source cluster; --prune deletes it here";
 
 impl Plan {
     /// `planner` makes the plan for an export.
     pub fn without_removals(
-        file: &Rights,
-        here: &Rights,
-        planner: impl Fn(&Rights) -> Result<Self, Error>,
+        file: &Identities,
+        here: &Identities,
+        planner: impl Fn(&Identities) -> Result<Self, Error>,
     ) -> Result<Self, Error> {
         let complete = planner(file)?;
         let removals = complete.removals(here);
@@ -57,7 +57,7 @@ impl Plan {
     }
 
     /// The subjects that the plan deletes. Recording the deletion of an absent user removes nothing.
-    fn removals(&self, here: &Rights) -> BTreeSet<String> {
+    fn removals(&self, here: &Identities) -> BTreeSet<String> {
         let removes = |step: &Step| match step {
             Step::DeleteUser { name, .. } => here.users.contains_key(name),
             Step::DeleteKey { .. } | Step::DeleteGroup { .. } => true,
@@ -77,7 +77,7 @@ impl Plan {
 }
 
 /// A deleted user who remained would get the permissions of the next holder of its name or account.
-fn successor(deleted: &str, file: &Rights, here: &Rights) -> Option<String> {
+fn successor(deleted: &str, file: &Identities, here: &Identities) -> Option<String> {
     let account = here.users.get(deleted).and_then(|user| user.sso.as_ref());
     let mut users = file.users.iter();
     users
@@ -85,7 +85,7 @@ fn successor(deleted: &str, file: &Rights, here: &Rights) -> Option<String> {
         .then(|| format!("user {deleted} was deleted in the source cluster, and another user has its name or SSO account"))
 }
 
-fn without_tombstones(file: &Rights, here: &Rights, users: &[&str]) -> Rights {
+fn without_tombstones(file: &Identities, here: &Identities, users: &[&str]) -> Identities {
     let mut kept = file.clone();
     let history = &mut kept.history;
     for table in [

@@ -11,7 +11,7 @@ use vaultaire_proto::policy::{Decision, Facts, Policy, Principal, Request};
 
 use super::permissions::after_steps;
 use super::{Plan, Step};
-use crate::users::export::{BucketPermissions, Rights, Times, UserPermissions};
+use crate::users::export::{BucketPermissions, Identities, Times, UserPermissions};
 
 const SEEDS: u64 = 400;
 const USERS: [&str; 3] = ["ann", "bob", "cay"];
@@ -53,7 +53,7 @@ impl Generator {
     }
 
     /// Makes one change, and records it as a cluster does.
-    fn change(&mut self, rights: &mut Rights) {
+    fn change(&mut self, identities: &mut Identities) {
         self.now_ms += 10;
         let now_ms = self.now_ms;
         let record = |table: &mut BTreeMap<String, Times>, name: &str, is_deletion: bool| {
@@ -71,44 +71,44 @@ impl Generator {
         let policy = if is_deletion { String::new() } else { self.policy(kind == "bucket") };
         match kind {
             "policy" => {
-                let user = rights.users.get_mut(name).unwrap();
+                let user = identities.users.get_mut(name).unwrap();
                 user.policy = policy;
                 user.is_restricted = true;
-                record(&mut rights.history.user_policies, name, is_deletion);
+                record(&mut identities.history.user_policies, name, is_deletion);
             }
             "memberships" => {
-                let user = rights.users.get_mut(name).unwrap();
-                let groups = rights.groups.keys().filter(|_| self.random.random_bool(0.6));
+                let user = identities.users.get_mut(name).unwrap();
+                let groups = identities.groups.keys().filter(|_| self.random.random_bool(0.6));
                 user.groups = groups.cloned().collect();
                 user.is_restricted |= !user.groups.is_empty();
-                record(&mut rights.history.memberships, name, user.groups.is_empty());
+                record(&mut identities.history.memberships, name, user.groups.is_empty());
             }
             "group" if is_deletion => {
-                for (name, user) in &mut rights.users {
+                for (name, user) in &mut identities.users {
                     if user.groups.iter().any(|own| own == group) {
                         user.groups.retain(|own| own != group);
-                        record(&mut rights.history.memberships, name, user.groups.is_empty());
+                        record(&mut identities.history.memberships, name, user.groups.is_empty());
                     }
                 }
-                rights.groups.remove(group);
-                record(&mut rights.history.groups, group, true);
+                identities.groups.remove(group);
+                record(&mut identities.history.groups, group, true);
             }
             "group" => {
-                rights.groups.insert(group.to_owned(), policy);
-                record(&mut rights.history.groups, group, false);
+                identities.groups.insert(group.to_owned(), policy);
+                record(&mut identities.history.groups, group, false);
             }
             _ => {
-                rights.buckets.get_mut("photos").unwrap().policy = policy;
-                record(&mut rights.history.bucket_policies, "photos", is_deletion);
+                identities.buckets.get_mut("photos").unwrap().policy = policy;
+                record(&mut identities.history.bucket_policies, "photos", is_deletion);
             }
         }
     }
 }
 
 /// Two clusters that were equal once, except for the ids of their users.
-fn clusters(seed: u64) -> (Rights, Rights) {
+fn clusters(seed: u64) -> (Identities, Identities) {
     let mut generator = Generator { random: StdRng::seed_from_u64(seed), now_ms: 0 };
-    let mut file = Rights::default();
+    let mut file = Identities::default();
     file.history.is_recorded = true;
     for (name, id) in USERS.into_iter().zip(1..) {
         file.users.insert(
@@ -140,12 +140,12 @@ fn clusters(seed: u64) -> (Rights, Rights) {
 }
 
 /// The requests that a cluster allows. A user who does not exist has what bucket policies would grant.
-fn allowed(rights: &Rights) -> Requests {
-    let bucket = &rights.buckets["photos"];
+fn allowed(identities: &Identities) -> Requests {
+    let bucket = &identities.buckets["photos"];
     let mut requests = Requests::new();
     for name in USERS {
-        let user = rights.users.get(name).cloned().unwrap_or_default();
-        let texts = user.groups.iter().map(|group| &rights.groups[group]).chain([&user.policy]);
+        let user = identities.users.get(name).cloned().unwrap_or_default();
+        let texts = user.groups.iter().map(|group| &identities.groups[group]).chain([&user.policy]);
         let own = texts.filter(|text| !text.is_empty()).map(|text| Policy::parse_of_user(text));
         let of_bucket =
             (!bucket.policy.is_empty()).then(|| Policy::parse(&bucket.policy, "photos"));
@@ -172,12 +172,12 @@ fn allowed(rights: &Rights) -> Requests {
     requests
 }
 
-fn has_group_with_both_effects(rights: &Rights) -> bool {
-    rights.groups.values().any(|policy| policy.contains("Allow") && policy.contains("Deny"))
+fn has_group_with_both_effects(identities: &Identities) -> bool {
+    identities.groups.values().any(|policy| policy.contains("Allow") && policy.contains("Deny"))
 }
 
 /// Whether a group that only allows in one cluster denies in the other.
-fn has_group_of_changed_effect(file: &Rights, here: &Rights) -> bool {
+fn has_group_of_changed_effect(file: &Identities, here: &Identities) -> bool {
     file.groups.iter().any(|(name, policy)| {
         here.groups.get(name).is_some_and(|own| own.contains("Deny") != policy.contains("Deny"))
     })
@@ -221,7 +221,7 @@ fn an_import_into_a_cluster_without_users_withholds_nothing() {
         let (mut file, _) = clusters(seed);
         file.buckets.clear();
 
-        let plan = Plan::new(&file, &Rights::default()).unwrap();
+        let plan = Plan::new(&file, &Identities::default()).unwrap();
         assert!(plan.differences.iter().all(|line| !line.needs_action), "seed {seed}");
         assert!(plan.steps.iter().any(|(_, step)| matches!(step, Step::User { .. })));
     }

@@ -10,19 +10,19 @@ use crate::users::export::KeyPermissions;
 const READ: &str =
     r#"{"Statement": {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}}"#;
 
-fn with_key(access_key: &str, user: &str, secret_key: &str) -> Rights {
-    let mut rights = Rights::default();
-    rights.users.insert(user.to_owned(), UserPermissions::default());
+fn with_key(access_key: &str, user: &str, secret_key: &str) -> Identities {
+    let mut identities = Identities::default();
+    identities.users.insert(user.to_owned(), UserPermissions::default());
     let key = KeyPermissions {
         user: user.to_owned(),
         secret_key: secret_key.to_owned(),
         ..KeyPermissions::default()
     };
-    rights.keys.insert(access_key.to_owned(), key);
-    rights
+    identities.keys.insert(access_key.to_owned(), key);
+    identities
 }
 
-fn with_bucket(owner: &str, principal: &Value) -> Rights {
+fn with_bucket(owner: &str, principal: &Value) -> Identities {
     let statement = json!({
         "Effect": "Allow", "Action": "s3:GetObject", "Principal": principal, "Resource": "arn:aws:s3:::photos/*",
     });
@@ -32,7 +32,7 @@ fn with_bucket(owner: &str, principal: &Value) -> Rights {
     };
     let bucket =
         BucketPermissions { owner: owner.to_owned(), policy, ..BucketPermissions::default() };
-    Rights { buckets: [("photos".to_owned(), bucket)].into(), ..Rights::default() }
+    Identities { buckets: [("photos".to_owned(), bucket)].into(), ..Identities::default() }
 }
 
 fn told(plan: &Plan) -> Vec<(&str, Outcome)> {
@@ -103,18 +103,19 @@ fn a_policy_that_would_mean_something_else_here_is_left_out() {
 
 #[test]
 fn what_would_open_the_cluster_to_others_is_not_taken() {
-    let plan = Plan::new(&with_key("minioadmin", "ann", "minioadmin"), &Rights::default()).unwrap();
+    let plan =
+        Plan::new(&with_key("minioadmin", "ann", "minioadmin"), &Identities::default()).unwrap();
     let left_out = ("access key minioadmin", Outcome::LeftOut);
     assert_eq!(told(&plan), [("user ann", Outcome::Added), left_out]);
     let mut newer = with_key("ANN", "ann", "a secret");
     newer.users.get_mut("ann").unwrap().policy = READ.replace("Allow", "Audit");
-    let refusal = Plan::new(&newer, &Rights::default()).unwrap_err().to_string();
+    let refusal = Plan::new(&newer, &Identities::default()).unwrap_err().to_string();
     assert!(refusal.contains("cannot read policy of user ann"), "{refusal}");
 }
 
 /// An export in which Ann was deleted at the time 20.
-fn without_ann() -> Rights {
-    let mut file = Rights::default();
+fn without_ann() -> Identities {
+    let mut file = Identities::default();
     file.history.users.insert("ann".to_owned(), Times { deleted_ms: 20, ..Times::default() });
     file
 }
@@ -125,7 +126,7 @@ fn account() -> Account {
 
 #[test]
 fn a_deletion_spares_namesakes_and_only_disables_an_owner() {
-    let plan = |here: &Rights| Plan::new(&without_ann(), here).unwrap();
+    let plan = |here: &Identities| Plan::new(&without_ann(), here).unwrap();
     let ann = with_key("ANN", "ann", "a secret");
     assert_eq!(told(&plan(&ann)), [("user ann", Outcome::Deleted)]);
 
@@ -137,7 +138,7 @@ fn a_deletion_spares_namesakes_and_only_disables_an_owner() {
     other_person.users.get_mut("ann").unwrap().sso = Some(account());
     assert!(plan(&other_person).steps.is_empty());
 
-    let owner = Rights { buckets: with_bucket("ann", &Value::Null).buckets, ..ann };
+    let owner = Identities { buckets: with_bucket("ann", &Value::Null).buckets, ..ann };
     assert!(matches!(plan(&owner).steps[..], [(_, Step::UserStatus { is_disabled: true, .. })]));
 }
 
@@ -153,32 +154,32 @@ fn a_recreated_user_replaces_its_predecessor() {
 fn a_deleted_account_is_blocked_where_it_never_signed_in() {
     let mut file = without_ann();
     file.history.deleted_accounts.insert("ann".to_owned(), account());
-    let steps = Plan::new(&file, &Rights::default()).unwrap().steps;
-    let [(_, Step::User { rights, .. }), (_, Step::DeleteUser { .. })] = &steps[..] else {
+    let steps = Plan::new(&file, &Identities::default()).unwrap().steps;
+    let [(_, Step::User { identities, .. }), (_, Step::DeleteUser { .. })] = &steps[..] else {
         panic!("{steps:?}")
     };
-    assert!(rights.is_disabled && rights.sso == Some(account()));
+    assert!(identities.is_disabled && identities.sso == Some(account()));
 }
 
-fn order(file: &Rights, here: &Rights) -> Vec<String> {
+fn order(file: &Identities, here: &Identities) -> Vec<String> {
     Plan::new(file, here).unwrap().steps.into_iter().map(|(subject, _)| subject).collect()
 }
 
-fn with_grants(policy: &str, group: &str, changed_ms: u64) -> Rights {
+fn with_grants(policy: &str, group: &str, changed_ms: u64) -> Identities {
     let times = Times { changed_ms, ..Times::default() };
     let ann = UserPermissions {
         policy: policy.into(),
         groups: vec![group.into()],
         ..UserPermissions::default()
     };
-    let mut rights = Rights::default();
-    rights.users.insert("ann".into(), ann);
-    rights.groups.insert(group.into(), READ.into());
-    rights.history.is_recorded = true;
-    rights.history.groups.insert(group.into(), times);
-    rights.history.user_policies.insert("ann".into(), times);
-    rights.history.memberships.insert("ann".into(), times);
-    rights
+    let mut identities = Identities::default();
+    identities.users.insert("ann".into(), ann);
+    identities.groups.insert(group.into(), READ.into());
+    identities.history.is_recorded = true;
+    identities.history.groups.insert(group.into(), times);
+    identities.history.user_policies.insert("ann".into(), times);
+    identities.history.memberships.insert("ann".into(), times);
+    identities
 }
 
 #[test]
@@ -204,7 +205,7 @@ fn older_grants_are_imported_only_on_request_and_keep_their_time() {
 fn a_reused_name_inherits_nothing_and_blocks_no_revocation() {
     let mut here = with_bucket("bob", &json!({ "AWS": "arn:aws:iam::1:user/ann" }));
     here.users = ["ann", "zed"].map(|name| (name.to_owned(), UserPermissions::default())).into();
-    let mut file = Rights { users: here.users.clone(), ..without_ann() };
+    let mut file = Identities { users: here.users.clone(), ..without_ann() };
     file.users.get_mut("zed").unwrap().is_disabled = true;
     file.history.users.insert("zed".into(), Times { status_changed_ms: 30, ..Times::default() });
     assert_eq!(order(&file, &here), ["status of user zed", "user ann"]);
@@ -238,7 +239,7 @@ fn changed_at(changed_ms: u64) -> Times {
 }
 
 /// An export in which Ann has a key, and reads all that the group `limited` does not deny.
-fn with_limited_reader() -> Rights {
+fn with_limited_reader() -> Identities {
     let mut file = with_grants(READ, "limited", 10);
     file.groups.insert("limited".into(), NO_SECRETS.into());
     file.keys = with_key("ANN", "ann", "a secret").keys;
@@ -256,7 +257,7 @@ fn no_allow_is_imported_without_the_deny_that_limits_it() {
     other_group.groups.insert("others".into(), WRITE.into());
     let mut changed_group = with_grants("", "limited", 20);
     changed_group.groups.insert("limited".into(), WRITE.into());
-    let mut deleted_group = Rights::default();
+    let mut deleted_group = Identities::default();
     deleted_group
         .history
         .groups
@@ -287,7 +288,7 @@ fn a_deny_by_user_id_withholds_only_from_that_user_until_it_is_added_here() {
         *policy = policy.replace("Allow", "Deny");
         buckets
     };
-    let mut file = Rights { buckets: denying("17"), ..Rights::default() };
+    let mut file = Identities { buckets: denying("17"), ..Identities::default() };
     for (name, id) in [("ann", 17), ("bob", 18)] {
         let user =
             UserPermissions { id: Some(id), policy: READ.into(), ..UserPermissions::default() };
@@ -298,7 +299,8 @@ fn a_deny_by_user_id_withholds_only_from_that_user_until_it_is_added_here() {
     let needed = ["policy of user ann", "policy of bucket photos", "new permissions of user ann"];
     assert_eq!(needing_action(&plan), needed);
 
-    let mut here = Rights { buckets: denying("arn:aws:iam::1:user/ann"), ..Rights::default() };
+    let mut here =
+        Identities { buckets: denying("arn:aws:iam::1:user/ann"), ..Identities::default() };
     here.history.bucket_policies.insert("photos".into(), changed_at(20));
     assert_eq!(needing_action(&Plan::new(&file, &here).unwrap()), ["policy of bucket photos"]);
 
@@ -342,14 +344,14 @@ fn a_deny_stays_while_it_limits_an_allow_that_only_this_cluster_has() {
     assert_eq!(needing_action(&plan), ["group limited", "new permissions of user ann"]);
 }
 
-fn with_bucket_policy(principal: &Value, changed_ms: u64) -> Rights {
-    let mut rights = with_bucket("ann", principal);
+fn with_bucket_policy(principal: &Value, changed_ms: u64) -> Identities {
+    let mut identities = with_bucket("ann", principal);
     let deleted_ms = if principal.is_null() { changed_ms } else { 0 };
 
-    rights.history.is_recorded = true;
+    identities.history.is_recorded = true;
     let times = Times { changed_ms, deleted_ms, ..Times::default() };
-    rights.history.bucket_policies.insert("photos".into(), times);
-    rights
+    identities.history.bucket_policies.insert("photos".into(), times);
+    identities
 }
 
 #[test]
@@ -448,12 +450,12 @@ fn no_revocation_that_may_be_the_later_change_is_skipped_without_action() {
 #[test]
 fn a_stricter_setting_from_before_the_upgrade_needs_action() {
     let with_groups = |policy, group, group_policy: &str, changed_ms| {
-        let mut rights = with_grants(policy, group, changed_ms);
-        rights.history.is_recorded = true;
-        rights.history.groups.insert("staff".into(), changed_at(changed_ms));
-        rights.groups.insert(group.into(), String::new());
-        rights.groups.insert("staff".into(), group_policy.into());
-        rights
+        let mut identities = with_grants(policy, group, changed_ms);
+        identities.history.is_recorded = true;
+        identities.history.groups.insert("staff".into(), changed_at(changed_ms));
+        identities.groups.insert(group.into(), String::new());
+        identities.groups.insert("staff".into(), group_policy.into());
+        identities
     };
     let here = with_groups(WRITE, "writers", WRITE, 20);
 
@@ -464,9 +466,9 @@ fn a_stricter_setting_from_before_the_upgrade_needs_action() {
     assert!(needing_action(&plan).is_empty(), "{plan:?}");
 }
 
-fn with_id(mut rights: Rights, id: u64) -> Rights {
-    rights.users.entry("ann".into()).or_default().id = Some(id);
-    rights
+fn with_id(mut identities: Identities, id: u64) -> Identities {
+    identities.users.entry("ann".into()).or_default().id = Some(id);
+    identities
 }
 
 #[test]
@@ -487,10 +489,10 @@ fn a_condition_on_an_id_grants_nothing_where_ids_differ() {
         let policy = json!({ "Version": "2012-10-17", "Statement": {
             "Effect": "Allow", "Action": "s3:GetObject", "Resource": "*", "Condition": condition,
         }});
-        let mut file = with_id(Rights::default(), 17);
+        let mut file = with_id(Identities::default(), 17);
         file.users.get_mut("ann").unwrap().policy = policy.to_string();
 
-        let plan = Plan::new(&file, &with_id(Rights::default(), 18)).unwrap();
+        let plan = Plan::new(&file, &with_id(Identities::default(), 18)).unwrap();
 
         let grants = plan.steps.iter().any(|(_, step)| matches!(step, Step::UserPolicy { .. }));
         assert_eq!(grants, is_portable, "{plan:?}");
@@ -506,12 +508,12 @@ fn a_key_whose_policy_uses_an_id_is_imported_only_where_the_id_is_the_same() {
     file.keys.get_mut("ANN").unwrap().policy = json!({ "Statement": deny }).to_string();
     file.cluster_id = "home".into();
 
-    let elsewhere = Plan::new(&file, &Rights::default()).unwrap();
+    let elsewhere = Plan::new(&file, &Identities::default()).unwrap();
     assert_eq!(needing_action(&elsewhere), ["access key ANN"]);
-    assert_eq!(order(&file, &Rights::default()), ["user ann"]);
+    assert_eq!(order(&file, &Identities::default()), ["user ann"]);
 
     // A cluster that was restored from a backup may have to create its own user again.
-    let home = Rights { cluster_id: "home".into(), ..Rights::default() };
+    let home = Identities { cluster_id: "home".into(), ..Identities::default() };
     assert_eq!(order(&file, &home), ["user ann"]);
 
     assert_eq!(order(&file, &with_id(home, 17)), ["access key ANN"]);
@@ -521,7 +523,7 @@ fn a_key_whose_policy_uses_an_id_is_imported_only_where_the_id_is_the_same() {
 fn a_deleted_group_that_keeps_members_needs_action() {
     let mut here = with_grants("", "contractors", 10);
     here.groups.insert("contractors".into(), READ.into());
-    let mut file = Rights::default();
+    let mut file = Identities::default();
     file.history.groups.insert("contractors".into(), Times { deleted_ms: 20, ..Times::default() });
 
     let plan = Plan::new(&file, &here).unwrap();
@@ -544,14 +546,14 @@ fn a_user_who_exists_only_here_keeps_the_deny_that_limits_a_public_bucket() {
     assert_eq!(needing_action(&plan), ["group limited", "new permissions of user ann"]);
 }
 
-fn with_sso_user(name: &str, created_ms: u64) -> Rights {
-    let mut rights = Rights::default();
-    rights.users.insert(
+fn with_sso_user(name: &str, created_ms: u64) -> Identities {
+    let mut identities = Identities::default();
+    identities.users.insert(
         name.into(),
         UserPermissions { sso: Some(account()), ..UserPermissions::default() },
     );
-    rights.history.users.insert(name.into(), Times { created_ms, ..Times::default() });
-    rights
+    identities.history.users.insert(name.into(), Times { created_ms, ..Times::default() });
+    identities
 }
 
 #[test]
@@ -590,7 +592,7 @@ fn a_user_who_may_be_the_deleted_one_needs_a_decision() {
 
 #[test]
 fn restoring_a_deleted_user_gives_nothing_to_its_namesake() {
-    let mut here = Rights::default();
+    let mut here = Identities::default();
     here.users.insert("ann".into(), UserPermissions::default());
     let times = Times { deleted_ms: 20, created_ms: 30, ..Times::default() };
     here.history.users.insert("ann".into(), times);
@@ -602,7 +604,7 @@ fn restoring_a_deleted_user_gives_nothing_to_its_namesake() {
 #[test]
 fn a_deleted_user_is_never_restored() {
     let file = with_key("ANN", "ann", "a secret");
-    let mut here = Rights::default();
+    let mut here = Identities::default();
     here.history.users.insert("ann".into(), Times { deleted_ms: 20, ..Times::default() });
     assert!(needing_action(&Plan::new(&file, &here).unwrap()).is_empty());
 
@@ -654,26 +656,26 @@ fn status_changed_at(status_changed_ms: u64) -> Times {
     Times { status_changed_ms, ..Times::default() }
 }
 
-fn with_ann(user: UserPermissions) -> Rights {
-    let mut rights = Rights::default();
-    rights.history.is_recorded = true;
-    rights.users.insert("ann".to_owned(), UserPermissions { is_restricted: true, ..user });
-    rights
+fn with_ann(user: UserPermissions) -> Identities {
+    let mut identities = Identities::default();
+    identities.history.is_recorded = true;
+    identities.users.insert("ann".to_owned(), UserPermissions { is_restricted: true, ..user });
+    identities
 }
 
 #[test]
 fn a_deny_that_is_left_out_needs_action_although_nothing_is_gained() {
     let member_of = |group: &str, changed_ms| {
         let groups = vec![group.to_owned()];
-        let mut rights = with_ann(UserPermissions {
+        let mut identities = with_ann(UserPermissions {
             policy: READ.to_owned(),
             groups,
             ..UserPermissions::default()
         });
-        rights.groups.insert("quarantine".to_owned(), READ.replace("Allow", "Deny"));
-        rights.groups.insert("readers".to_owned(), READ.to_owned());
-        rights.history.memberships.insert("ann".to_owned(), changed_at(changed_ms));
-        rights
+        identities.groups.insert("quarantine".to_owned(), READ.replace("Allow", "Deny"));
+        identities.groups.insert("readers".to_owned(), READ.to_owned());
+        identities.history.memberships.insert("ann".to_owned(), changed_at(changed_ms));
+        identities
     };
 
     let plan = Plan::new(&member_of("quarantine", 10), &member_of("readers", 20)).unwrap();
@@ -711,7 +713,7 @@ fn an_account_that_may_have_passed_to_another_person_deletes_nobody() {
 
 #[test]
 fn the_deletion_of_a_user_who_never_existed_here_is_recorded() {
-    let steps = Plan::new(&without_ann(), &Rights::default()).unwrap().steps;
+    let steps = Plan::new(&without_ann(), &Identities::default()).unwrap().steps;
     assert!(matches!(steps[..], [(_, Step::User { .. }), (_, Step::DeleteUser { .. })]));
     assert!(order(&without_ann(), &without_ann()).is_empty());
 }
@@ -794,8 +796,8 @@ fn a_free_name_of_a_skipped_user_gets_no_exemption_from_a_deny() {
         let bucket = BucketPermissions { policy: deny.to_string(), ..BucketPermissions::default() };
         [("photos".to_owned(), bucket)].into()
     };
-    let file = Rights { buckets: exempting(&["bob", "anna"]), ..with_sso_user("anna", 5) };
-    let mut here = Rights { buckets: exempting(&["bob"]), ..without_ann() };
+    let file = Identities { buckets: exempting(&["bob", "anna"]), ..with_sso_user("anna", 5) };
+    let mut here = Identities { buckets: exempting(&["bob"]), ..without_ann() };
     here.history.deleted_accounts.insert("ann".into(), account());
 
     assert!(needing_action(&Plan::new(&file, &here).unwrap()).contains(&"policy of bucket photos"));
@@ -807,7 +809,8 @@ fn a_new_deny_that_exempts_a_namesake_needs_action_in_both_directions() {
         "Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/*",
         "Condition": { "StringNotEquals": { "aws:username": "ann" } },
     }});
-    let mut home = Rights { buckets: with_bucket("bob", &Value::Null).buckets, ..without_ann() };
+    let mut home =
+        Identities { buckets: with_bucket("bob", &Value::Null).buckets, ..without_ann() };
     let mut away = with_bucket("bob", &Value::Null);
     home.buckets.get_mut("photos").unwrap().policy = deny.to_string();
     away.users.insert("ann".into(), UserPermissions::default());
@@ -845,7 +848,7 @@ fn a_policy_that_is_skipped_for_a_namesake_withholds_what_its_deny_would_limit()
         "Principal": { "AWS": ["arn:aws:iam::1:user/ann", "arn:aws:iam::1:user/carl"] },
     }});
     let mut here = with_bucket("bob", &Value::Null);
-    let mut file = Rights { buckets: here.buckets.clone(), ..without_ann() };
+    let mut file = Identities { buckets: here.buckets.clone(), ..without_ann() };
     file.buckets.get_mut("photos").unwrap().policy = deny.to_string();
     file.users.insert(
         "carl".into(),

@@ -13,7 +13,7 @@ use vaultaire_runtime::admin::import_users_response::Outcome;
 use super::permissions::{Permissions, Policies, after_steps};
 use super::statements::{Statement, Statements};
 use super::{Plan, Step, times};
-use crate::users::export::Rights;
+use crate::users::export::Identities;
 use crate::users::lifecycle::names_user;
 
 struct Check<'a> {
@@ -38,8 +38,8 @@ impl Plan {
     /// `file` and `here` lack the users that either cluster has deleted.
     pub(super) fn withhold_excess(
         &mut self,
-        file: &Rights,
-        here: &Rights,
+        file: &Identities,
+        here: &Identities,
         namesakes: &BTreeSet<&str>,
     ) {
         let mistaken = file.buckets.iter().filter(|(bucket, rules)| {
@@ -136,7 +136,12 @@ impl Plan {
 }
 
 impl<'a> Check<'a> {
-    fn new(file: &'a Rights, here: &'a Rights, after: &'a Rights, mistaken: &[&str]) -> Self {
+    fn new(
+        file: &'a Identities,
+        here: &'a Identities,
+        after: &'a Identities,
+        mistaken: &[&str],
+    ) -> Self {
         let buckets = differing_buckets(file, here);
         let all_buckets: Vec<&str> = here.buckets.keys().map(String::as_str).collect();
         let exported = Policies::new(file, &buckets);
@@ -165,15 +170,16 @@ impl<'a> Check<'a> {
     }
 
     fn lost_deny(&self, user: &str, exported: &Policies<'_>, mistaken: &[&str]) -> Option<String> {
-        exported.rights.users.get(user)?;
+        exported.identities.users.get(user)?;
         self.after.permissions(user).lost_deny(&exported.permissions(user), mistaken)
     }
 
     fn excess_allow(&self, user: &str, exported: &Policies<'_>) -> Option<String> {
         // The source permits nothing to a user that it has disabled.
         let is_disabled =
-            |rights: &Rights| rights.users.get(user).is_some_and(|own| own.is_disabled);
-        let is_enabled_here_only = is_disabled(exported.rights) && !is_disabled(self.after.rights);
+            |identities: &Identities| identities.users.get(user).is_some_and(|own| own.is_disabled);
+        let is_enabled_here_only =
+            is_disabled(exported.identities) && !is_disabled(self.after.identities);
         let there =
             if is_enabled_here_only { Permissions::default() } else { exported.permissions(user) };
 
@@ -181,7 +187,7 @@ impl<'a> Check<'a> {
         let excess = self.after.permissions(user).excess_allow([&there, &before]);
 
         // A bucket policy of the source may allow everyone, but not a user who cannot sign in there.
-        let acts_only_here = is_enabled_here_only || !exported.rights.users.contains_key(user);
+        let acts_only_here = is_enabled_here_only || !exported.identities.users.contains_key(user);
         if excess.is_some() || !acts_only_here {
             return excess;
         }
@@ -190,7 +196,7 @@ impl<'a> Check<'a> {
 
     /// None: the step gives nothing to a user at risk. `new_keys` has the user of each new key.
     fn reduce(&self, step: &Step, new_keys: &BTreeMap<String, String>) -> Option<Reduction<'a>> {
-        let here = self.before.rights;
+        let here = self.before.identities;
         match step {
             Step::UserPolicy { name, at_ms, .. } => self.reduce_user_policy(name, *at_ms),
             Step::UserGroups { name, at_ms, .. } => self.reduce_memberships(name, *at_ms),
@@ -230,7 +236,7 @@ impl<'a> Check<'a> {
         reduction.revocations.extend(self.restriction(user));
         if let Some(policy) = with_revocations(old, new) {
             let at_ms =
-                times(&self.before.rights.history.user_policies, user).changed_ms.min(at_ms);
+                times(&self.before.identities.history.user_policies, user).changed_ms.min(at_ms);
             reduction.revocations.push(Step::UserPolicy { name: user.to_owned(), policy, at_ms });
         }
         Some(reduction)
@@ -253,7 +259,8 @@ impl<'a> Check<'a> {
         reduction.revocations.extend(self.restriction(user));
         if groups != old.iter().collect() {
             let groups = groups.into_iter().cloned().collect();
-            let at_ms = times(&self.before.rights.history.memberships, user).changed_ms.min(at_ms);
+            let at_ms =
+                times(&self.before.identities.history.memberships, user).changed_ms.min(at_ms);
             reduction.revocations.push(Step::UserGroups { name: user.to_owned(), groups, at_ms });
         }
         Some(reduction)
@@ -268,7 +275,7 @@ impl<'a> Check<'a> {
 
         let mut reduction = self.withhold_from(|user| self.stays_in(user, group))?;
         if let Some(policy) = with_revocations(old, new) {
-            let at_ms = times(&self.before.rights.history.groups, group).changed_ms.min(at_ms);
+            let at_ms = times(&self.before.identities.history.groups, group).changed_ms.min(at_ms);
             reduction.revocations.push(Step::Group { name: group.to_owned(), policy, at_ms });
         }
         Some(reduction)
@@ -282,7 +289,7 @@ impl<'a> Check<'a> {
 
         let policy = with_revocations(self.before.of_bucket(bucket), self.after.of_bucket(bucket));
         let at_ms =
-            times(&self.before.rights.history.bucket_policies, bucket).changed_ms.min(at_ms);
+            times(&self.before.identities.history.bucket_policies, bucket).changed_ms.min(at_ms);
         let step =
             policy.map(|policy| Step::BucketPolicy { name: bucket.to_owned(), policy, at_ms });
         reduction.revocations.extend(step);
@@ -299,7 +306,7 @@ impl<'a> Check<'a> {
 
     /// A policy or a group restricts its user. That must hold even if nothing else is left of it.
     fn restriction(&self, user: &str) -> Option<Step> {
-        let exists = self.before.rights.users.contains_key(user);
+        let exists = self.before.identities.users.contains_key(user);
         exists.then(|| Step::RestrictUser { name: user.to_owned() })
     }
 
@@ -320,7 +327,7 @@ fn with_revocations(old: &Statements, new: &Statements) -> Option<String> {
 }
 
 /// The buckets of this cluster, except those whose policy has the same meaning in the export.
-fn differing_buckets<'a>(file: &Rights, here: &'a Rights) -> Vec<&'a str> {
+fn differing_buckets<'a>(file: &Identities, here: &'a Identities) -> Vec<&'a str> {
     let differing = here.buckets.iter().filter(|(name, found)| {
         let is_same = file
             .buckets

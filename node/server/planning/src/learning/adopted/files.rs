@@ -10,11 +10,11 @@ use vaultaire_data::buckets::url_encoded;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::method::Answers;
 use vaultaire_runtime::grpc::{names, streams};
-use vaultaire_storage::origin::azure::objects::tier_of;
-use vaultaire_storage::origin::listing::{KeyRange, ListedOriginal, Listing, Scope};
-use vaultaire_storage::origin::survey;
+use vaultaire_storage::source_bucket::azure::objects::tier_of;
+use vaultaire_storage::source_bucket::listing::{KeyRange, ListedOriginal, Listing, Scope};
+use vaultaire_storage::source_bucket::survey;
 
-use super::{Adopted, store, with_origin};
+use super::{Adopted, store, with_source};
 use crate::learning::PlanningContext;
 use crate::learning::log_files::{CHUNKS_MAX, Chunks, INVENTORY, send_file, send_log};
 
@@ -28,15 +28,15 @@ pub async fn stream(
     request: admin::ReadAdoptedBucketRequest,
 ) -> Result<Answers<admin::ReadAccessLogResponse>, Error> {
     let adopted =
-        with_origin(&ctx.proposer, names::find_any_bucket(&ctx.proposer, &request.name).await?)
+        with_source(&ctx.proposer, names::find_any_bucket(&ctx.proposer, &request.name).await?)
             .await?;
     let shared = Arc::clone(ctx);
     Ok(streams::start(&ctx.stop, CHUNKS_MAX, |chunks| async move {
         if request.with_log {
-            let Adopted { row, origin } = &adopted;
+            let Adopted { row, source_bucket } = &adopted;
             // An earlier bucket may have had the name.
             let since_s = shared.planner.notes.clock.of(row.created).0 / 1000;
-            let (here, there) = (row.name.to_string(), origin.name.clone());
+            let (here, there) = (row.name.to_string(), source_bucket.name.clone());
             let select = move |at_s, bucket: &str| {
                 (at_s >= since_s && bucket == here).then(|| there.clone())
             };
@@ -52,11 +52,11 @@ pub async fn stream(
 
 async fn send_inventory(
     ctx: &PlanningContext,
-    Adopted { origin, .. }: &Adopted,
+    Adopted { source_bucket, .. }: &Adopted,
     chunks: &Chunks,
 ) -> Result<(), Error> {
-    let failed = |error| store::failure(origin, &error);
-    let client = store::client(&ctx.planner, origin).map_err(failed)?;
+    let failed = |error| store::failure(source_bucket, &error);
+    let client = store::client(&ctx.planner, source_bucket).map_err(failed)?;
     let has_versions = survey::of(&client)
         .await
         .map_err(failed)?
@@ -70,7 +70,7 @@ async fn send_inventory(
     while is_wanted && let Some(page) = listing.next_page().await.map_err(failed)? {
         let mut lines = String::new();
         for ListedOriginal { key, size_bytes, modified, storage_class, is_latest, .. } in page {
-            let class = if origin.azure_account.is_empty() {
+            let class = if source_bucket.azure_account.is_empty() {
                 &storage_class
             } else {
                 tier_of(&storage_class)
@@ -80,7 +80,7 @@ async fn send_inventory(
             let _ = writeln!(
                 lines,
                 "{},{key},{size_bytes},{modified},{class},{is_latest}",
-                origin.name
+                source_bucket.name
             );
         }
         is_wanted = !chunks.is_closed() && send_file(chunks, String::new(), lines.as_bytes()).await;

@@ -21,10 +21,10 @@ use vaultaire_learner::logs::listings::{self, Listings};
 use vaultaire_learner::stock::{Stock, StockSorter, StockedObject};
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_runtime::log_clock::LogClock;
-use vaultaire_storage::origin::listing::{KeyRange, ListedOriginal, Listing, Scope};
-use vaultaire_storage::origin::refusal::OriginError;
-use vaultaire_storage::origin::{OriginClient, OriginRequest};
 use vaultaire_storage::provider::Support;
+use vaultaire_storage::source_bucket::listing::{KeyRange, ListedOriginal, Listing, Scope};
+use vaultaire_storage::source_bucket::refusal::SourceError;
+use vaultaire_storage::source_bucket::{SourceClient, SourceRequest};
 
 use super::ledger::AdoptionLedger;
 use super::store::{Store, failure, in_log};
@@ -53,7 +53,7 @@ pub struct Inventory {
 
 /// `ledger` tells how the last one was taken.
 pub async fn take(store: &Store<'_>, ledger: &AdoptionLedger) -> Result<Inventory, Error> {
-    match store.client.origin().inventory.as_str() {
+    match store.client.source_bucket().inventory.as_str() {
         "" => list(store, &ledger.census.cuts).await,
         place => read(store, place, &ledger.inventory_folder).await,
     }
@@ -62,12 +62,13 @@ pub async fn take(store: &Store<'_>, ledger: &AdoptionLedger) -> Result<Inventor
 /// The pages of a listing, each of which is paid for.
 pub fn pages<'a>(
     store: &'a Store<'_>,
-    client: &'a OriginClient,
+    client: &'a SourceClient,
     range: KeyRange<'a>,
 ) -> BoxStream<'a, Result<Vec<ListedOriginal>, Error>> {
     let listing = Listing::new(client, Scope::CurrentObjects(range));
     Box::pin(stream::try_unfold(listing, move |mut listing| async move {
-        let page = listing.next_page().await.map_err(|error| failure(client.origin(), &error))?;
+        let page =
+            listing.next_page().await.map_err(|error| failure(client.source_bucket(), &error))?;
         Ok(page.inspect(|_| store.pay("", |prices| prices.list)).map(|page| (page, listing)))
     }))
 }
@@ -176,8 +177,8 @@ async fn read(store: &Store<'_>, place: &str, present_folder: &str) -> Result<In
     let report = report.ok_or_else(|| {
         Error::Unmet(format!(
             "s3://{}/{prefix} has no {MANIFEST} of bucket {}; S3 delivers the first one within two days",
-            client.origin().name,
-            store.client.origin().name
+            client.source_bucket().name,
+            store.client.source_bucket().name
         ))
     })?;
     if let Some(why) = report.defect(now_s) {
@@ -213,7 +214,7 @@ async fn read(store: &Store<'_>, place: &str, present_folder: &str) -> Result<In
 
 async fn newest_reports(
     store: &Store<'_>,
-    client: &OriginClient,
+    client: &SourceClient,
     prefix: &str,
     present_folder: &str,
 ) -> Result<Vec<Report>, Error> {
@@ -255,12 +256,12 @@ async fn newest_reports(
             Err(error) => {
                 return Err(Error::Unmet(format!(
                     "cannot read {key:?}: {}; if it is not an inventory of this bucket, specify a longer prefix with --inventory",
-                    failure(client.origin(), &error)
+                    failure(client.source_bucket(), &error)
                 )));
             }
         };
         if let Ok(manifest) = serde_json::from_slice::<Manifest>(&text)
-            && manifest.source_bucket == store.client.origin().name
+            && manifest.source_bucket == store.client.source_bucket().name
         {
             let created_ms = manifest.creation_timestamp.parse::<u64>().unwrap_or(0);
             let at_s = in_log(store.clock(), created_ms / 1000);
@@ -272,22 +273,22 @@ async fn newest_reports(
 }
 
 /// S3 delivers to CONFIGURATION/DATE/manifest.json.
-fn folder_of(client: &OriginClient, manifest: &str) -> String {
+fn folder_of(client: &SourceClient, manifest: &str) -> String {
     let configuration = manifest.rsplitn(3, '/').nth(2).map(|path| format!("{path}/"));
-    format!("{}/{}", client.origin().name, configuration.unwrap_or_default())
+    format!("{}/{}", client.source_bucket().name, configuration.unwrap_or_default())
 }
 
-fn is_refused(error: &OriginError) -> bool {
+fn is_refused(error: &SourceError) -> bool {
     error.has_status(StatusCode::FORBIDDEN) || error.has_status(StatusCode::NOT_FOUND)
 }
 
 /// A file may have gigabytes, so a body that breaks off is continued where it ended.
 async fn download(
     store: &Store<'_>,
-    (client, key): (&OriginClient, &str),
+    (client, key): (&SourceClient, &str),
     path: &Path,
 ) -> Result<(), Error> {
-    let failed = |error| failure(client.origin(), &error);
+    let failed = |error| failure(client.source_bucket(), &error);
     let unwritten = |source| Error::file("write", path, source);
 
     let mut file = File::create(path).map_err(unwritten)?;
@@ -296,7 +297,7 @@ async fn download(
     let mut resumes = 0;
     loop {
         store.pay("", |prices| prices.get);
-        let request = OriginRequest { key, headers: headers.clone(), ..OriginRequest::default() };
+        let request = SourceRequest { key, headers: headers.clone(), ..SourceRequest::default() };
         let (head, mut body) = client.send(request).await.map_err(failed)?.into_parts();
 
         // The store has ignored the range.
@@ -352,8 +353,8 @@ impl Listings for Rows {
         self.unkept = self.unkept.take().or(added.err());
     }
 
-    /// No plan moves former versions.
-    fn add_former(&mut self, _: listings::Listing<'_>) {}
+    /// No plan moves noncurrent versions.
+    fn add_noncurrent(&mut self, _: listings::Listing<'_>) {}
 
     fn check_room(&mut self) -> Result<(), LearnerError> {
         self.unkept.take().map_or(Ok(()), Err)

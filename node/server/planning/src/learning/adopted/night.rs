@@ -26,7 +26,7 @@ use vaultaire_learner::stock::Stock;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
-use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::row::source_bucket::AdoptionMode;
 use vaultaire_proto::row::{Bucket, Tiering};
 
 use super::inventory::{self, Inventory};
@@ -93,9 +93,9 @@ impl AdoptedNight<'_> {
         let (planner, bucket) = (self.planner, self.bucket);
         let extras =
             queries::bucket_extras(planner.objects.proposer.catalog(), FRESH, bucket.id).await?;
-        let Some(origin) = extras.origin else { return Ok(()) };
+        let Some(source_bucket) = extras.source_bucket else { return Ok(()) };
         let mut ledger = AdoptionLedger::read(planner, bucket.id).await?;
-        let store = Store::open(planner, &origin);
+        let store = Store::open(planner, &source_bucket);
         ledger.problems.clear();
         let outcome = match &store {
             Ok(store) => {
@@ -145,7 +145,7 @@ impl AdoptedNight<'_> {
         if self.tiering.live && ledger.problems.is_empty() {
             let unmet = tiering::unmet(
                 self.bucket,
-                store.client.origin(),
+                store.client.source_bucket(),
                 &inputs.rules,
                 &self.tiering.tiers,
             );
@@ -171,12 +171,12 @@ impl AdoptedNight<'_> {
     }
 
     async fn reads(&self, store: &Store<'_>, ledger: &mut AdoptionLedger) -> Result<Reads, Error> {
-        let origin = store.client.origin();
+        let source_bucket = store.client.source_bucket();
         (ledger.direct_share, ledger.log_cost) = (None, 0);
-        if origin.log.is_empty() {
+        if source_bucket.log.is_empty() {
             // Where nodes keep no access log, everything would seem cold.
             if self.tiering.live
-                && origin.sees_all_reads
+                && source_bucket.sees_all_reads
                 && self.digest.times_s(self.bucket.name.as_str()).is_none()
             {
                 ledger.problems.push(
@@ -200,10 +200,10 @@ impl AdoptedNight<'_> {
         ledger.log_cost = store.spent() / i64::try_from(log.days_read / 2).unwrap_or(1).max(1);
         let first_s = log
             .digest
-            .times_s(&origin.name)
+            .times_s(&source_bucket.name)
             .map(|(first_s, _)| first_s)
             .filter(|first_s| *first_s < self.now_s);
-        let place = format!("s3://{}", origin.log);
+        let place = format!("s3://{}", source_bucket.log);
         ledger.problems.extend(match (first_s, log.delivered_s, log.unreadable) {
             (_, _, Some(key)) => Some(format!(
                 "{key} in {place} is not an access log, or is \
@@ -212,7 +212,7 @@ impl AdoptedNight<'_> {
             (None, _, _) | (_, None, _) => Some(format!(
                 "{place} has no read or write of bucket \
                 {} yet: check that the source bucket writes its access log there",
-                origin.name
+                source_bucket.name
             )),
             (_, Some(last_s), _) if last_s + LOG_SILENT_DAYS_MAX * DAY_S < store.now_s() => {
                 Some(format!(
@@ -227,7 +227,7 @@ impl AdoptedNight<'_> {
         let requests = |days: BTreeMap<u64, Traffic>| {
             days.values().map(|day| day.requests).sum::<u64>() as f64
         };
-        let all = requests(self.traffic(&log.digest, &origin.name, month_s).await?);
+        let all = requests(self.traffic(&log.digest, &source_bucket.name, month_s).await?);
         let here = requests(
             self.traffic(self.digest, self.bucket.name.as_str(), month_s.max(self.created_s()))
                 .await?,
@@ -235,7 +235,7 @@ impl AdoptedNight<'_> {
         ledger.direct_share = (all > 0.0).then(|| (1.0 - here / all).max(0.0));
         Ok(Reads {
             digest: log.digest,
-            bucket: origin.name.clone(),
+            bucket: source_bucket.name.clone(),
             first_s: first_s.unwrap_or(self.now_s - 1),
         })
     }
@@ -314,7 +314,7 @@ impl AdoptedNight<'_> {
         live: bool,
     ) -> Result<Planned, Error> {
         let (name, tiering) = (self.bucket.name.to_string(), self.tiering);
-        let may_copy = store.client.origin().copies_up
+        let may_copy = store.client.source_bucket().copies_up
             && self.bucket.rules.adoption == Some(AdoptionMode::Shared);
         let saved = ledger.savings.as_ref().map_or(0, |savings| saved(savings, &name));
         let rules = BucketRules {
@@ -448,7 +448,7 @@ impl AdoptedNight<'_> {
             .range(from_s / DAY_S..)
             .for_each(|(day, amount)| savings.charge(name, *day, *amount));
         ledger.transfer_month = 0;
-        let Some(price) = terms::egress(&store.book, &store.client.origin().nodes_in) else {
+        let Some(price) = terms::egress(&store.book, &store.client.source_bucket().nodes_in) else {
             return Ok(());
         };
         for (day, traffic) in self.traffic(self.digest, name, from_s.max(self.created_s())).await? {

@@ -18,7 +18,7 @@ const YEAR_MONTHS: i64 = 12;
 /// Also returns what is wrong. None: nobody plans for it.
 pub async fn saving(
     ctx: &PlanningContext,
-    Adopted { row, origin }: &Adopted,
+    Adopted { row, source_bucket }: &Adopted,
 ) -> Result<(Option<admin::AdoptionSaving>, Vec<String>), Error> {
     let tiering = gather::tiering(&ctx.planner.objects, row.id).await?;
     if tiering.tiers.is_empty() {
@@ -41,7 +41,7 @@ pub async fn saving(
     });
     let saving = admin::AdoptionSaving {
         live: tiering.live,
-        book: store::book(origin)?.map(|book| book.name).unwrap_or_default(),
+        book: store::book(source_bucket)?.map(|book| book.name).unwrap_or_default(),
         listed_ms: ledger.listed_s.saturating_mul(1000),
         objects: ledger.census.objects,
         size_bytes: ledger.census.size_bytes,

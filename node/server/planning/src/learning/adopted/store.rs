@@ -10,28 +10,28 @@ use vaultaire_learner::logs::times;
 use vaultaire_proto::TimeMs;
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::{Book, Requests, books};
-use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_proto::row::source_bucket::SourceBucket;
 use vaultaire_runtime::log_clock::LogClock;
 use vaultaire_storage::config::s3::aws_endpoint;
-use vaultaire_storage::origin::refusal::OriginError;
-use vaultaire_storage::origin::{OriginClient, lifecycle};
+use vaultaire_storage::source_bucket::refusal::SourceError;
+use vaultaire_storage::source_bucket::{SourceClient, lifecycle};
 
 use crate::learning::planner::Planner;
 
 pub struct Store<'a> {
     planner: &'a Planner,
-    pub client: OriginClient,
+    pub client: SourceClient,
     pub book: Book,
     spent: AtomicI64,
 }
 
 /// The book that was named, or else that of its region at AWS. None: there is none.
-pub fn book(origin: &OriginBucket) -> Result<Option<Book>, Error> {
-    if origin.prices.is_empty() {
-        return Ok(books::named(&format!("aws-{}", origin.region))
-            .filter(|_| origin.url == aws_endpoint(&origin.region)));
+pub fn book(source_bucket: &SourceBucket) -> Result<Option<Book>, Error> {
+    if source_bucket.prices.is_empty() {
+        return Ok(books::named(&format!("aws-{}", source_bucket.region))
+            .filter(|_| source_bucket.url == aws_endpoint(&source_bucket.region)));
     }
-    Book::parse(&book_text(&origin.prices)?)
+    Book::parse(&book_text(&source_bucket.prices)?)
         .map(Some)
         .map_err(|error| Error::Usage(error.to_string()))
 }
@@ -44,11 +44,11 @@ pub fn no_plans() -> Error {
     )
 }
 
-pub fn needed_book(origin: &OriginBucket) -> Result<Book, Error> {
-    if !origin.azure_account.is_empty() {
+pub fn needed_book(source_bucket: &SourceBucket) -> Result<Book, Error> {
+    if !source_bucket.azure_account.is_empty() {
         return Err(no_plans());
     }
-    book(origin)?.ok_or_else(|| {
+    book(source_bucket)?.ok_or_else(|| {
         Error::Unmet(
             "the prices of the source bucket are not known: set them with `vaultaire adopt BUCKET \
              --prices NAME|FILE`; `vaultaire costs prices show` lists the names"
@@ -58,16 +58,22 @@ pub fn needed_book(origin: &OriginBucket) -> Result<Book, Error> {
 }
 
 impl<'a> Store<'a> {
-    pub fn open(planner: &'a Planner, origin: &OriginBucket) -> Result<Self, Error> {
-        let client = client(planner, origin).map_err(|error| failure(origin, &error))?;
-        Ok(Self { planner, client, book: needed_book(origin)?, spent: AtomicI64::new(0) })
+    pub fn open(planner: &'a Planner, source_bucket: &SourceBucket) -> Result<Self, Error> {
+        let client =
+            client(planner, source_bucket).map_err(|error| failure(source_bucket, &error))?;
+        Ok(Self { planner, client, book: needed_book(source_bucket)?, spent: AtomicI64::new(0) })
     }
 
     /// Another bucket that the same key reaches, and a prefix in it, from `bucket/prefix`.
-    pub fn beside<'b>(&self, place: &'b str) -> Result<(OriginClient, &'b str), Error> {
+    pub fn beside<'b>(&self, place: &'b str) -> Result<(SourceClient, &'b str), Error> {
         let (name, prefix) = place.split_once('/').unwrap_or((place, ""));
-        let origin = OriginBucket { name: name.to_owned(), ..self.client.origin().clone() };
-        Ok((client(self.planner, &origin).map_err(|error| failure(&origin, &error))?, prefix))
+        let source_bucket =
+            SourceBucket { name: name.to_owned(), ..self.client.source_bucket().clone() };
+        Ok((
+            client(self.planner, &source_bucket)
+                .map_err(|error| failure(&source_bucket, &error))?,
+            prefix,
+        ))
     }
 
     pub async fn rules(&self) -> Result<StoreRules, Error> {
@@ -81,8 +87,8 @@ impl<'a> Store<'a> {
         configuration.map(StoreRules::new)
     }
 
-    pub fn failed(&self, error: &OriginError) -> Error {
-        failure(self.client.origin(), error)
+    pub fn failed(&self, error: &SourceError) -> Error {
+        failure(self.client.source_bucket(), error)
     }
 
     /// Counts a request for an object in some class. Empty: one for the bucket.
@@ -121,18 +127,22 @@ pub fn in_log(clock: LogClock, at_s: u64) -> u64 {
     clock.of(TimeMs(at_s.saturating_mul(1000))).0 / 1000
 }
 
-pub fn failure(origin: &OriginBucket, error: &OriginError) -> Error {
-    Error::Unmet(format!("bucket {} at {} {error}", origin.name, origin.url))
+pub fn failure(source_bucket: &SourceBucket, error: &SourceError) -> Error {
+    Error::Unmet(format!("bucket {} at {} {error}", source_bucket.name, source_bucket.url))
 }
 
-pub fn client(planner: &Planner, origin: &OriginBucket) -> Result<OriginClient, OriginError> {
-    let unfit = |why: String| OriginError::Unfit { why, region: None };
+pub fn client(
+    planner: &Planner,
+    source_bucket: &SourceBucket,
+) -> Result<SourceClient, SourceError> {
+    let unfit = |why: String| SourceError::Unfit { why, region: None };
     let secret = planner
         .digests
-        .sealer
-        .unseal_origin_secret(origin)
+        .cipher
+        .decrypt_source_secret(source_bucket)
         .map_err(|error| unfit(error.to_string()))?;
     let cluster = planner.objects.proposer.catalog().cluster().cluster;
-    let client = OriginClient::new(cluster, origin.clone(), secret.as_ref().map(Secret::expose));
+    let client =
+        SourceClient::new(cluster, source_bucket.clone(), secret.as_ref().map(Secret::expose));
     client.map_err(|error| unfit(error.to_string()))
 }

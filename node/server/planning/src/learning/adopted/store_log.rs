@@ -18,9 +18,9 @@ use vaultaire_learner::digest::update::DigestUpdate;
 use vaultaire_learner::digest::{Digest, Sources};
 use vaultaire_proto::BucketId;
 use vaultaire_proto::prices::calendar::DAY_S;
-use vaultaire_storage::origin::OriginClient;
-use vaultaire_storage::origin::listing::{KeyRange, ListedOriginal};
 use vaultaire_storage::provider::Support;
+use vaultaire_storage::source_bucket::SourceClient;
+use vaultaire_storage::source_bucket::listing::{KeyRange, ListedOriginal};
 
 use super::inventory::pages;
 use super::store::{Store, failure};
@@ -59,7 +59,7 @@ struct Day {
 
 struct Reader<'a> {
     store: &'a Store<'a>,
-    client: OriginClient,
+    client: SourceClient,
     prefix: &'a str,
     oldest_day: u64,
 }
@@ -85,7 +85,7 @@ pub async fn read(
     bucket: BucketId,
 ) -> Result<StoreLog, Error> {
     let name = digest_name(bucket);
-    let (client, prefix) = store.beside(&store.client.origin().log)?;
+    let (client, prefix) = store.beside(&store.client.source_bucket().log)?;
     let oldest_day = (store.now_s() / DAY_S).saturating_sub(DAYS_MAX as u64);
     let reader = Reader { store, client, prefix, oldest_day };
 
@@ -257,7 +257,7 @@ impl Reader<'_> {
         match self.client.read_within(&file.key, FILE_BYTES_MAX).await {
             // It has expired since it was listed.
             Err(error) if error.has_status(StatusCode::NOT_FOUND) => Ok(Some(Vec::new())),
-            Err(error) => Err(failure(self.client.origin(), &error)),
+            Err(error) => Err(failure(self.client.source_bucket(), &error)),
             Ok(bytes) => Ok(Some(bytes.into())),
         }
     }
@@ -273,7 +273,7 @@ impl Reader<'_> {
             return Ok((update, false));
         };
 
-        let wanted = self.store.client.origin().name.clone();
+        let wanted = self.store.client.source_bucket().name.clone();
         blocking::run(move || {
             let is_read = update.add_log(source, bytes, |bucket| bucket == wanted)?;
             Ok((update, is_read))

@@ -16,8 +16,8 @@ use vaultaire_cluster::error::Error;
 use vaultaire_learner::digest::events::{Note, Tagging};
 use vaultaire_learner::lifecycle::tags::TAG;
 use vaultaire_learner::live::proposals::Proposal;
-use vaultaire_storage::origin::refusal::OriginError;
-use vaultaire_storage::origin::tags::{Head, Original};
+use vaultaire_storage::source_bucket::refusal::SourceError;
+use vaultaire_storage::source_bucket::tags::{Head, Original};
 
 use super::journal::{Journal, JournalLine};
 use super::review::{Chore, ChoreKind};
@@ -33,9 +33,9 @@ const FAILURES_IN_A_ROW_MAX: usize = 16;
 pub struct Tagger<'a> {
     store: &'a Store<'a>,
     /// The failure that has ended all work.
-    failure: OnceLock<OriginError>,
+    failure: OnceLock<SourceError>,
     /// The first failure for which an object was skipped.
-    skipped: OnceLock<OriginError>,
+    skipped: OnceLock<SourceError>,
     failures_in_a_row: AtomicUsize,
     /// The key of an object that exists although the inventory lacks it.
     unlisted: OnceLock<String>,
@@ -174,7 +174,7 @@ impl<'a> Tagger<'a> {
                 .head()
                 .await
             {
-                Err(OriginError::Refused(refusal)) if refusal.status.is_client_error() => Ok(None),
+                Err(SourceError::Refused(refusal)) if refusal.status.is_client_error() => Ok(None),
                 head => head,
             }
         });
@@ -204,7 +204,7 @@ impl<'a> Tagger<'a> {
         }
         store.pay(&tagging.from, |prices| prices.put);
         if let Err(error) = original.set_tags(&[(TAG.to_owned(), tagging.to.clone())]).await {
-            let is_refused = !matches!(error, OriginError::Unreachable(_));
+            let is_refused = !matches!(error, SourceError::Unreachable(_));
             self.fail(error);
             return is_refused.then_some(Note::Untagged);
         }
@@ -249,7 +249,7 @@ impl<'a> Tagger<'a> {
     }
 
     /// Leaves all other tags. S3 charges nothing for a DELETE.
-    async fn untag(&self, key: &str, tagging: &Tagging, class: &str) -> Result<(), OriginError> {
+    async fn untag(&self, key: &str, tagging: &Tagging, class: &str) -> Result<(), SourceError> {
         let original = self.original(key, tagging);
         self.store.pay(class, |prices| prices.get);
         let tags = original.tags().await?.unwrap_or_default();
@@ -268,7 +268,7 @@ impl<'a> Tagger<'a> {
     }
 
     /// Sends nothing more once the work has ended.
-    async fn attempt<T>(&self, request: impl Future<Output = Result<T, OriginError>>) -> Option<T> {
+    async fn attempt<T>(&self, request: impl Future<Output = Result<T, SourceError>>) -> Option<T> {
         if self.failure.get().is_some() {
             return None;
         }
@@ -278,8 +278,8 @@ impl<'a> Tagger<'a> {
         Some(outcome)
     }
 
-    fn fail(&self, error: OriginError) {
-        let may_pass = matches!(error, OriginError::Unreachable(_))
+    fn fail(&self, error: SourceError) {
+        let may_pass = matches!(error, SourceError::Unreachable(_))
             || error.has_status(StatusCode::SERVICE_UNAVAILABLE)
             || error.has_status(StatusCode::TOO_MANY_REQUESTS);
         let in_a_row = self.failures_in_a_row.fetch_add(1, Ordering::Relaxed) + 1;

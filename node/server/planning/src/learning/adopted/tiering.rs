@@ -14,20 +14,20 @@ use vaultaire_learner::objects::history::TierStep;
 use vaultaire_learner::pricing::is_colder;
 use vaultaire_proto::command::SetTiering;
 use vaultaire_proto::prices::Book;
-use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
+use vaultaire_proto::row::source_bucket::{AdoptionMode, SourceBucket};
 use vaultaire_proto::row::{Bucket, Tiering};
 use vaultaire_proto::{Operation, Rejection};
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names;
-use vaultaire_storage::origin::tags::Original;
 use vaultaire_storage::provider::Support;
+use vaultaire_storage::source_bucket::tags::Original;
 
 use super::inventory::stocked;
 use super::journal::{self, Journal};
 use super::ledger::{self, AdoptionLedger};
 use super::store::{self, Store, in_log};
 use super::tags::Tagger;
-use super::{Adopted, with_origin};
+use super::{Adopted, with_source};
 use crate::learning::{self, PlanningContext, records};
 
 /// The default class, and the colder ones that programs can read from as before.
@@ -45,12 +45,12 @@ fn colder(classes: &[String]) -> &[String] {
 /// Why no tag may be set, with the next step.
 pub fn unmet(
     bucket: &Bucket,
-    origin: &OriginBucket,
+    source_bucket: &SourceBucket,
     rules: &StoreRules,
     classes: &[String],
 ) -> Option<String> {
     let name = &bucket.name;
-    if origin.log.is_empty() && !origin.sees_all_reads {
+    if source_bucket.log.is_empty() && !source_bucket.sees_all_reads {
         return Some(format!(
             "direct reads of the source bucket are not known, so those objects would appear cold: \
              specify its access log with `vaultaire adopt {name} --log s3://BUCKET/PREFIX`, or \
@@ -78,8 +78,8 @@ pub async fn wanted(
             bucket.name
         )));
     }
-    let Adopted { origin, .. } = with_origin(&ctx.proposer, bucket.clone()).await?;
-    let store = Store::open(&ctx.planner, &origin)?;
+    let Adopted { source_bucket, .. } = with_source(&ctx.proposer, bucket.clone()).await?;
+    let store = Store::open(&ctx.planner, &source_bucket)?;
     let mut classes = usable_classes(&store.book);
     let asked = request
         .tiers
@@ -107,7 +107,7 @@ pub async fn wanted(
         )));
     }
     if request.live
-        && let Some(why) = unmet(bucket, &origin, &store.rules().await?, &classes)
+        && let Some(why) = unmet(bucket, &source_bucket, &store.rules().await?, &classes)
     {
         return Err(Error::Unmet(why));
     }
@@ -125,8 +125,11 @@ pub async fn wanted(
 }
 
 /// Begins to watch a bucket whose prices are known, unless somebody has said otherwise.
-pub async fn watch(ctx: &PlanningContext, Adopted { row, origin }: &Adopted) -> Result<(), Error> {
-    let classes = store::book(origin)?.as_ref().map(usable_classes).unwrap_or_default();
+pub async fn watch(
+    ctx: &PlanningContext,
+    Adopted { row, source_bucket }: &Adopted,
+) -> Result<(), Error> {
+    let classes = store::book(source_bucket)?.as_ref().map(usable_classes).unwrap_or_default();
     if colder(&classes).is_empty()
         || gather::tiering(&ctx.planner.objects, row.id).await?.generation > 0
     {
@@ -158,7 +161,7 @@ pub async fn stop(ctx: &PlanningContext, bucket: &Bucket) -> Result<(), Error> {
 /// Takes off every tag that the journal knows of, and returns their number. It can be repeated.
 pub async fn remove_tags(
     ctx: &PlanningContext,
-    Adopted { row, origin }: &Adopted,
+    Adopted { row, source_bucket }: &Adopted,
 ) -> Result<u64, Error> {
     let journal = Journal::open(&ctx.planner, row.id, Keeping::Temporary).await?;
     let (mut batches, mut store, mut count) =
@@ -175,7 +178,7 @@ pub async fn remove_tags(
         }
         let store = match &mut store {
             Some(store) => store,
-            None => store.insert(Store::open(&ctx.planner, origin)?),
+            None => store.insert(Store::open(&ctx.planner, source_bucket)?),
         };
         Tagger::new(store).withdraw(&open).await?;
         count += open.len() as u64;
@@ -187,10 +190,10 @@ pub async fn rules(
     ctx: &PlanningContext,
     request: admin::GetAdoptionRulesRequest,
 ) -> Result<admin::GetAdoptionRulesResponse, Error> {
-    let Adopted { row, origin } =
-        with_origin(&ctx.proposer, names::find_any_bucket(&ctx.proposer, &request.name).await?)
+    let Adopted { row, source_bucket } =
+        with_source(&ctx.proposer, names::find_any_bucket(&ctx.proposer, &request.name).await?)
             .await?;
-    let store = Store::open(&ctx.planner, &origin)?;
+    let store = Store::open(&ctx.planner, &source_bucket)?;
     let mut classes = gather::tiering(&ctx.planner.objects, row.id).await?.tiers;
     if classes.is_empty() {
         classes = usable_classes(&store.book);
@@ -208,7 +211,7 @@ pub async fn rules(
 
     let classes = colder(&classes);
     Ok(admin::GetAdoptionRulesResponse {
-        input_json: format!("{:#}", present.with_rules_for(&origin.name, classes)),
+        input_json: format!("{:#}", present.with_rules_for(&source_bucket.name, classes)),
         terraform: tags::terraform(classes),
         are_set: classes.iter().all(|class| present.moves_tagged(class)),
     })
@@ -219,8 +222,8 @@ pub async fn explain(
     bucket: Bucket,
     key: &str,
 ) -> Result<admin::ExplainObjectResponse, Error> {
-    let Adopted { row, origin } = with_origin(&ctx.proposer, bucket).await?;
-    let (store, planner) = (Store::open(&ctx.planner, &origin)?, &ctx.planner);
+    let Adopted { row, source_bucket } = with_source(&ctx.proposer, bucket).await?;
+    let (store, planner) = (Store::open(&ctx.planner, &source_bucket)?, &ctx.planner);
     let head = Original { client: &store.client, key, version: None }
         .head()
         .await

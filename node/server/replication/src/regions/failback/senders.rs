@@ -9,7 +9,7 @@ use vaultaire_data::region_clients::{self, note_of};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::region::{FarLag, RegionAnswer, RegionRequest};
 use vaultaire_proto::row::ClusterStatus;
-use vaultaire_proto::row::replication::{MarkNote, Remote};
+use vaultaire_proto::row::replication::{RecoveryPointNote, Remote};
 use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::site::membership::REMOVED_MESSAGE;
 use vaultaire_proto::{Catalog, ClusterId, Consistency, TimeMs};
@@ -54,11 +54,11 @@ pub async fn ask(
     catalog: &dyn Catalog,
     remote: &Remote,
     region: &Arc<dyn Region>,
-    old_notes: &[MarkNote],
+    old_notes: &[RecoveryPointNote],
 ) -> Result<Report, Error> {
     let answer = region_clients::ask(&**region, RegionRequest::Lag).await;
     // Read after the answer, these are at least as new as its receipts.
-    let notes = queries::mark_notes(catalog, Consistency::Linearizable).await?;
+    let notes = queries::recovery_point_notes(catalog, Consistency::Linearizable).await?;
     let status = queries::cluster_status(catalog, Consistency::Stale).await?;
 
     match answer {
@@ -149,9 +149,9 @@ async fn from_notes(
     catalog: &dyn Catalog,
     remote: &Remote,
     sender: ClusterId,
-    (notes, old_notes): (&[MarkNote], &[MarkNote]),
+    (notes, old_notes): (&[RecoveryPointNote], &[RecoveryPointNote]),
 ) -> Result<Report, Error> {
-    let is_new = |note: &&MarkNote| note.cluster == sender && !old_notes.contains(note);
+    let is_new = |note: &&RecoveryPointNote| note.cluster == sender && !old_notes.contains(note);
     let new: Vec<_> = notes.iter().filter(is_new).collect();
     if new.first().is_none_or(|note| new.len() < usize::from(note.shards)) {
         return Ok(Report::Unknown(format!(
@@ -163,11 +163,12 @@ async fn from_notes(
 
     let mut buckets = Vec::new();
     for note in new {
-        for mark in &note.marks {
-            let bucket = queries::bucket_by_id(catalog, Consistency::Stale, mark.bucket).await?;
+        for recovery_point in &note.recovery_points {
+            let bucket =
+                queries::bucket_by_id(catalog, Consistency::Stale, recovery_point.bucket).await?;
             buckets.extend(bucket.map(|bucket| FarLag {
                 bucket: bucket.name,
-                lag_ms: mark.until.map_or(u64::MAX, |until| note.sent_at.since_ms(until)),
+                lag_ms: recovery_point.until.map_or(u64::MAX, |until| note.sent_at.since_ms(until)),
                 is_refilling: false,
                 problem: String::new(),
                 failed_ms: None,

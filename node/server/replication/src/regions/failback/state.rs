@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use vaultaire_proto::BucketName;
-use vaultaire_proto::row::replication::MarkNote;
+use vaultaire_proto::row::replication::RecoveryPointNote;
 use vaultaire_storage::region::Region;
 
 use super::Return;
@@ -97,7 +97,7 @@ pub struct State {
     last_ready: Option<Instant>,
     next_look: Option<Instant>,
     /// The notes at the first observation of an absence.
-    old_notes: Option<Vec<MarkNote>>,
+    old_notes: Option<Vec<RecoveryPointNote>>,
     /// Whether each remote was reachable at the last observation.
     reachable: BTreeMap<String, bool>,
     /// Since when each sender has reported a problem for a lagging bucket.
@@ -184,7 +184,7 @@ impl State {
         matches!(self.phase, Phase::Returning { .. } | Phase::Home) && self.checks.are_arriving(now)
     }
 
-    pub fn old_notes(&mut self, notes: Vec<MarkNote>) -> Vec<MarkNote> {
+    pub fn old_notes(&mut self, notes: Vec<RecoveryPointNote>) -> Vec<RecoveryPointNote> {
         self.old_notes.get_or_insert(notes).clone()
     }
 

@@ -88,7 +88,7 @@ impl WriteOrder {
     pub fn new(context: &WorkerContext, shard: GroupId, link: &Link) -> Self {
         let (proposer, leads) = (context.proposer.clone(), Arc::clone(&context.leads));
         // A row stays until its write is known to have landed.
-        let has_rows = link.new.count + link.existing.count + link.parked.count > 0;
+        let has_rows = link.new.count + link.existing.count + link.failed.count > 0;
         Self {
             link: link.id,
             leader: Leader { proposer, leads, shard, bucket: link.bucket },

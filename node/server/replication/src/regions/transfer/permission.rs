@@ -147,9 +147,9 @@ mod tests {
         };
 
         assert_eq!(authority(&both, "logs/a", Lane::New), Authority::Operator);
-        assert_eq!(authority(&both, "logs/a", Lane::Parked), Authority::Owner);
+        assert_eq!(authority(&both, "logs/a", Lane::Failed), Authority::Owner);
         assert_eq!(authority(&both, "hr/a", Lane::New), Authority::Owner);
-        assert_eq!(authority(&both[..1], "hr/a", Lane::Parked), Authority::Owner);
-        assert_eq!(authority(&both[..1], "logs/a", Lane::Parked), Authority::Operator);
+        assert_eq!(authority(&both[..1], "hr/a", Lane::Failed), Authority::Owner);
+        assert_eq!(authority(&both[..1], "logs/a", Lane::Failed), Authority::Operator);
     }
 }

@@ -69,11 +69,11 @@ fn second_export() -> MigrateIdentitiesRequest {
     export
 }
 
-fn empty() -> Rights {
-    Rights { taken_at_ms: 100, ..Rights::default() }
+fn empty() -> Identities {
+    Identities { taken_at_ms: 100, ..Identities::default() }
 }
 
-fn carry_out(here: &mut Rights, step: Step) {
+fn carry_out(here: &mut Identities, step: Step) {
     match step {
         Step::RecordExport { name, policy }
         | Step::CreateGroup { name, policy }
@@ -94,7 +94,7 @@ fn carry_out(here: &mut Rights, step: Step) {
         }
         Step::CreateKey(key) | Step::ReplaceKey(key) => {
             let former = here.keys.get(&key.access_key);
-            let rights = KeyPermissions {
+            let identities = KeyPermissions {
                 is_inactive: former.map_or(key.is_inactive, |former| former.is_inactive),
                 user: key.user,
                 secret_key: key.secret_key,
@@ -102,7 +102,7 @@ fn carry_out(here: &mut Rights, step: Step) {
                 description: marks::of_key(OWNER),
                 ..KeyPermissions::default()
             };
-            here.keys.insert(key.access_key, rights);
+            here.keys.insert(key.access_key, identities);
         }
         Step::KeyStatus { access_key, is_inactive } => {
             here.keys.get_mut(&access_key).unwrap().is_inactive = is_inactive;
@@ -110,7 +110,7 @@ fn carry_out(here: &mut Rights, step: Step) {
     }
 }
 
-fn imported(export: &MigrateIdentitiesRequest, mut here: Rights) -> Rights {
+fn imported(export: &MigrateIdentitiesRequest, mut here: Identities) -> Identities {
     let plan = Plan::new(export, &here);
     assert!(plan.blockers.is_empty(), "{:?}", plan.blockers);
     plan.steps.into_iter().for_each(|step| carry_out(&mut here, step));
@@ -120,7 +120,7 @@ fn imported(export: &MigrateIdentitiesRequest, mut here: Rights) -> Rights {
 }
 
 /// The buckets that a key may read.
-fn readable(here: &Rights, access_key: &str) -> String {
+fn readable(here: &Identities, access_key: &str) -> String {
     let Some(key) = here.keys.get(access_key) else { return String::new() };
     let user = &here.users[&key.user];
     if key.is_inactive || user.is_disabled {
@@ -154,12 +154,12 @@ fn allow(policies: &[&String], bucket: &str) -> bool {
     is_allowed
 }
 
-fn access(here: &Rights) -> [String; 4] {
+fn access(here: &Identities) -> [String; 4] {
     ["ann", "bob", "eve", "job"].map(|access_key| readable(here, access_key))
 }
 
 #[track_caller]
-fn assert_blocked(export: &MigrateIdentitiesRequest, here: &Rights, words: &str) {
+fn assert_blocked(export: &MigrateIdentitiesRequest, here: &Identities, words: &str) {
     let blockers = Plan::new(export, here).blockers;
     assert!(blockers.iter().any(|blocker| blocker.contains(words)), "{blockers:?}");
 }

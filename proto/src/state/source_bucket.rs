@@ -1,0 +1,157 @@
+//! Adopted buckets in the control group. A bucket is adopted from its first moment, so one that a request finds
+//! ordinary stays so. `migration.rs` has the modes in which its objects have rows.
+
+use crate::command::NewBucket;
+use crate::command::changes::BucketChange;
+use crate::id::{BucketId, UserId};
+use crate::level::FENCED_CUTOVER_LEVEL;
+use crate::name::BucketName;
+use crate::rejection::Rejection;
+use crate::response::Response;
+use crate::row::Bucket;
+use crate::row::rules::{BucketRules, ObjectOwnership};
+use crate::row::source_bucket::{AdoptionMode, SourceBucket};
+use crate::state::context::{ApplyResult, Context};
+use crate::state::{bucket, cluster_status};
+
+/// Access control lists never count, since those of objects name accounts of the source bucket.
+pub(crate) fn adopt(
+    context: &mut Context<'_>,
+    (name, owner): (&BucketName, UserId),
+    source_bucket: &SourceBucket,
+    mode: AdoptionMode,
+) -> ApplyResult {
+    if mode.has_rows() {
+        return Err(Rejection::Malformed);
+    }
+    let ownership = Some(ObjectOwnership::BucketOwnerEnforced);
+    let rules = BucketRules { adoption: Some(mode), ownership, ..BucketRules::default() };
+    let plain = NewBucket::plain(name.clone(), owner, source_bucket.region.clone());
+    let created = bucket::add(context, &NewBucket { rules: Some((rules, None)), ..plain })?;
+    bucket::change_extras(context, created.id, |extras| {
+        extras.source_bucket = Some(source_bucket.clone())
+    });
+    Ok(Response::Bucket(created))
+}
+
+/// The shards have nothing of it, so its deletion always succeeds.
+pub(crate) fn forget(context: &mut Context<'_>, id: BucketId) -> ApplyResult {
+    let row = bucket::open_bucket(context, id)?;
+    if row.rules.adoption.ok_or(Rejection::NotAdopted)?.has_rows() {
+        return Err(Rejection::Owned);
+    }
+    Ok(bucket::begin_deletion(context, row))
+}
+
+/// Refuses for an adopted bucket what only objects of the cluster's own can have.
+pub(crate) fn refuse_adopted(row: &Bucket) -> Result<(), Rejection> {
+    row.rules.adoption.map_or(Ok(()), |_| Err(Rejection::Adopted))
+}
+
+pub(crate) fn check_change(
+    context: &Context<'_>,
+    row: &Bucket,
+    change: &BucketChange,
+) -> Result<(), Rejection> {
+    // Older releases refuse these settings, and all replicas must decide alike.
+    let takes_own_settings = || {
+        !row.rules.is_forwarded()
+            && cluster_status::get(context.tables).kinds >= FENCED_CUTOVER_LEVEL
+    };
+
+    match change {
+        BucketChange::Events(_) | BucketChange::Compression(_) if takes_own_settings() => Ok(()),
+        BucketChange::SourceBucket { mode, .. } => match row.rules.adoption {
+            None => Err(Rejection::NotAdopted),
+            Some(former) if former == *mode => Ok(()),
+            Some(_) if mode.has_rows() => Err(Rejection::StaleConfig),
+            Some(former) if former.has_rows() => Err(Rejection::Owned),
+            Some(_) => Ok(()),
+        },
+        BucketChange::Acl(_)
+        | BucketChange::Import { .. }
+        | BucketChange::Owner(_)
+        | BucketChange::Sharing(_)
+        | BucketChange::Website(_)
+        | BucketChange::SwitchedOff(_) => Ok(()),
+        BucketChange::Archive(_) if !row.rules.is_forwarded() => Ok(()),
+        BucketChange::Encryption(_)
+        | BucketChange::EncryptionRule(_)
+        | BucketChange::Compression(_)
+        | BucketChange::Packing(_)
+        | BucketChange::SetFunction { .. }
+        | BucketChange::SetFunctionInput { .. }
+        | BucketChange::Ownership(_)
+        | BucketChange::Lock(_)
+        | BucketChange::Lifecycle(_)
+        | BucketChange::TieringLifecycle(_)
+        | BucketChange::CheckLifecycle { .. }
+        | BucketChange::Quota(_)
+        | BucketChange::Events(_)
+        | BucketChange::Subscribe { .. }
+        | BucketChange::Archive(_)
+        | BucketChange::Replication(_)
+        | BucketChange::AllowStaleReads(_)
+        | BucketChange::BlockWrites(_) => refuse_adopted(row),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use super::*;
+    use crate::command::Operation;
+    use crate::row::Versioning;
+    use crate::state::tests::control::Control;
+    use crate::state::user;
+
+    /// Runs a command on a bucket, and settles it.
+    fn settled(control: &mut Control, operation: Operation) -> Option<BucketId> {
+        let mut answer = control.run(operation);
+        while let Response::Bucket(Bucket { id: bucket, generation, settled, .. }) = answer {
+            if settled {
+                return Some(bucket);
+            }
+            answer = control.run(Operation::SettleBucket { bucket, generation, empty: true });
+        }
+        None
+    }
+
+    #[test]
+    fn a_bucket_is_adopted_from_its_start_or_never() {
+        let mut control = Control::new();
+        control.run(Operation::CreateUser { name: "ann".into() });
+        let owner = user::by_name(&control.tables, "ann").unwrap().id;
+        let [name, own] = ["photos", "own"].map(|name| BucketName::parse(name).unwrap());
+        let (source_bucket, mode) = (SourceBucket::default(), AdoptionMode::Shared);
+        let adopt =
+            Operation::AdoptBucket { name, owner, source_bucket: source_bucket.clone(), mode };
+        let bucket = settled(&mut control, adopt.clone()).unwrap();
+        let own = NewBucket::plain(own, owner, String::new());
+        let own_id = settled(&mut control, Operation::CreateBucket(own.clone())).unwrap();
+        let rules = BucketRules { adoption: Some(mode), ..BucketRules::default() };
+        let change = |bucket, change| Operation::ChangeBucket { bucket, change };
+        let versioning = Versioning::Enabled;
+        for (operation, rejection) in [
+            (adopt.clone(), Rejection::BucketAlreadyOwnedByYou),
+            (Operation::DeleteBucket { bucket }, Rejection::Adopted),
+            (Operation::SetVersioning { bucket, versioning }, Rejection::Adopted),
+            (change(bucket, BucketChange::Lifecycle(Vec::new())), Rejection::Adopted),
+            (
+                change(own_id, BucketChange::SourceBucket { source_bucket, mode }),
+                Rejection::NotAdopted,
+            ),
+            (Operation::ForgetSource { bucket: own_id }, Rejection::NotAdopted),
+            (
+                Operation::CreateBucket(NewBucket { rules: Some((rules, None)), ..own }),
+                Rejection::Malformed,
+            ),
+        ] {
+            assert_eq!(control.run(operation), Response::Rejected(rejection));
+        }
+        settled(&mut control, Operation::ForgetSource { bucket }).unwrap();
+        assert_eq!(bucket::extras(&control.tables, bucket).source_bucket, None, "its key is gone");
+        assert_ne!(settled(&mut control, adopt).unwrap(), bucket);
+    }
+}

@@ -1,0 +1,272 @@
+//! Carries single objects of a migrating bucket from and to its source bucket. Workers decide which and when, so
+//! errors here are for operators.
+//!
+//! `fetch` moves an original to a tier, `evidence` checks the copy, and `home` changes a key at the source bucket.
+//! `obstacles` says what cannot be written back, and `unlisted` indexes what the source bucket's listings leave out.
+//! In a versioned bucket, `versions` compares the history of a key with its rows, and `locks` reads locks.
+
+pub mod fetch;
+pub mod evidence;
+pub mod home;
+mod obstacles;
+mod unlisted;
+pub mod versions;
+pub(crate) mod locks;
+
+use std::sync::Arc;
+
+use http::HeaderMap;
+use http::header::ETAG;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::migration::{Occasion, OriginalChange};
+use vaultaire_proto::level::FENCED_CUTOVER_LEVEL;
+use vaultaire_proto::object::selector::VersionSelector;
+use vaultaire_proto::object::{Version, VersionEntry};
+use vaultaire_proto::row::key_rules::KeyRules;
+use vaultaire_proto::row::migration::{self, Fingerprint, PendingWriteBack};
+use vaultaire_proto::row::source_bucket::AdoptionMode;
+use vaultaire_proto::row::{Bucket, BucketExtras, Versioning};
+use vaultaire_proto::{
+    BucketId, Catalog, CatalogError, Consistency, ETag, ObjectKey, Operation, Rejection, Response,
+};
+use vaultaire_storage::source_bucket::refusal::SourceError;
+use vaultaire_storage::source_bucket::tags::Original;
+use vaultaire_storage::source_bucket::{SourceClient, key_probe, listing};
+
+use crate::adopted::clients::SourceConnection;
+use crate::adopted::{forwarded, permissions};
+use crate::call::Context;
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::{commit, request_id};
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+#[derive(Clone, Debug)]
+pub struct Migrator(Arc<Context>);
+
+/// A bucket whose objects have rows, and the way to its source bucket.
+#[derive(Debug)]
+pub struct MigratingBucket {
+    pub row: Bucket,
+    ctx: Arc<Context>,
+    source_bucket: Arc<SourceConnection>,
+}
+
+/// The rows of a key, and what its source bucket has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Sighting {
+    pub key: ObjectKey,
+    pub head: Option<Version>,
+    pub pending_write_back: Option<PendingWriteBack>,
+    pub found: Option<Fingerprint>,
+}
+
+impl Migrator {
+    pub fn new(ctx: Arc<Context>) -> Self {
+        Self(ctx)
+    }
+
+    pub async fn open(&self, row: Bucket) -> Result<MigratingBucket, Error> {
+        MigratingBucket::open(&self.0, row).await
+    }
+}
+
+impl Sighting {
+    pub fn is_explained(&self) -> bool {
+        migration::is_explained(
+            self.head.as_ref(),
+            self.pending_write_back.as_ref(),
+            self.found.as_ref(),
+        )
+    }
+}
+
+impl MigratingBucket {
+    pub(crate) async fn open(ctx: &Arc<Context>, row: Bucket) -> Result<Self, Error> {
+        Ok(Self {
+            source_bucket: ctx.source_buckets.of(ctx, &row).await?,
+            ctx: Arc::clone(ctx),
+            row,
+        })
+    }
+
+    pub fn client(&self) -> &SourceClient {
+        &self.source_bucket.client
+    }
+
+    pub fn is_versioned(&self) -> bool {
+        self.row.versioning != Versioning::Off
+    }
+
+    pub(crate) async fn mode_now(&self) -> Result<Option<AdoptionMode>, Error> {
+        Ok(bucket(&self.ctx, self.row.id).await?.rules.adoption)
+    }
+
+    /// The rows of a key, beside what was found before. The pending write-back is read first, so that its revision
+    /// covers the head too.
+    pub async fn beside(
+        &self,
+        key: &ObjectKey,
+        found: Option<Fingerprint>,
+    ) -> Result<Sighting, Error> {
+        let pending_write_back = pending_write_back(&self.ctx, &self.row, key).await?;
+        Ok(Sighting {
+            key: key.clone(),
+            head: head(&self.ctx, self.row.id, key).await?,
+            pending_write_back,
+            found,
+        })
+    }
+
+    /// Reads the rows of a key, and then asks the source bucket.
+    pub async fn look(&self, key: &ObjectKey) -> Result<Sighting, Error> {
+        let rows = self.beside(key, None).await?;
+        // MinIO would list the other key's object under this one.
+        if self.key_at_source(key).await? != *key {
+            return Ok(rows);
+        }
+
+        Ok(Sighting {
+            found: listing::find(self.client(), key.as_str()).await.map_err(failure)?,
+            ..rows
+        })
+    }
+
+    /// How the source bucket normalizes keys. It must have the ownership marker.
+    pub async fn source_key_rules(&self) -> Result<KeyRules, Error> {
+        let rules =
+            self.source_bucket.key_rules.get_or_try_init(|| key_probe::rules_of(self.client()));
+        Box::pin(rules).await.copied().map_err(failure)
+    }
+
+    /// The key that a request for this one would reach.
+    async fn key_at_source(&self, key: &ObjectKey) -> Result<ObjectKey, Error> {
+        if KeyRules::ALL.normalize(key) == *key {
+            return Ok(key.clone());
+        }
+        Ok(self.source_key_rules().await?.normalize(key))
+    }
+
+    /// Returns whether the shard has taken it.
+    pub async fn tell(&self, sighting: &Sighting, occasion: Occasion) -> Result<bool, Error> {
+        let change = OriginalChange::Sighting {
+            head: sighting.head.as_ref().map(|head| head.id),
+            revision: sighting.pending_write_back.as_ref().map(|row| row.revision),
+            found: sighting.found.clone(),
+            occasion,
+        };
+        self.change(&sighting.key, change).await
+    }
+
+    /// Both in one.
+    pub async fn sight(&self, key: &ObjectKey, occasion: Occasion) -> Result<bool, Error> {
+        if self.is_versioned() {
+            let seen = self.look_at_versions(key, None).await?;
+            return self.compare_versions(&seen, occasion).await;
+        }
+        self.tell(&self.look(key).await?, occasion).await
+    }
+
+    /// Lets the rows follow a key that a node may have written. False: other writes were faster each time.
+    pub async fn follow_write(&self, key: &ObjectKey) -> Result<bool, Error> {
+        forwarded::note_key(self, &self.row.rules.keys.normalize(key), None, None).await
+    }
+
+    /// False: the key or the bucket has changed meanwhile, or it is too early.
+    async fn change(&self, key: &ObjectKey, change: OriginalChange) -> Result<bool, Error> {
+        let Bucket { id: bucket, owner, .. } = self.row;
+        self.commit(key, Operation::ChangeOriginal { bucket, owner, key: key.clone(), change })
+            .await
+    }
+
+    async fn commit(&self, key: &ObjectKey, operation: Operation) -> Result<bool, Error> {
+        match commit::commit(
+            &self.ctx,
+            self.ctx.shard(&self.row, key),
+            request_id::fresh(),
+            operation,
+        )
+        .await?
+        {
+            Response::Rejected(Rejection::Superseded | Rejection::NotDue | Rejection::Unknown) => {
+                Ok(false)
+            }
+            Response::Rejected(rejection) => Err(rejection.into()),
+            _ => Ok(true),
+        }
+    }
+
+    /// Refuses a key that a proxy may take for the bucket itself, or for something outside it.
+    fn original<'a>(&'a self, key: &'a ObjectKey) -> Result<Original<'a>, Error> {
+        permissions::other_readings(key.as_str())?;
+        Ok(Original { client: self.client(), key: key.as_str(), version: None })
+    }
+}
+
+/// Whether every node has the commands of [`FENCED_CUTOVER_LEVEL`].
+pub async fn is_fenced(catalog: &dyn Catalog) -> Result<bool, CatalogError> {
+    Ok(catalog.supports(FENCED_CUTOVER_LEVEL)
+        || queries::knows(catalog, FENCED_CUTOVER_LEVEL).await?)
+}
+
+/// A refusal keeps its status and its code.
+fn failure(error: SourceError) -> Error {
+    let message = format!("the source {error}");
+    match error {
+        SourceError::Refused(refusal) => {
+            Error::relayed(&refusal.code, refusal.status, message, HeaderMap::new())
+        }
+        SourceError::Unsendable(_) => Error::with(Code::InvalidArgument, message),
+        SourceError::Unreachable(_) | SourceError::Unfit { .. } | SourceError::Unsupported(_) => {
+            Error::with(Code::ServiceUnavailable, message)
+        }
+    }
+}
+
+pub(crate) fn etag_in(headers: &HeaderMap) -> Option<ETag> {
+    ETag::parse(headers.get(ETAG)?.to_str().ok()?).ok()
+}
+
+pub(crate) async fn bucket(ctx: &Context, id: BucketId) -> Result<Bucket, Error> {
+    queries::bucket_by_id(&*ctx.catalog, FRESH, id)
+        .await?
+        .ok_or_else(|| Error::new(Code::NoSuchBucket))
+}
+
+/// The current object of a key, without the parts of a large one.
+pub(crate) async fn head(
+    ctx: &Context,
+    bucket: BucketId,
+    key: &ObjectKey,
+) -> Result<Option<Version>, Error> {
+    Ok(entry(ctx, bucket, key, None).await?.and_then(VersionEntry::object))
+}
+
+/// Whether no request may change the source bucket after the cutover. That holds for versioned buckets and for those
+/// of `vaultaire migrate`. `--keep-originals` alone only prevents the deletion of objects.
+pub fn keeps_source_unchanged(bucket: &Bucket, extras: &BucketExtras) -> bool {
+    bucket.versioning != Versioning::Off
+        || extras.migration.terms.keeps_originals && extras.import.is_some()
+}
+
+/// The selected entry of a key or its newest one, without the parts of a large object.
+pub(crate) async fn entry(
+    ctx: &Context,
+    bucket: BucketId,
+    key: &ObjectKey,
+    selector: Option<VersionSelector>,
+) -> Result<Option<VersionEntry>, Error> {
+    Ok(queries::version_without_parts(&*ctx.catalog, FRESH, bucket, key.clone(), selector).await?)
+}
+
+pub(crate) async fn pending_write_back(
+    ctx: &Context,
+    bucket: &Bucket,
+    key: &ObjectKey,
+) -> Result<Option<PendingWriteBack>, Error> {
+    let (shard, from) = (ctx.shard(bucket, key), key.as_str().to_owned());
+    let mut page =
+        queries::pending_write_backs(&*ctx.catalog, FRESH, shard, bucket.id, from, 1).await?;
+    Ok(page.pop().filter(|row| row.key == *key))
+}

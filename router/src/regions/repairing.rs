@@ -1,0 +1,161 @@
+//! Whether this region lacks bytes that it shares with others. While it does, no recovery point is true. What was only
+//! ever here does not count: it never comes back, and no recovery point has promised it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::timeout;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::id::form::BlobForm;
+use vaultaire_proto::object::replication_status::ReplicationStatus;
+use vaultaire_proto::object::selector::VersionSelector;
+use vaultaire_proto::object::{Location, Version, VersionEntry};
+use vaultaire_proto::row::{BackendRow, BackendState, BlobOwner, BlobState};
+use vaultaire_proto::{
+    BackendId, BlobKey, Catalog, CatalogError, Consistency, EpochId, GroupId, NodeId,
+    shard_commands,
+};
+use vaultaire_storage::backend::BackendKind;
+use vaultaire_storage::error::Error as StorageError;
+
+use crate::call::Context;
+
+const STALE: Consistency = Consistency::Stale;
+/// The most rows of a shard that one question looks at. The next one goes on from there.
+const PAGE: usize = 1000;
+/// A disk that takes longer is slow, and not known to be empty.
+const IDENTIFY_MAX: Duration = Duration::from_secs(1);
+
+/// For each lost backend and shard, the copy up to which nothing is shared; `None` at the end. A lost backend
+/// gets no new copies, so no row is looked at twice.
+#[derive(Debug, Default)]
+pub struct LostCopies(Mutex<BTreeMap<(BackendId, GroupId), Option<Location>>>);
+
+pub async fn is_repairing(ctx: &Context) -> Result<bool, CatalogError> {
+    let rows = queries::backends(&*ctx.catalog, STALE).await?;
+    for row in &rows {
+        let lacks = match row.state {
+            BackendState::Lost => !row.settled || has_shared_copies(ctx, row.id).await?,
+            BackendState::Active | BackendState::Draining => {
+                is_alone(row, &rows)
+                    && is_absent(ctx, row.id).await
+                    && queries::live_data_of(&*ctx.catalog, STALE, row.id).await?.0 > 0
+            }
+            BackendState::Removed => false,
+        };
+        if lacks {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The version that a blob belongs to, with its parts, if its bucket has to do with other regions.
+pub async fn shared_version(
+    catalog: &dyn Catalog,
+    shard: GroupId,
+    owner: &BlobOwner,
+) -> Result<Option<Version>, CatalogError> {
+    let BlobOwner::Version { bucket, key, version } = owner else { return Ok(None) };
+    if !is_shared(catalog, shard, owner).await? {
+        return Ok(None);
+    }
+    for selector in [VersionSelector::Id(*version), VersionSelector::Null] {
+        let found = queries::version(catalog, STALE, *bucket, key.clone(), Some(selector)).await?;
+        if let Some(found) = found.filter(|found| found.id() == *version) {
+            return Ok(VersionEntry::object(found));
+        }
+    }
+    Ok(None)
+}
+
+async fn is_shared(
+    catalog: &dyn Catalog,
+    shard: GroupId,
+    owner: &BlobOwner,
+) -> Result<bool, CatalogError> {
+    let row = queries::shard_bucket(catalog, STALE, shard, owner.bucket()).await?;
+    Ok(row.is_some_and(|row| row.shared.is_some()))
+}
+
+/// Whether no other node, and no other disk of its tier, can have copies of what a backend holds.
+fn is_alone(row: &BackendRow, all: &[BackendRow]) -> bool {
+    let mut disks = all.iter().filter(|other| !other.state.is_gone() && other.node.is_some());
+    disks.all(|other| other.node == row.node && (other.id == row.id || other.tier() != row.tier()))
+}
+
+/// Whether a backend is not mounted or was wiped, which shows before an operator gives it up.
+async fn is_absent(ctx: &Context, id: BackendId) -> bool {
+    match ctx.registry.get(id) {
+        Err(_) => true,
+        Ok(disk) if disk.kind() == BackendKind::Disk => {
+            let answer = timeout(IDENTIFY_MAX, disk.identify()).await;
+            matches!(answer, Ok(Err(StorageError::IdentityMissing { .. })))
+        }
+        Ok(_) => false,
+    }
+}
+
+/// True also as long as not all rows were looked at.
+async fn has_shared_copies(ctx: &Context, backend: BackendId) -> Result<bool, CatalogError> {
+    let key = BlobKey {
+        generation: 0,
+        shard: GroupId(0),
+        node: NodeId(0),
+        epoch: EpochId(0),
+        seq: 0,
+        form: BlobForm::Single,
+    };
+    for shard in shard_commands::shards(&*ctx.catalog) {
+        let known = ctx.lost_copies.0.lock().get(&(backend, shard)).copied();
+        let Some(after) = known.unwrap_or(Some(Location { backend, key })) else { continue };
+        let after = pass_unshared(&*ctx.catalog, shard, after).await?;
+        ctx.lost_copies.0.lock().insert((backend, shard), after);
+        if after.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Passes a page of a backend's copies, up to the first that is shared. `None`: that was all of them.
+async fn pass_unshared(
+    catalog: &dyn Catalog,
+    shard: GroupId,
+    mut after: Location,
+) -> Result<Option<Location>, CatalogError> {
+    let page = queries::blobs(catalog, Consistency::Linearizable, shard, Some(after), PAGE).await?;
+    let is_last = page.len() < PAGE;
+    for (copy, row) in page {
+        if copy.backend != after.backend {
+            return Ok(None);
+        }
+        if let BlobState::Live(owner) = &row.state
+            && is_promised(catalog, shard, owner).await?
+        {
+            return Ok(Some(after));
+        }
+        after = copy;
+    }
+    Ok(Some(after).filter(|_| !is_last))
+}
+
+/// Whether a version has crossed between regions, or a part may yet become such a version.
+async fn is_promised(
+    catalog: &dyn Catalog,
+    shard: GroupId,
+    owner: &BlobOwner,
+) -> Result<bool, CatalogError> {
+    if let BlobOwner::Part { .. } = owner {
+        return is_shared(catalog, shard, owner).await;
+    }
+    let version = shared_version(catalog, shard, owner).await?;
+    Ok(match version.map(|version| version.replication.status).unwrap_or_default() {
+        ReplicationStatus::Completed | ReplicationStatus::Replica => true,
+        ReplicationStatus::Pending
+        | ReplicationStatus::Failed
+        | ReplicationStatus::Unasked
+        | ReplicationStatus::Local => false,
+    })
+}
