@@ -590,6 +590,13 @@ impl BackendSelector {
         place::choose(&self.candidates.read(), copies, health, 0).map(drop)
     }
 
+    /// Whether no backend of the tiers that take new objects can be read or written.
+    pub fn are_all_unreachable(&self, registry: &Registry) -> bool {
+        let candidates = self.candidates.read().clone();
+        let mut hot = candidates.iter().filter(|one| one.takes == Accepts::NewObjects);
+        hot.all(|one| !self.is_reachable(registry, one.backend))
+    }
+
     /// Plans the next step for the copies of a blob.
     pub fn plan(
         &self,

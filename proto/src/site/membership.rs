@@ -66,6 +66,9 @@ pub struct SiteMembership {
     pub removed_keys: Vec<String>,
     /// The site that has removed this one while it was unreachable. Empty: none is known to have.
     pub removed_by: String,
+    /// The cluster was restored, and has not received changes from any other site since. The sites that
+    /// it knows may have been replaced, so their silence does not mean that nobody has later writes.
+    pub awaits_contact: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -23,6 +23,7 @@ pub mod query;
 
 use crate::command::changes::BucketChange;
 use crate::id::{BucketId, UserId};
+use crate::level::MIRROR_LEVEL;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::identity::{Entity, SsoAccount};
@@ -33,7 +34,7 @@ use crate::site::field;
 use crate::site::membership::SiteMembership;
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::{ApplyResult, Context};
-use crate::state::{key, revision, rows};
+use crate::state::{cluster_status, key, revision, rows};
 
 /// Capturing a bucket can change its rules, which touches it once more.
 const CAPTURE_ROUNDS: usize = 3;
@@ -119,7 +120,9 @@ pub(crate) fn capture_touched(context: &mut Context<'_>) {
 
 pub(crate) fn set_restored(context: &mut Context<'_>, is_restored: bool) {
     if let Some(row) = store::membership(context.tables) {
-        store::put_membership(context, &SiteMembership { is_restored, ..row });
+        let is_known = cluster_status::get(context.tables).kinds >= MIRROR_LEVEL;
+        let awaits_contact = row.awaits_contact || is_restored && is_known;
+        store::put_membership(context, &SiteMembership { is_restored, awaits_contact, ..row });
     }
 }
 

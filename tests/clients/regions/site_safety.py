@@ -1,6 +1,7 @@
 """Cases in which sites must not drift apart unnoticed: by expiration, quotas, lost credentials or a restore."""
 
 import json
+from pathlib import Path
 
 from case import equal, eventually, keys, put, refused
 from cluster import ACCESS_KEY, BUCKET
@@ -162,6 +163,38 @@ def half_restored_site(case):
     becomes_unready(eu, "backend remove hot@2 --lost")
 
     eu.cli("backend", "remove", "hot@2", "--lost")
+    becomes_ready(eu)
+
+
+def restored_among_new_sites(case):
+    """A restored site is not ready while it reaches no other site, since one that it does not know may have later writes."""
+    eu, us = joined(case, "eu", "us", shards=1)
+    restore = back_up(eu)
+    us.kill()
+    restore()
+
+    eu.cli("remote", "resume", "us")
+    becomes_unready(eu, "has reached no other site")
+    eventually(lambda: reports(eu, "site_lags"), "the warning")
+
+    us.start()
+    becomes_ready(eu)
+
+
+def site_without_disk(case):
+    """A site whose only disk has failed leaves its clients to the other one."""
+    eu, _ = joined(case, "eu", "us", shards=1)
+    becomes_ready(eu)
+    disk = Path(eu.folder, "disk-1")
+
+    eu.kill()
+    disk.rename(disk.with_name("unmounted"))
+    eu.start()
+    becomes_unready(eu, "no backend for new objects works")
+
+    eu.kill()
+    disk.with_name("unmounted").replace(disk)
+    eu.start()
     becomes_ready(eu)
 
 

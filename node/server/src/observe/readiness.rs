@@ -219,6 +219,15 @@ impl NodeReadiness {
         }
     }
 
+    /// A region without a working disk must leave its clients to the others. Full disks still serve reads.
+    fn check_backends(&self) -> Result<(), String> {
+        let Some(Watched { targets, registry, .. }) = self.watched.get() else { return Ok(()) };
+        if targets.are_all_unreachable(registry) {
+            return Err("no backend for new objects works: `vaultaire info` shows why".to_owned());
+        }
+        Ok(())
+    }
+
     /// When the certificate of the S3 port expires, if an operator named its files.
     pub fn certificate_expires(&self) -> Option<SystemTime> {
         let certificate = self.watched.get()?.certificate.as_ref()?;
@@ -344,7 +353,7 @@ impl Readiness for NodeReadiness {
     fn home(&self) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async {
             let Some(failback) = self.failback.get() else { return self.ready() };
-            self.ready().inspect_err(|_| failback.leave())?;
+            self.ready().and_then(|()| self.check_backends()).inspect_err(|_| failback.leave())?;
             failback.check().await
         })
     }

@@ -27,7 +27,10 @@ const UNTIL_CANCELLED: Option<TimeMs> = Some(TimeMs(u64::MAX));
 /// The differences between the sites, and the write blocks and held lifecycle rules of shared buckets.
 pub async fn problems(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
     let now = proposer.clock().now();
-    let mut problems = of_mirroring(proposer.catalog()).await?;
+    let sites = queries::sites(proposer.catalog(), STALE, SiteQuery::Members).await?;
+    let mut problems = of_mirroring(&sites);
+    problems.extend(missing_contact(&sites).map(|why| Problem::new(Code::SiteLags, CLUSTER, why)));
+
     let switchover = stored_switchovers::find(proposer, STALE, None).await?;
     if let Some(row) = switchover.filter(|row| row.blocked_until() > Some(now)) {
         problems.push(Problem::new(Code::WritesBlocked, CLUSTER, describe_block(&row)));
@@ -42,14 +45,15 @@ pub async fn problems(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
     Ok(problems)
 }
 
-async fn of_mirroring(catalog: &dyn Catalog) -> Result<Vec<Problem>, Error> {
-    let sites = queries::sites(catalog, STALE, SiteQuery::Members).await?;
-    let peers = filling::peers(&sites);
-    let Some(own) = sites.membership.filter(|_| !peers.is_empty()) else { return Ok(Vec::new()) };
+fn of_mirroring(sites: &SiteView) -> Vec<Problem> {
+    let peers = filling::peers(sites);
+    let Some(own) = sites.membership.as_ref().filter(|_| !peers.is_empty()) else {
+        return Vec::new();
+    };
 
     if !is_mirroring(&sites.entries) {
         let message = "the sites can come to differ, because deletions by version ID and expirations do not replicate";
-        return Ok(vec![Problem::with_next_step(Code::SitesNotMirrored, CLUSTER, message)]);
+        return vec![Problem::with_next_step(Code::SitesNotMirrored, CLUSTER, message)];
     }
 
     let differing = peers.iter().filter_map(|peer| {
@@ -60,7 +64,7 @@ async fn of_mirroring(catalog: &dyn Catalog) -> Result<Vec<Problem>, Error> {
         );
         Problem::counted(Code::SitesDiffer, &peer.name, differences, &things)
     });
-    Ok(differing.collect())
+    differing.collect()
 }
 
 fn describe_block(switchover: &Switchover) -> String {
@@ -138,7 +142,19 @@ pub async fn incomplete_restore(
              `vaultaire replication remote resume {name}`"
         )));
     }
-    Ok(None)
+    Ok(missing_contact(sites))
+}
+
+fn missing_contact(sites: &SiteView) -> Option<String> {
+    let awaits_contact = sites.membership.as_ref()?.awaits_contact;
+    let peer = filling::peers(sites).into_iter().next().filter(|_| awaits_contact)?;
+
+    Some(format!(
+        "this site was restored and has reached no other site since, so it may lack writes and accept \
+         revoked keys. If a site has joined or was rebuilt after the backup, replace this site by a \
+         new, empty cluster. If no other site exists any more, run `vaultaire site remove {} --force`",
+        peer.name
+    ))
 }
 
 async fn disk_missing_after_restore(catalog: &dyn Catalog) -> Result<Option<String>, Error> {

@@ -101,9 +101,10 @@ impl Puller {
 
         // An audit acknowledges nothing.
         let membership = entries::view(&self.ctx, STALE, SiteQuery::Members).await?.membership;
+        let awaits_contact = membership.as_ref().is_some_and(|own| own.awaits_contact);
         let is_audit = membership.is_none_or(|membership| membership.is_restored);
         let progress = self.pull(SiteRequest::Pull { after: self.pulled, is_audit, waits }).await?;
-        if progress.until != self.pulled {
+        if progress.until != self.pulled || awaits_contact {
             let access_key = self.peer.access_key.clone();
             let note = SiteChange::NoteProgress {
                 access_key,
