@@ -57,6 +57,7 @@ async fn info(
     _: admin::GetInfoRequest,
 ) -> Result<admin::GetInfoResponse, Error> {
     let rows = queries::nodes(ctx.proposer.catalog(), Consistency::Stale).await?;
+    let has_shrunk = rows.iter().any(|row| row.phase == NodePhase::Removed);
     let rows: Vec<NodeRow> =
         rows.into_iter().filter(|row| row.phase != NodePhase::Removed).collect();
     // Errors are ignored: a gateway may ask an older node, which does not know this query.
@@ -81,6 +82,7 @@ async fn info(
         rows.iter().zip(replies).map(|(row, reply)| to_proto(row, reply, &furthest)),
     );
     broken_links::drop_known(&mut reported, &nodes, ctx.node);
+    reported.extend(health::cluster::of_two_voters(&nodes).filter(|_| has_shrunk));
 
     let check = async {
         if let Some(usable) = &usable_backends {

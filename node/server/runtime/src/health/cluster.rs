@@ -100,6 +100,14 @@ fn lost_quorum(nodes: &[NodeInfo]) -> Option<Problem> {
     (voters > 0 && responding * 2 <= voters).then(|| Problem::new(Code::NoQuorum, CLUSTER, message))
 }
 
+/// The removal of a failed node ends every other problem, although the next failure would be an outage.
+pub fn of_two_voters(nodes: &[NodeInfo]) -> Option<Problem> {
+    let voters = nodes.iter().filter(|node| is_voter(node)).count();
+    let message = "two voters remain, so the cluster stops serving if either fails: add a node with \
+        `vaultaire cluster join`";
+    (voters == 2).then(|| Problem::new(Code::Configuration, "voters", message))
+}
+
 /// The nodes whose clocks are far from the median.
 fn wrong_clocks(nodes: &[NodeInfo]) -> Vec<Problem> {
     let mut nodes = Vec::from_iter(nodes.iter().filter(|node| node.clock_ms > 0));
@@ -145,6 +153,12 @@ mod tests {
         assert_eq!(alerts(&voters(&["", "", ""]), &short), short);
         assert_eq!(alerts(&voters(&["", "", "down"]), &short), [Code::NodeUnreachable]);
         assert_eq!(alerts(&voters(&["", "down", "down"]), &short), [Code::NoQuorum]);
+    }
+
+    #[test]
+    fn two_voters_are_reported() {
+        let is_reported = |count| of_two_voters(&voters(&vec![""; count])).is_some();
+        assert_eq!([1, 2, 3].map(is_reported), [false, true, false]);
     }
 
     #[test]
