@@ -28,11 +28,10 @@ pub struct Gc {
     /// [mass-deletion guard](../concepts/durability.md#mass-deletion-guard). Also the percentage of
     /// a bucket that new [lifecycle rules](../guides/lifecycle.md) may remove at once. Default:
     /// `50`.
-    #[serde(rename = "brake_percent")]
-    pub guard_percent: Option<u32>,
+    pub brake_percent: Option<u32>,
     /// Amount that the mass-deletion guard always allows within an hour. Default: `"64GiB"`.
-    #[serde(rename = "brake_floor", default, deserialize_with = "size")]
-    pub guard_floor: Option<ByteSize>,
+    #[serde(default, deserialize_with = "size")]
+    pub brake_floor: Option<ByteSize>,
 }
 
 /// Reads a duration such as `15m`.
@@ -70,13 +69,13 @@ impl Gc {
             Some(times) => times.into_iter().map(millis).collect(),
             None => defaults.resweep_ms,
         };
-        let floor = self.guard_floor.map(|size| size.as_u64());
+        let floor = self.brake_floor.map(|size| size.as_u64());
         let garbage = GcSettings {
             upload_grace_ms: self.upload_grace.map_or(defaults.upload_grace_ms, millis),
             drain_ms: self.drain.map_or(defaults.drain_ms, millis),
             resweep_ms,
             deletes_per_second: self.deletes_per_second.unwrap_or(defaults.deletes_per_second),
-            guard_percent: self.guard_percent.unwrap_or(defaults.guard_percent),
+            guard_percent: self.brake_percent.unwrap_or(defaults.guard_percent),
             guard_floor_bytes: floor.unwrap_or(defaults.guard_floor_bytes),
         };
         check(&garbage)?;
