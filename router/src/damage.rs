@@ -23,6 +23,8 @@ pub struct DamagedCopies {
     is_in_repair: AtomicBool,
     /// The backends with a report that their own node has not been told about.
     suspected: Mutex<BTreeSet<BackendId>>,
+    /// The backends whose next scrub is due at once.
+    to_scrub: Mutex<BTreeSet<BackendId>>,
     /// Copies that their backend has failed to return, although they may be intact.
     refused: Mutex<BTreeSet<Location>>,
 }
@@ -76,6 +78,14 @@ impl DamagedCopies {
 
     pub fn take_suspected(&self) -> BTreeSet<BackendId> {
         std::mem::take(&mut self.suspected.lock())
+    }
+
+    pub fn request_scrub(&self, backend: BackendId) {
+        self.to_scrub.lock().insert(backend);
+    }
+
+    pub fn take_scrub_requests(&self) -> BTreeSet<BackendId> {
+        std::mem::take(&mut self.to_scrub.lock())
     }
 
     pub fn report_refusal(&self, copy: Location) {

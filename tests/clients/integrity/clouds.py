@@ -66,6 +66,24 @@ def corrupting_cloud(case):
         same(here.s3.get_object(Bucket=BUCKET, Key="object")["Body"].read(), content, "the object")
 
 
+def emptied_cloud(case):
+    """Somebody empties the bucket. The missing backup makes the scrub find the lost objects before any read."""
+    here = case.region("here")
+    passphrase = here.file("passphrase", "correct horse battery staple")
+    backups = f'[backup]\nto = ["cloud"]\npassphrase_file = "{passphrase}"\nchanges_every = "10s"\n'
+    store = add_cloud(case, here, f'\n[gc]\ndrain = "1s"\n{backups}')
+    put(here, "object", CONTENT)
+    here.cli("tier", "move", URL, "--to", "cloud", "--wait")
+    eventually(lambda: not find(here.folder, "disk-1/blobs/w/**/@*"), "the collection of the source")
+
+    for one in store.list_objects_v2(Bucket="blobs")["Contents"]:
+        if "identity" not in one["Key"]:
+            store.delete_object(Bucket="blobs", Key=one["Key"])
+    put(here, "later", b"x")
+
+    eventually(lambda: "objects_unreadable" in here.attempt("info").stdout, "the scrub")
+
+
 def repair_backlog(case):
     """Collection keeps the sources of corrupt cloud copies that a slow repair has not examined yet."""
     here = case.region("here")

@@ -174,8 +174,12 @@ impl BackupKeeper {
 
     fn new_destination(&self, plan: &Plan) -> RunningDestination {
         let report = Arc::default();
-        let destination =
-            Destination::new(self.ctx.source.clone(), Arc::clone(&self.scans), Arc::clone(&report));
+        let destination = Destination::new(
+            self.ctx.source.clone(),
+            Arc::clone(&self.ctx.targets),
+            Arc::clone(&self.scans),
+            Arc::clone(&report),
+        );
         RunningDestination {
             plan: plan.clone(),
             since: self.ctx.source.clock.now(),

@@ -68,6 +68,9 @@ impl Scrubber {
                 self.file.require_recheck(disk, now);
             }
         }
+        for backend in context.targets.damaged.take_scrub_requests() {
+            self.file.restart(backend, now);
+        }
         self.check_samples(context).await;
         self.report_rechecks(context);
 

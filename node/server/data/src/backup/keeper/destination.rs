@@ -10,6 +10,7 @@ use tokio::time::{Instant, timeout};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::executor::{Executor, blocking};
 use vaultaire_proto::TimeMs;
+use vaultaire_router::targets::BackendSelector;
 use vaultaire_runtime::config::gc::millis;
 use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::error::Class;
@@ -55,6 +56,7 @@ pub struct Report {
 #[derive(Debug)]
 pub struct Destination {
     source: BackupSource,
+    targets: Arc<BackendSelector>,
     /// Limits how many destinations read all tables at once.
     scans: Arc<Semaphore>,
     report: Arc<Mutex<Report>>,
@@ -77,9 +79,15 @@ struct Failures {
 }
 
 impl Destination {
-    pub fn new(source: BackupSource, scans: Arc<Semaphore>, report: Arc<Mutex<Report>>) -> Self {
+    pub fn new(
+        source: BackupSource,
+        targets: Arc<BackendSelector>,
+        scans: Arc<Semaphore>,
+        report: Arc<Mutex<Report>>,
+    ) -> Self {
         Self {
             source,
+            targets,
             scans,
             report,
             chain: None,
@@ -223,6 +231,10 @@ impl Destination {
     async fn store_changes(&mut self, chain: &mut Chain, plan: &Plan) -> Result<bool, Error> {
         let began = (Instant::now(), self.log_bytes());
         if !has_full(chain).await? {
+            // Whoever has deleted the backup may have deleted objects too.
+            if chain.full.is_some() {
+                self.targets.damaged.request_scrub(chain.backend.id());
+            }
             self.report.lock().restorable_until = TimeMs(0);
             return Ok(false);
         }

@@ -116,6 +116,12 @@ impl PassFile {
         }
     }
 
+    /// Begins a new pass, since the copies that were checked already may have gone.
+    pub fn restart(&mut self, backend: BackendId, now: TimeMs) {
+        let is_recheck = self.is_rechecking(backend);
+        self.set(backend, Pass { is_recheck, ..Pass::begin(now) });
+    }
+
     pub fn is_rechecking(&self, backend: BackendId) -> bool {
         let pass = self.saved.backends.get(&backend.0);
         pass.is_some_and(|pass| pass.is_recheck && pass.ended_ms.is_none())
