@@ -29,6 +29,31 @@ fn buckets_are_created_listed_shown_and_deleted() {
 }
 
 #[test]
+fn every_error_ends_with_its_code() {
+    let server = Server::start(Options::default());
+    let errors: [(&[&str], &str); 6] = [
+        (&["bucket", "info", "missing"], "not_found"),
+        (&["user", "disable", "nobody"], "not_found"),
+        (&["bucket", "create", server.bucket()], "already_exists"),
+        (&["bucket", "create", "No_Good"], "invalid_argument"),
+        (&["bucket", "create", "photos", "--no-such-flag"], "invalid_argument"),
+        (&["site", "remove", "us"], "failed_precondition"),
+    ];
+
+    for (line, code) in errors {
+        let text = on(&server, line).stderr;
+        assert!(text.ends_with(&format!("\ncode: {code}\n")), "{line:?}: {text}");
+
+        let ended = on(&server, &[line, &["--json"]].concat());
+        let last_line = ended.stderr.lines().last().unwrap();
+        let error = &serde_json::from_str::<serde_json::Value>(last_line).unwrap()["error"];
+        assert_eq!(error["code"], code, "{line:?}");
+        assert!(text.starts_with(&format!("error: {}", error["message"].as_str().unwrap())));
+        assert_eq!(ended.stdout, "");
+    }
+}
+
+#[test]
 fn every_change_leaves_a_line_in_the_log() {
     let server = Server::start(Options::default());
     on(&server, &["bucket", "create", "photos"]).done();

@@ -325,28 +325,25 @@ async fn connect(url: &str) -> Result<Option<Channel>, Error> {
 
 /// The message of a node that refused a call.
 pub fn refused(status: Status) -> Error {
-    match status.code() {
+    let why = status.message();
+    let message = match status.code() {
         Code::Unavailable => {
-            let why = status.message();
-            Error::Admin(format!(
-                "the node is unavailable: {why}; run `vaultaire info` for details"
-            ))
+            format!("the node is unavailable: {why}; run `vaultaire info` for details")
         }
-        Code::Unimplemented => Error::Admin(
-            "the node's release does not support this command: upgrade the node".to_owned(),
-        ),
+        Code::Unimplemented => {
+            "the node's release does not support this command: upgrade the node".to_owned()
+        }
         Code::Internal | Code::DataLoss | Code::Unknown => {
-            let id = status.metadata().get("x-request-id").and_then(|id| id.to_str().ok());
-            let why = status.message();
-            Error::Admin(match id {
+            match status.metadata().get("x-request-id").and_then(|id| id.to_str().ok()) {
                 Some(id) => format!("{why}; for details, search the node's log for id={id}"),
                 None => format!(
                     "{why}; the outcome is unknown, so check the node with `vaultaire node status`"
                 ),
-            })
+            }
         }
-        _ => Error::Admin(status.message().to_owned()),
-    }
+        _ => why.to_owned(),
+    };
+    Error::Admin { code: status.code(), message }
 }
 
 pub fn milliseconds(duration: Duration) -> u64 {

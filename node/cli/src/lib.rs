@@ -19,6 +19,7 @@ pub mod output;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use vaultaire_cluster::error::{Error, Exit};
 use vaultaire_proto::planted::{self, NotBuilt};
@@ -30,6 +31,7 @@ use crate::commands::{
     simulate, site, tier, user, verify,
 };
 use crate::output::Output;
+use crate::output::failure::Failure;
 use crate::runtime::{run_command, run_node};
 
 /// The environment variable that names a deliberate bug, for tests that must find it.
@@ -121,19 +123,35 @@ enum Command {
 
 pub fn main() -> ExitCode {
     vaultaire_cluster::peer::install_tls_provider();
-    let cli = parse(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
-    let outcome = plant().and_then(|()| dispatch(cli));
-    let exit = match outcome {
-        Ok(()) => Exit::Ok,
-        Err(error) => {
-            output::print_error(&error);
-            if let Some(report) = applied::report() {
-                output::print_note(&report);
-            }
-            error.exit()
-        }
+    let words = Vec::from_iter(std::env::args_os());
+    let wants_json = words.iter().any(|word| word == "--json");
+    let cli = match parse(words) {
+        Ok(cli) => cli,
+        Err(error) => return refuse_command_line(&error, Output::new(wants_json)),
     };
-    ExitCode::from(exit as u8)
+
+    let output = Output::new(cli.json);
+    let Err(error) = plant().and_then(|()| dispatch(cli)) else { return ExitCode::SUCCESS };
+
+    let failure = Failure::of(&error);
+    output::print_note(&format!("error: {}", failure.message));
+    if let Some(report) = applied::report() {
+        output::print_note(&report);
+    }
+    failure.print_code(output);
+    ExitCode::from(error.exit() as u8)
+}
+
+fn refuse_command_line(error: &clap::Error, output: Output) -> ExitCode {
+    // Clap also returns the help and the version as errors.
+    if !error.use_stderr() || error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
+        error.exit();
+    }
+
+    // If stderr is closed, nobody can be told.
+    let _ = error.print();
+    Failure::of_command_line(error).print_code(output);
+    ExitCode::from(Exit::Usage as u8)
 }
 
 fn parse(words: Vec<OsString>) -> Result<Cli, clap::Error> {

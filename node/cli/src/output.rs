@@ -1,6 +1,7 @@
 //! What commands print on stdout: text for people, or one JSON value for programs. Logs and errors
 //! go to stderr. A reader that has closed stdout is no error.
 
+pub mod failure;
 pub mod findings;
 pub mod cluster;
 pub mod analytics;
@@ -96,22 +97,6 @@ pub fn line(text: &str) -> Result<(), Error> {
         Err(error) => Err(Error::engine("stdout", error)),
         Ok(()) => Ok(()),
     }
-}
-
-/// Writes an error to stderr, with all its causes.
-pub fn print_error(error: &Error) {
-    let mut text = format!("error: {error}");
-    let mut cause = std::error::Error::source(error);
-    while let Some(deeper) = cause {
-        let deeper_text = deeper.to_string();
-        // Most messages include their direct cause already.
-        if !text.contains(&deeper_text) {
-            text.push_str(": ");
-            text.push_str(&deeper_text);
-        }
-        cause = deeper.source();
-    }
-    print_note(&text);
 }
 
 /// Writes a line to stderr.

@@ -6,6 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use tonic::Code;
 use vaultaire_proto::{CatalogError, GroupId, Rejection};
 
 /// What went wrong, with what, and what to do next.
@@ -108,7 +109,7 @@ pub enum Error {
     #[error("backend {name} cannot be reached from this node: {why}")]
     BackendAbsent { name: String, why: String },
 
-    /// The safety mass-deletion guard holds the deletions of a shard on a backend.
+    /// The mass-deletion guard holds the deletions of a shard on a backend.
     #[error(
         "deletions of shard {shard} on backend {backend} are held by the mass-deletion guard; \
          they resume within an hour, or `vaultaire backend list` on this node shows how to allow \
@@ -138,9 +139,9 @@ pub enum Error {
     #[error("the node on {place} is starting or stopping and does not answer yet: {why}")]
     NodeStarts { place: String, why: String },
 
-    /// The node refused an admin call.
-    #[error("{0}")]
-    Admin(String),
+    /// An admin call has failed at the node, or has ended too early.
+    #[error("{message}")]
+    Admin { code: Code, message: String },
 
     /// The command found a problem, or was interrupted.
     #[error("{0}")]
@@ -150,7 +151,6 @@ pub enum Error {
 /// The exit codes of the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    Ok = 0,
     Failed = 1,
     Usage = 2,
     NoNode = 3,
@@ -167,6 +167,16 @@ impl Error {
 
     pub fn engine(what: &'static str, why: impl ToString) -> Self {
         Self::Engine { what, why: why.to_string() }
+    }
+
+    /// The node has stopped during an admin call, or a stream has ended before its last message.
+    pub fn interrupted(message: impl Into<String>) -> Self {
+        Self::Admin { code: Code::Unavailable, message: message.into() }
+    }
+
+    /// The node and the command line are of releases that cannot do this together.
+    pub fn other_release(message: impl Into<String>) -> Self {
+        Self::Admin { code: Code::Unimplemented, message: message.into() }
     }
 
     pub fn simulation(error: impl std::error::Error + Send + Sync + 'static) -> Self {
@@ -192,6 +202,6 @@ mod tests {
         let none = Error::NoNode { place: "x".to_owned(), start: "vaultaire dev".to_owned() };
         assert_eq!(none.exit() as u8, 3);
         assert_eq!(Error::Usage(String::new()).exit() as u8, 2);
-        assert_eq!(Error::Admin(String::new()).exit() as u8, 1);
+        assert_eq!(Error::interrupted("").exit() as u8, 1);
     }
 }

@@ -117,7 +117,16 @@ pub fn of_blobs(error: &vaultaire_storage::error::Error) -> Status {
 
 /// An error as a status: the code for programs, the message for people.
 pub fn of(error: &Error) -> Status {
-    let code = match error {
+    let code = code_of(error);
+    if code == Code::Internal || code == Code::DataLoss {
+        tracing::error!(%error, "an admin call failed");
+    }
+    Status::new(code, error.to_string())
+}
+
+pub fn code_of(error: &Error) -> Code {
+    match error {
+        Error::Admin { code, .. } => *code,
         Error::Usage(_) => Code::InvalidArgument,
         Error::Denied(_) => Code::PermissionDenied,
         Error::Rejected { rejection, .. } => of_rejection(*rejection),
@@ -131,11 +140,7 @@ pub fn of(error: &Error) -> Status {
         Error::Undecryptable { .. } | Error::Damaged { .. } => Code::DataLoss,
         // What no call should run into.
         _ => Code::Internal,
-    };
-    if code == Code::Internal || code == Code::DataLoss {
-        tracing::error!(%error, "an admin call failed");
     }
-    Status::new(code, error.to_string())
 }
 
 fn of_rejection(rejection: Rejection) -> Code {

@@ -36,7 +36,7 @@ async fn watch(client: Client, output: Output, name: &str) -> Result<admin::Oper
     }
     bar.finish_and_clear();
     let name = bare(name);
-    Err(Error::Admin(format!(
+    Err(Error::interrupted(format!(
         "the node stopped before {name} completed; the operation continues: run \
          `vaultaire operations wait {name}` against another node"
     )))

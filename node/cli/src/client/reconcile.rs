@@ -106,7 +106,7 @@ impl Found {
                 None => {}
             }
         }
-        Err(Error::Admin("the listing was interrupted; run the command again".to_owned()))
+        Err(Error::interrupted("the listing was interrupted; run the command again"))
     }
 
     /// Returns whether such a finding belongs here.

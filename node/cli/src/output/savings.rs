@@ -14,7 +14,7 @@ const MOVES_MAX: usize = 10;
 
 pub fn read(json: &str, bucket: Option<&str>) -> Result<Savings, Error> {
     let mut savings: Savings = serde_json::from_str(json).map_err(|error| {
-        Error::Admin(format!(
+        Error::other_release(format!(
             "this release cannot parse the node's savings report: {error}; use the same release as the node"
         ))
     })?;

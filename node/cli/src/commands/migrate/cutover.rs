@@ -326,7 +326,7 @@ impl<'a> Cutover<'a> {
                     }
                     queued = update.objects + update.there_objects;
                 }
-                Ok(Ok(None)) => return Err(Error::Admin("the node has stopped".to_owned())),
+                Ok(Ok(None)) => return Err(Error::interrupted("the node has stopped")),
                 Ok(Err(status)) => return refusal(status),
                 Err(_) => {}
             }

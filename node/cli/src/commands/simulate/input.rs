@@ -237,8 +237,8 @@ pub async fn receive(
     }
     match is_complete {
         true => Ok(()),
-        false => Err(Error::Admin(
-            "the node stopped before its log was read: run the command again".to_owned(),
+        false => Err(Error::interrupted(
+            "the node stopped before its log was read: run the command again",
         )),
     }
 }

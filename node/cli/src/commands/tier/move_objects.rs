@@ -62,10 +62,9 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     }
     bar.finish_and_clear();
     if !last.done {
-        return Err(Error::Admin(
+        return Err(Error::interrupted(
             "the node stopped before all objects were queued: run the command again against \
-             another node; queued moves continue"
-                .to_owned(),
+             another node; queued moves continue",
         ));
     }
     output.print(&to_json(&args, &last), || summary(&args, &last))

@@ -40,9 +40,7 @@ pub async fn read(
             }
         })?;
         let Some(response) = response else {
-            return Err(Error::Admin(
-                "the check ended before its summary; run it again".to_owned(),
-            ));
+            return Err(Error::interrupted("the check ended before its summary; run it again"));
         };
 
         match response.event {

@@ -73,7 +73,7 @@ fn parse(json: &str) -> Result<StoreCosts, Error> {
 }
 
 fn unreadable(error: impl std::fmt::Display) -> Error {
-    Error::Admin(format!(
+    Error::other_release(format!(
         "this release cannot parse the node's cost report: {error}; use the same release as the node"
     ))
 }

@@ -50,10 +50,9 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     }
     bar.finish_and_clear();
     if !last.done {
-        return Err(Error::Admin(
+        return Err(Error::interrupted(
             "the node stopped before all objects were processed: run the command again against \
-             another node; requested restores continue"
-                .to_owned(),
+             another node; requested restores continue",
         ));
     }
     output.print(&to_json(&args, &last), || summary(&args, &last))

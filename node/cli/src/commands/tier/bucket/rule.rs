@@ -48,10 +48,9 @@ pub async fn install_with_settings(
 async fn validate(client: &Client, request: impl Method) -> Result<(), Error> {
     match client.try_call(&request).await {
         Ok(_) => Ok(()),
-        Err(status) if status.code() == Code::Unimplemented => Err(Error::Admin(
+        Err(status) if status.code() == Code::Unimplemented => Err(Error::other_release(
             "the node's release cannot change a rule and the settings together: upgrade the node, \
-             or run the command with --shadow, then with only --policy, then with the other options"
-                .to_owned(),
+             or run the command with --shadow, then with only --policy, then with the other options",
         )),
         Err(status) => Err(refused(status)),
     }
