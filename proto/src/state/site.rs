@@ -8,13 +8,16 @@ mod store;
 mod export;
 mod capture;
 mod merge;
+mod effect;
 mod identities;
 mod principals;
 mod roles;
 mod quarantine;
 mod accounts;
 mod buckets;
+mod bucket_options;
 mod endings;
+mod epochs;
 pub(crate) mod rules;
 mod members;
 pub(crate) mod mirroring;
@@ -49,7 +52,7 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> ApplyRes
         SiteChange::Begin { member, encrypted_private_key, known, excluded, is_empty } => {
             members::begin(context, member, encrypted_private_key, known, *is_empty);
             for bucket in excluded {
-                buckets::exclude(context, bucket);
+                bucket_options::exclude(context, bucket);
             }
         }
         _ if membership.is_err() => return Err(Rejection::NoSuchRemote),
@@ -78,7 +81,11 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> ApplyRes
         }
         SiteChange::Publish { subjects } => context.touched.extend(subjects.iter().cloned()),
         SiteChange::Merge { entry } => {
-            merge::merge(context, entry);
+            if entry.subject.kind == SubjectKind::Bucket {
+                endings::merge(context, entry);
+            } else {
+                merge::merge_entry(context, entry);
+            }
             capture::ignore_side_effects(context);
         }
         SiteChange::Retry { subject } => {
@@ -92,13 +99,13 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> ApplyRes
             members::note_agreement(context, membership?, access_key, agreement);
         }
         SiteChange::Mirror => mirroring::turn_on(context),
-        SiteChange::Exclude { bucket } => buckets::exclude(context, bucket),
+        SiteChange::Exclude { bucket } => bucket_options::exclude(context, bucket),
         SiteChange::NoteCompared { bucket, epoch } => {
-            buckets::note_compared(context, bucket, *epoch);
+            bucket_options::note_compared(context, bucket, *epoch);
         }
-        SiteChange::Include { bucket } => buckets::include(context, bucket)?,
+        SiteChange::Include { bucket } => bucket_options::include(context, bucket)?,
         SiteChange::SetOption { bucket, field, is_on } => {
-            buckets::set_option(context, bucket, field, *is_on)?;
+            bucket_options::set_option(context, bucket, field, *is_on)?;
         }
         SiteChange::Restate { subject, fields } => {
             for name in fields {

@@ -6,7 +6,7 @@ use crate::site::entry::SiteEntry;
 use crate::site::problem::Problem;
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
-use crate::state::site::merge::Effect;
+use crate::state::site::effect::Effect;
 use crate::state::site::store;
 use crate::state::{sso, user};
 use crate::tables::Reader;

@@ -1,4 +1,4 @@
-//! Puts the entries of buckets into effect, and sets their options. No entry destroys data: a mirrored
+//! Puts the entries of buckets into effect. No entry destroys data: a mirrored
 //! bucket that another site has deleted keeps its versions for recovery, and any other is deleted here only
 //! if all shards find it empty.
 
@@ -14,17 +14,13 @@ use crate::site::entry::SiteEntry;
 use crate::site::field::{self, Fields, SiteReference};
 use crate::site::membership::REVIEW_USER;
 use crate::site::problem::Problem;
-use crate::site::subject::SubjectKind;
 use crate::state::context::Context;
 use crate::state::revision::{self, Event};
-use crate::state::site::merge::{self, Effect};
-use crate::state::site::{capture, endings, export, identities, principals, rules, store};
+use crate::state::site::effect::Effect;
+use crate::state::site::epochs::{self, EXCLUSION_STEP};
+use crate::state::site::{export, identities, principals, store};
 use crate::state::{bucket, named_key, user};
 use crate::tables::Reader;
-
-/// An exclusion advances the epoch to the next multiple of this, which no number of concurrent deletions
-/// and creations reaches.
-const EXCLUSION_STEP: u64 = 1 << 32;
 
 /// The characters of a lifecycle rule's ID that leave room for a suffix, within S3's limit of 255.
 const RULE_STEM_MAX: usize = 230;
@@ -39,9 +35,9 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
         // The conflict is reported instead of any other problem.
         let _ = update(context, entry, &entry.fields());
     }
-    separate_owners(context, entry);
+    epochs::separate_owners(context, entry);
     if entry.is_excluded() {
-        capture::detach(entry);
+        epochs::detach(entry);
         return match existing {
             Some(_) if entry.is_set(field::OWNERS_DIFFERED) => Err(Problem::DifferentOwners),
             Some(_) if entry.is_set(field::WAS_MIGRATED) => Err(Problem::MigratedName),
@@ -55,7 +51,7 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
     }
 
     match &existing {
-        None => capture::detach(entry),
+        None => epochs::detach(entry),
         Some(row) if row.phase == BucketPhase::Deleting => {
             return Err(Problem::BeingDeleted);
         }
@@ -84,36 +80,11 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
     update(context, entry, &wanted).and(transferred)
 }
 
-/// Buckets of different owners never share an entry, so no write at one site can affect the other's
-/// bucket. The name is excluded, and only an inclusion combines the buckets again.
-pub(super) fn separate_owners(context: &Context<'_>, entry: &mut SiteEntry) {
-    if entry.exists() && entry.has_conflict(field::OWNER) {
-        begin_exclusion(context, entry);
-        entry.write(field::OWNERS_DIFFERED, store::stamp(context), field::flag(true));
-        capture::detach(entry);
-        entry.local.problem = Some(Problem::DifferentOwners);
-    }
-}
-
-/// The versions of a migrated bucket would sort below those of any bucket that another site has with its
-/// name. Only an inclusion compares the two.
-pub(super) fn separate_migrated(context: &Context<'_>, entry: &mut SiteEntry) {
-    begin_exclusion(context, entry);
-    entry.write(field::WAS_MIGRATED, store::stamp(context), field::flag(true));
-    capture::detach(entry);
-    entry.local.problem = Some(Problem::MigratedName);
-}
-
-/// Whether the name was excluded because the sites' buckets have nothing else in common.
-pub(super) fn has_unrelated_buckets(entry: &SiteEntry) -> bool {
-    entry.is_set(field::OWNERS_DIFFERED) || entry.is_set(field::WAS_MIGRATED)
-}
-
 /// Whether another site has deleted this very bucket while it was mirrored.
 fn follows_deletion(reader: &dyn Reader, entry: &SiteEntry, row: &Bucket) -> bool {
     let was_excluded = entry.epoch / EXCLUSION_STEP != entry.local.epoch / EXCLUSION_STEP;
     let is_same =
-        || endings::has_predecessor(entry, entry.local.epoch) || has_owner_of(reader, entry, row);
+        || epochs::has_predecessor(entry, entry.local.epoch) || has_owner_of(reader, entry, row);
 
     row.rules.is_mirrored
         && entry.is_outdated()
@@ -310,34 +281,6 @@ fn unused_id(id: &str, rules: &[LifecycleRule], local: &[LifecycleRule]) -> Stri
     candidates.find(|new| rules.iter().chain(local).all(|rule| rule.id != *new)).unwrap_or_default()
 }
 
-pub(super) fn exclude(context: &mut Context<'_>, name: &str) {
-    let mut entry = store::get_or_new(context.tables, &SubjectKind::Bucket.named(name));
-    let is_unconfirmed = has_unrelated_buckets(&entry) || entry.is_set(field::NEEDS_REVIEW);
-    if !entry.is_excluded() || is_unconfirmed {
-        begin_exclusion(context, &mut entry);
-        merge::put_into_effect(context, entry);
-    }
-}
-
-/// An exclusion begins an epoch, so it wins over concurrent changes as a deletion does.
-fn begin_exclusion(context: &Context<'_>, entry: &mut SiteEntry) {
-    endings::end_epoch(entry, store::stamp(context));
-    entry.epoch = (entry.epoch / EXCLUSION_STEP).saturating_add(1).saturating_mul(EXCLUSION_STEP);
-    entry.write(field::EXCLUDED, store::stamp(context), field::flag(true));
-}
-
-pub(super) fn has_missed_exclusion(own: &SiteEntry, incoming: &SiteEntry) -> bool {
-    incoming.epoch / EXCLUSION_STEP > own.epoch / EXCLUSION_STEP
-}
-
-pub(super) fn note_compared(context: &mut Context<'_>, name: &str, epoch: u64) {
-    let entry = store::get(context.tables, &SubjectKind::Bucket.named(name));
-    let Some(mut entry) = entry.filter(|entry| entry.epoch == epoch) else { return };
-
-    entry.local.compared_epoch = epoch;
-    store::put(context, entry);
-}
-
 /// Whether an entry ends the exclusion of a copy that the inclusion has not compared with the others. A
 /// restored copy may have deletions that the operator has declined.
 pub(super) fn has_missed_comparison(
@@ -384,47 +327,4 @@ pub(super) fn suspend_other_owner(context: &mut Context<'_>, later: &SiteEntry) 
 
 fn is_uncompared(entry: &SiteEntry) -> bool {
     entry.local.is_kept && entry.local.epoch.is_multiple_of(EXCLUSION_STEP)
-}
-
-/// Shares an excluded bucket again, or one that was kept after its deletion at another site.
-pub(super) fn include(context: &mut Context<'_>, name: &str) -> Result<(), Rejection> {
-    let entry = store::get(context.tables, &SubjectKind::Bucket.named(name));
-    let Some(mut entry) = entry.filter(|entry| entry.is_excluded() || entry.local.is_kept) else {
-        return Ok(());
-    };
-    rules::check_room_for_any(context.tables)?;
-
-    if entry.is_excluded() {
-        entry.delete();
-    }
-    capture::detach(&mut entry);
-    merge::put_into_effect(context, entry);
-
-    // The record replicates, so a site that forgets the inclusion learns of it again.
-    let mut entry = store::get_or_new(context.tables, &SubjectKind::Bucket.named(name));
-    let epoch = entry.epoch.to_be_bytes().to_vec();
-    entry.write(field::INCLUDED, store::stamp(context), epoch);
-    store::put(context, entry);
-    Ok(())
-}
-
-/// Turning an option on makes this site's setting that of all sites.
-pub(super) fn set_option(
-    context: &mut Context<'_>,
-    name: &str,
-    option: &str,
-    is_on: bool,
-) -> Result<(), Rejection> {
-    let known = field::OPTIONS.into_iter().find(|(one, _)| *one == option);
-    let (_, setting) = known.ok_or(Rejection::Malformed)?;
-    let entry = store::get(context.tables, &SubjectKind::Bucket.named(name));
-    let entry = entry.filter(|entry| entry.exists() && entry.local.epoch == entry.epoch);
-    let mut entry = entry.ok_or(Rejection::NoSuchBucket)?;
-
-    let stamp = store::stamp(context);
-    entry.write(option, stamp, field::flag(is_on));
-    let local = export::fields(context.tables, &entry).unwrap_or_default();
-    entry.write(setting, stamp, local.get(setting).to_vec());
-    merge::put_into_effect(context, entry);
-    Ok(())
 }

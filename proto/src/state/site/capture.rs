@@ -4,20 +4,15 @@ use std::collections::BTreeSet;
 
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
-use crate::row::identity::Entity;
 use crate::site::entry::{FieldDigest, SiteEntry};
 use crate::site::field::{self, Fields};
-use crate::site::membership::{KEY_PREFIX, is_local_user};
 use crate::site::problem::Problem;
 use crate::site::register::Stamp;
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
-use crate::state::revision;
 use crate::state::site::{
-    accounts, buckets, endings, export, members, mirroring, principals, quarantine, roles, rules,
-    store,
+    accounts, epochs, export, members, principals, quarantine, roles, rules, store,
 };
-use crate::tables::Reader;
 
 pub(super) fn capture(context: &mut Context<'_>, subject: &Subject) {
     if subject.kind == SubjectKind::Key {
@@ -34,7 +29,7 @@ pub(super) fn capture(context: &mut Context<'_>, subject: &Subject) {
     let mut entry = known.unwrap_or_else(|| SiteEntry::new(subject.clone()));
     observe(context, &mut entry);
     if subject.kind == SubjectKind::Bucket {
-        buckets::separate_owners(context, &mut entry);
+        epochs::separate_owners(context, &mut entry);
         rules::maintain(context, &entry);
     }
     store::put(context, entry);
@@ -73,22 +68,22 @@ pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
         let is_deleted_now = entry.exists() && entry.local.epoch == entry.epoch;
         if is_deleted_now {
             record_deletion(context, entry);
-        } else if entry.epoch == 0 && was_deleted(context.tables, &entry.subject) {
+        } else if entry.epoch == 0 && export::was_deleted(context.tables, &entry.subject) {
             entry.delete();
         }
-        detach(entry);
+        epochs::detach(entry);
         return;
     };
 
     if entry.local.problem == Some(Problem::AdoptedName) && entry.exists() {
-        return buckets::separate_migrated(context, entry);
+        return epochs::separate_migrated(context, entry);
     }
 
     if entry.local.epoch == 0 {
         let is_new_bucket = entry.subject.kind == SubjectKind::Bucket && !entry.exists();
         record_creation(context, entry, &fields);
 
-        if is_new_bucket && mirroring::is_on(context.tables) {
+        if is_new_bucket && rules::is_mirroring(context.tables) {
             fields = share_all_settings(context, entry);
         }
     } else if entry.local.epoch == entry.epoch {
@@ -129,34 +124,10 @@ fn record_deletion(context: &Context<'_>, entry: &mut SiteEntry) {
         return entry.delete();
     }
 
-    endings::end_epoch(entry, store::stamp(context));
+    epochs::end_epoch(entry, store::stamp(context));
     if let Some(owner) = owner {
         entry.write(field::OWNER, store::stamp(context), owner);
     }
-}
-
-/// Records that no local subject belongs to the entry.
-pub(super) fn detach(entry: &mut SiteEntry) {
-    entry.local.epoch = 0;
-    entry.local.is_kept = false;
-    entry.local.digests.clear();
-}
-
-/// Whether this cluster has revoked a user, key or role that has no entry.
-pub(super) fn was_deleted(reader: &dyn Reader, Subject { kind, name }: &Subject) -> bool {
-    let entity = match kind {
-        SubjectKind::User if !is_local_user(name) => Entity::User(name.clone()),
-        SubjectKind::Key if !name.starts_with(KEY_PREFIX) => Entity::Key(name.clone()),
-        SubjectKind::Role => Entity::Role(name.clone()),
-        SubjectKind::User
-        | SubjectKind::Key
-        | SubjectKind::Member
-        | SubjectKind::Group
-        | SubjectKind::Bucket
-        | SubjectKind::BlockedAccount => return false,
-    };
-    let is_deleted = revision::record(reader, &entity).is_some_and(|row| row.deleted.is_some());
-    is_deleted && revision::of(reader, &entity) == 0
 }
 
 pub(super) fn digests(fields: &Fields) -> Vec<FieldDigest> {

@@ -2,38 +2,11 @@
 //! The entry therefore keeps the last state of that epoch, so that a revocation which preceded the
 //! exclusion or deletion, or was concurrent with it, still takes effect.
 
-use crate::site::entry::{LocalState, SiteEntry};
+use crate::site::entry::SiteEntry;
 use crate::site::field;
-use crate::site::register::Stamp;
 use crate::state::context::Context;
-use crate::state::site::{buckets, export, merge, store};
-use crate::stored::Stored;
+use crate::state::site::{buckets, epochs, export, merge, store};
 use crate::tables::Reader;
-
-/// Begins the next epoch in which the bucket does not exist.
-pub(super) fn end_epoch(entry: &mut SiteEntry, stamp: Stamp) {
-    if entry.exists() {
-        let last = encoded(entry);
-        entry.write(field::PREDECESSOR, stamp, last);
-    }
-    entry.delete();
-}
-
-fn encoded(entry: &SiteEntry) -> Vec<u8> {
-    let mut last = SiteEntry { local: LocalState::default(), ..entry.clone() };
-    last.registers.retain(|register| !field::outlasts_epoch(&register.field));
-    last.encode()
-}
-
-/// There are several if sites have ended the epoch, or changed the bucket, concurrently.
-fn predecessors(entry: &SiteEntry) -> Vec<SiteEntry> {
-    let values = entry.register(field::PREDECESSOR).into_iter().flat_map(|one| &one.values);
-    values.filter_map(|one| SiteEntry::decode(&one.value).ok()).collect()
-}
-
-pub(super) fn has_predecessor(entry: &SiteEntry, epoch: u64) -> bool {
-    predecessors(entry).iter().any(|last| last.epoch == epoch)
-}
 
 /// Whether a copy of an entry has a change of permissions or of shared expiration rules that none of the
 /// others has.
@@ -54,7 +27,7 @@ fn is_new(copy: &SiteEntry, others: &[SiteEntry], name: &str) -> bool {
 /// Merges the entry of a bucket.
 pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
     let own = store::get_or_new(context.tables, &incoming.subject);
-    let mut ended = predecessors(incoming);
+    let mut ended = epochs::predecessors(incoming);
     let mut unsent = None;
     let mut needs_review = false;
 
@@ -66,12 +39,12 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
         }
 
         ended.retain(|last| last.epoch == own.epoch);
-        unsent = has_news(&own, &ended).then(|| encoded(&own));
+        unsent = has_news(&own, &ended).then(|| epochs::encoded(&own));
         for last in &ended {
             merge::merge_entry(context, last);
         }
     } else if has_outlasted(&own) && own.epoch <= incoming.epoch && !is_separated(&own, incoming) {
-        let known = predecessors(&own);
+        let known = epochs::predecessors(&own);
         for last in ended.iter().filter(|last| has_news(last, &known)) {
             needs_review = true;
             restrict(context, last, has_new_expiration(last, &known));
@@ -90,7 +63,7 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
 
     let mut entry = store::get_or_new(context.tables, &incoming.subject);
     let is_notable = needs_review || unsent.is_some();
-    if is_notable && !buckets::has_unrelated_buckets(&entry) {
+    if is_notable && !epochs::has_unrelated_buckets(&entry) {
         let stamp = store::stamp(context);
         if let Some(unsent) = unsent {
             entry.write_concurrently(field::PREDECESSOR, stamp, unsent);
@@ -116,12 +89,12 @@ fn missed_states(reader: &dyn Reader, own: &SiteEntry, incoming: &SiteEntry) -> 
             return later.epoch > own.epoch && is_apart;
         }
 
-        let missed_exclusion = own.is_shared_here() && buckets::has_missed_exclusion(own, later);
+        let missed_exclusion = own.is_shared_here() && epochs::has_missed_exclusion(own, later);
         let missed_inclusion = buckets::has_missed_inclusion(own, incoming);
         later.epoch > own.local.epoch && (missed_exclusion || missed_inclusion)
     };
 
-    let mut states = predecessors(incoming);
+    let mut states = epochs::predecessors(incoming);
     states.extend(Some(incoming).filter(|incoming| incoming.exists()).cloned());
     states.retain(is_missed);
     states
@@ -133,13 +106,11 @@ fn has_outlasted(own: &SiteEntry) -> bool {
 
 /// The settings of one owner's bucket never affect another's.
 fn is_separated(own: &SiteEntry, incoming: &SiteEntry) -> bool {
-    let all = [predecessors(own), predecessors(incoming)].concat();
+    let all = [epochs::predecessors(own), epochs::predecessors(incoming)].concat();
     let mut creations = all.iter().map(|last| last.register(field::CREATED));
     let first = creations.next();
     let is_one_bucket = creations.all(|other| Some(other) == first);
-    !is_one_bucket
-        || buckets::has_unrelated_buckets(own)
-        || buckets::has_unrelated_buckets(incoming)
+    !is_one_bucket || epochs::has_unrelated_buckets(own) || epochs::has_unrelated_buckets(incoming)
 }
 
 /// Leaves the local bucket only the permissions that the other entry grants too. With

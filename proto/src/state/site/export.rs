@@ -11,7 +11,7 @@ use crate::row::rules::{BucketRules, UserGroup};
 use crate::row::{AccessKey, Bucket, BucketExtras, User};
 use crate::site::entry::SiteEntry;
 use crate::site::field::{self, Fields, SiteReference, SiteSecret};
-use crate::site::membership::is_local_user;
+use crate::site::membership::{KEY_PREFIX, is_local_user};
 use crate::site::policy;
 use crate::site::problem::QUARANTINE_GROUP;
 use crate::site::subject::{Subject, SubjectKind};
@@ -232,4 +232,21 @@ fn reference(reader: &dyn Reader, id: UserId) -> Option<SiteReference> {
 /// A subject without an entry will get the first epoch.
 pub(super) fn epoch_of(reader: &dyn Reader, subject: &Subject) -> u64 {
     store::get(reader, subject).map_or(0, |entry| entry.local.epoch).max(1)
+}
+
+/// Whether this cluster has revoked a user, key or role that has no entry.
+pub(super) fn was_deleted(reader: &dyn Reader, Subject { kind, name }: &Subject) -> bool {
+    let entity = match kind {
+        SubjectKind::User if !is_local_user(name) => Entity::User(name.clone()),
+        SubjectKind::Key if !name.starts_with(KEY_PREFIX) => Entity::Key(name.clone()),
+        SubjectKind::Role => Entity::Role(name.clone()),
+        SubjectKind::User
+        | SubjectKind::Key
+        | SubjectKind::Member
+        | SubjectKind::Group
+        | SubjectKind::Bucket
+        | SubjectKind::BlockedAccount => return false,
+    };
+    let is_deleted = revision::record(reader, &entity).is_some_and(|row| row.deleted.is_some());
+    is_deleted && revision::of(reader, &entity) == 0
 }

@@ -16,9 +16,9 @@ use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::site::merge::Effect;
+use crate::state::site::effect::{self, Effect};
 use crate::state::site::store::{self, Referent};
-use crate::state::site::{accounts, capture, export, principals, quarantine, roles};
+use crate::state::site::{accounts, epochs, export, principals, quarantine, roles};
 use crate::state::{access_key, bucket, role, rows, sso, user, user_rules};
 use crate::tables::Reader;
 
@@ -29,15 +29,11 @@ struct Elements {
     awaited: Option<Subject>,
 }
 
-pub(super) fn awaiting(subject: &Subject) -> Problem {
-    Problem::Awaits { subject: subject.clone() }
-}
-
 pub(super) fn apply_group(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
     let name = entry.subject.name.clone();
     if entry.is_outdated() {
         delete_group(context, &name)?;
-        capture::detach(entry);
+        epochs::detach(entry);
     }
     if !entry.exists() {
         return Ok(());
@@ -86,7 +82,7 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
             Some(owned) => replace_owner(context, &name, owned)?,
             None => delete_user(context, &name)?,
         }
-        capture::detach(entry);
+        epochs::detach(entry);
     }
 
     let wanted = entry.fields();
@@ -101,7 +97,7 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
     let id = match (existing, &groups.awaited) {
         (Some(user), _) => user.id,
         // The group may deny something.
-        (None, Some(group)) => return Err(awaiting(group)),
+        (None, Some(group)) => return Err(effect::awaiting(group)),
         (None, None) => {
             principals::refuse_inheritance(context.tables, entry)?;
             user::add(context, &name).id
@@ -133,7 +129,7 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
     if let Some(group) = lost {
         return Err(Problem::LostGroup { group });
     }
-    groups.awaited.map_or(Ok(()), |group| Err(awaiting(&group)))
+    groups.awaited.map_or(Ok(()), |group| Err(effect::awaiting(&group)))
 }
 
 /// The buckets of a deleted user, if another site has given all of them to the next user of that name.
@@ -245,7 +241,7 @@ pub(super) fn apply_key(context: &mut Context<'_>, entry: &mut SiteEntry) -> Eff
     }
     if entry.is_outdated() {
         access_key::delete(context, &id)?;
-        capture::detach(entry);
+        epochs::detach(entry);
     }
     if !entry.exists() {
         return Ok(());
@@ -263,7 +259,7 @@ pub(super) fn apply_key(context: &mut Context<'_>, entry: &mut SiteEntry) -> Eff
     }
 
     let user = user::by_name(context.tables, &owner.name).filter(|_| referent == Referent::Present);
-    let user = user.ok_or_else(|| awaiting(&owner_subject))?;
+    let user = user.ok_or_else(|| effect::awaiting(&owner_subject))?;
     let local = export::fields(context.tables, entry).unwrap_or_default();
     let parts = [field::OWNER, field::LIMITS, field::SECRET];
     if !parts.iter().all(|part| local.agrees(&wanted, part)) {
@@ -286,7 +282,7 @@ pub(super) fn apply_role(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
     let name = entry.subject.name.clone();
     if entry.is_outdated() {
         role::delete(context, &name)?;
-        capture::detach(entry);
+        epochs::detach(entry);
     }
     if !entry.exists() {
         return record_deleted_role(context, &name);
@@ -316,7 +312,7 @@ pub(super) fn apply_role(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
     }
 
     entry.local.epoch = entry.epoch;
-    trusted.awaited.map_or(Ok(()), |user| Err(awaiting(&user)))
+    trusted.awaited.map_or(Ok(()), |user| Err(effect::awaiting(&user)))
 }
 
 /// Refuses to create a role while a deleted namesake owns a bucket that no site has given to the new one.
@@ -389,17 +385,17 @@ pub(super) fn find_user(
     if let Some(role) = roles::of_user(reader, name) {
         return match roles::referent(reader, &role, epoch) {
             Referent::Present if found.is_some() => Ok(found),
-            Referent::Present | Referent::Awaited => Err(awaiting(&role)),
+            Referent::Present | Referent::Awaited => Err(effect::awaiting(&role)),
             Referent::Deleted => Ok(None),
         };
     }
     if is_local_user(name) {
-        return found.map(Some).ok_or_else(|| awaiting(&subject));
+        return found.map(Some).ok_or_else(|| effect::awaiting(&subject));
     }
 
     match store::referent(reader, &subject, epoch) {
         Referent::Present => Ok(found),
-        Referent::Awaited => Err(awaiting(&subject)),
+        Referent::Awaited => Err(effect::awaiting(&subject)),
         Referent::Deleted => Ok(None),
     }
 }

@@ -4,21 +4,10 @@ use crate::level::MIRROR_LEVEL;
 use crate::row::identity::Entity;
 use crate::site::entry::SiteEntry;
 use crate::site::field;
-use crate::site::problem::Problem;
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
-use crate::state::site::{accounts, buckets, capture, endings, export, identities, members, store};
+use crate::state::site::{accounts, buckets, capture, export, identities, members, store};
 use crate::state::{cluster_status, revision};
-
-pub(super) type Effect = Result<(), Problem>;
-
-pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
-    if incoming.subject.kind == SubjectKind::Bucket {
-        endings::merge(context, incoming);
-    } else {
-        merge_entry(context, incoming);
-    }
-}
 
 pub(super) fn merge_entry(context: &mut Context<'_>, incoming: &SiteEntry) {
     let subject = &incoming.subject;
@@ -58,7 +47,7 @@ fn keep_revocations(context: &Context<'_>, entry: &mut SiteEntry) {
     let kind = entry.subject.kind;
     if entry.exists() {
         let is_receiving = store::is_receiving(context.tables);
-        let is_revoked = capture::was_deleted(context.tables, &entry.subject)
+        let is_revoked = export::was_deleted(context.tables, &entry.subject)
             && (kind != SubjectKind::User || was_deleted_since_join(context, &entry.subject.name));
         if is_receiving && is_revoked {
             entry.delete();

@@ -1,29 +1,20 @@
 //! Whether sites mirror their buckets. Each site's entry has a flag, and all must have it. So an upgrade
 //! changes nothing by itself, and neither does a site that an earlier release has joined.
 
-use crate::level::MIRROR_LEVEL;
-use crate::row::rules::BucketRules;
 use crate::site::entry::SiteEntry;
 use crate::site::subject::SubjectKind;
 use crate::site::{field, membership};
 use crate::state::cluster_status;
 use crate::state::context::Context;
 use crate::state::site::{rules, store};
-use crate::tables::Reader;
-
-fn is_supported(reader: &dyn Reader) -> bool {
-    cluster_status::get(reader).kinds >= MIRROR_LEVEL
-}
-
-pub(super) fn is_on(reader: &dyn Reader) -> bool {
-    is_supported(reader) && membership::is_mirroring(&store::of_kind(reader, SubjectKind::Member))
-}
 
 /// A new site follows the others, and the first one mirrors.
 pub(super) fn begin(context: &Context<'_>, own: &mut SiteEntry, known: &[SiteEntry]) {
     let others = Vec::from_iter(known.iter().filter(|one| one.subject != own.subject).cloned());
 
-    if is_supported(context.tables) && (known.is_empty() || membership::is_mirroring(&others)) {
+    if rules::supports_mirroring(context.tables)
+        && (known.is_empty() || membership::is_mirroring(&others))
+    {
         own.write(field::MIRRORS, store::stamp(context), field::flag(true));
     }
 }
@@ -40,7 +31,8 @@ pub(super) fn turn_on(context: &mut Context<'_>) {
 
 /// Publishes whether this site encrypts all objects, and brings the buckets in line with the flags of all.
 pub(crate) fn refresh(context: &mut Context<'_>) {
-    let Some(site) = store::membership(context.tables).filter(|_| is_supported(context.tables))
+    let Some(site) =
+        store::membership(context.tables).filter(|_| rules::supports_mirroring(context.tables))
     else {
         return;
     };
@@ -53,24 +45,4 @@ pub(crate) fn refresh(context: &mut Context<'_>) {
     }
 
     rules::maintain_all(context);
-}
-
-/// The rules of the bucket that belongs to an entry.
-pub(super) fn rules_of(reader: &dyn Reader, entry: &SiteEntry, former: BucketRules) -> BucketRules {
-    // The flag tells `buckets::apply` what another site's deletion means, which may have to be retried.
-    if entry.is_outdated() {
-        return former;
-    }
-
-    let is_covered = entry.is_shared_here() && is_on(reader);
-    let encrypts = |site: &SiteEntry| site.exists() && site.is_set(field::ENCRYPTS_ALL);
-    let is_encrypted =
-        is_covered && store::of_kind(reader, SubjectKind::Member).iter().any(encrypts);
-
-    BucketRules {
-        // With local expiration rules, one site's rules would delete the versions of another.
-        is_mirrored: is_covered && entry.is_set(field::SHARES_EXPIRATION),
-        encrypts_for_sites: former.encrypts_for_sites || is_encrypted,
-        ..former
-    }
 }

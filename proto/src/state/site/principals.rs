@@ -12,9 +12,9 @@ use crate::site::policy::{mentions_user, users};
 use crate::site::problem::Problem;
 use crate::site::subject::SubjectKind;
 use crate::state::key::{self, Prefix};
-use crate::state::site::merge::Effect;
+use crate::state::site::effect::{self, Effect};
 use crate::state::site::store::{self, Referent};
-use crate::state::site::{capture, export, identities, roles};
+use crate::state::site::{export, roles};
 use crate::state::{bucket, role, rows, user};
 use crate::tables::Reader;
 
@@ -30,7 +30,7 @@ pub(super) fn bind(reader: &dyn Reader, policy: &str) -> Vec<u8> {
             epochs.insert(name, roles::epoch_of(reader, &role));
         } else if !is_local_user(&name) && user::by_name(reader, &name).is_some() {
             epochs.insert(name, export::epoch_of(reader, &subject));
-        } else if capture::was_deleted(reader, &subject) {
+        } else if export::was_deleted(reader, &subject) {
             epochs.insert(name, NOBODY);
         }
     }
@@ -91,7 +91,7 @@ pub(super) fn policy_in_effect(reader: &dyn Reader, entry: &SiteEntry) -> (Strin
                 namesakes.insert(name);
             }
             Referent::Awaited => {
-                effect = effect.and(Err(identities::awaiting(&subject)));
+                effect = effect.and(Err(effect::awaiting(&subject)));
                 // The plan of a join has checked that the users of both sides are the same.
                 if exists && !store::is_receiving(reader) {
                     namesakes.insert(name);
@@ -106,7 +106,7 @@ pub(super) fn policy_in_effect(reader: &dyn Reader, entry: &SiteEntry) -> (Strin
 /// Refuses to create a user while a policy that is in effect here means another user by that name.
 pub(super) fn refuse_inheritance(reader: &dyn Reader, user: &SiteEntry) -> Effect {
     let name = user.subject.name.as_str();
-    let had_namesake = user.is_outdated() || capture::was_deleted(reader, &user.subject);
+    let had_namesake = user.is_outdated() || export::was_deleted(reader, &user.subject);
     if !had_namesake && user.epoch == 1 {
         return Ok(());
     }

@@ -11,7 +11,7 @@ use crate::site::problem::QUARANTINE_GROUP;
 use crate::site::register::{self, Register};
 use crate::site::subject::SubjectKind;
 use crate::state::context::Context;
-use crate::state::site::merge::Effect;
+use crate::state::site::effect::Effect;
 use crate::state::site::store::{self, Referent};
 use crate::state::{key, rows, user_rules};
 use crate::tables::Reader;

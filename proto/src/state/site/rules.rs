@@ -1,18 +1,22 @@
 //! The replication rules that send a shared bucket's versions to the other sites. They are checked
 //! after every change of the bucket, so the shards never see a configuration without them.
+//! They also say whether the bucket is mirrored, which means that all deletions replicate.
 
 use std::collections::BTreeSet;
 
+use crate::level::MIRROR_LEVEL;
 use crate::rejection::Rejection;
 use crate::row::lifecycle::LifecycleFilter;
 use crate::row::replication::{LINKS_MAX, RULE_PREFIX, Replication, ReplicationRule};
+use crate::row::rules::BucketRules;
 use crate::row::{Bucket, BucketExtras, BucketPhase, Versioning};
 use crate::site::entry::SiteEntry;
 use crate::site::subject::SubjectKind;
+use crate::site::{field, membership};
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
-use crate::state::site::{export, mirroring, store};
-use crate::state::{bucket, rows, switchover};
+use crate::state::site::{export, store};
+use crate::state::{bucket, cluster_status, rows, switchover};
 use crate::tables::Reader;
 
 pub(super) fn maintain(context: &mut Context<'_>, entry: &SiteEntry) {
@@ -70,7 +74,7 @@ fn replace(
     mut row: Bucket,
     wanted: Vec<ReplicationRule>,
 ) {
-    let mirrored = mirroring::rules_of(context.tables, entry, row.rules);
+    let mirrored = rules_of(context.tables, entry, row.rules);
     let changes_mirroring = std::mem::replace(&mut row.rules, mirrored) != mirrored;
 
     let former = bucket::extras(context.tables, row.id).replication;
@@ -123,5 +127,34 @@ fn rule(remote: String, bucket: &Bucket, current: &[ReplicationRule]) -> Replica
         is_delegated: false,
         xml: String::new(),
         key_id: String::new(),
+    }
+}
+
+pub(super) fn supports_mirroring(reader: &dyn Reader) -> bool {
+    cluster_status::get(reader).kinds >= MIRROR_LEVEL
+}
+
+pub(super) fn is_mirroring(reader: &dyn Reader) -> bool {
+    supports_mirroring(reader)
+        && membership::is_mirroring(&store::of_kind(reader, SubjectKind::Member))
+}
+
+/// The rules of the bucket that belongs to an entry.
+pub(super) fn rules_of(reader: &dyn Reader, entry: &SiteEntry, former: BucketRules) -> BucketRules {
+    // The flag tells `buckets::apply` what another site's deletion means, which may have to be retried.
+    if entry.is_outdated() {
+        return former;
+    }
+
+    let is_covered = entry.is_shared_here() && is_mirroring(reader);
+    let encrypts = |site: &SiteEntry| site.exists() && site.is_set(field::ENCRYPTS_ALL);
+    let is_encrypted =
+        is_covered && store::of_kind(reader, SubjectKind::Member).iter().any(encrypts);
+
+    BucketRules {
+        // With local expiration rules, one site's rules would delete the versions of another.
+        is_mirrored: is_covered && entry.is_set(field::SHARES_EXPIRATION),
+        encrypts_for_sites: former.encrypts_for_sites || is_encrypted,
+        ..former
     }
 }
