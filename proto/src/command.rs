@@ -379,8 +379,8 @@ pub enum Operation {
     /// Invitations, joins, removals and changes of role.
     ChangeMembers(MemberChange),
     /// Every node can apply these kinds of commands.
-    RaiseKinds {
-        kinds: u32,
+    RaiseCommandLevel {
+        command_level: u32,
     },
     /// While deletions are paused, no worker removes bytes from a backend.
     PauseDeletions {

@@ -185,7 +185,7 @@ impl Blob {
     }
 
     /// The bytes that compression spares each copy.
-    pub fn spared_bytes(&self) -> u64 {
+    pub fn compression_saved_bytes(&self) -> u64 {
         self.content_bytes().saturating_sub(self.decrypted_bytes())
     }
 }
@@ -257,8 +257,8 @@ pub struct Version {
     pub alias: Option<String>,
     pub owner: UserId,
     pub size_bytes: u64,
-    /// The sum of [`Blob::spared_bytes`].
-    pub spared_bytes: u64,
+    /// The sum of [`Blob::compression_saved_bytes`].
+    pub compression_saved_bytes: u64,
     pub etag: ETag,
     pub checksum: Option<Checksum>,
     /// S3's Last-Modified.
@@ -280,7 +280,7 @@ pub struct Version {
 impl Version {
     /// What a tier charges for, after compression.
     pub fn billed_bytes(&self) -> u64 {
-        self.size_bytes.saturating_sub(self.spared_bytes)
+        self.size_bytes.saturating_sub(self.compression_saved_bytes)
     }
 
     /// The pack of its first copy that is in one.
@@ -378,9 +378,9 @@ impl VersionEntry {
         }
     }
 
-    pub fn spared_bytes(&self) -> u64 {
+    pub fn compression_saved_bytes(&self) -> u64 {
         match self {
-            Self::Object(version) => version.spared_bytes,
+            Self::Object(version) => version.compression_saved_bytes,
             Self::DeleteMarker(_) => 0,
         }
     }

@@ -42,37 +42,37 @@ pub enum RegionRequest {
     },
     /// Could this bucket take replicas, in these classes, and locked ones?
     Inspect {
-        to: FarBucket,
+        to: RemoteBucket,
         storage_classes: Vec<String>,
         needs_lock: bool,
     },
     /// Takes what needs no bytes: delete markers, and tags and locks of known versions. Parts are not listed.
     Offer {
-        to: FarBucket,
+        to: RemoteBucket,
         replicas: Vec<Replica>,
     },
     /// The bytes of an object that was put whole follow.
     Put {
-        to: FarBucket,
+        to: RemoteBucket,
         replica: Replica,
     },
     /// Begins the transfer of an object that has parts, or goes on with it.
     Begin {
-        to: FarBucket,
+        to: RemoteBucket,
         replica: Replica,
     },
     /// The bytes of one part follow.
     PutPart {
-        to: FarBucket,
+        to: RemoteBucket,
         key: ObjectKey,
         version: VersionId,
         part: Part,
     },
     Complete {
-        to: FarBucket,
+        to: RemoteBucket,
         replica: Replica,
     },
-    Note(FarNote),
+    Note(ProgressReport),
     /// Answers once all that was written so far for the caller's bucket of this name has arrived there.
     CatchUp {
         destination: BucketName,
@@ -81,12 +81,12 @@ pub enum RegionRequest {
     Lag,
     /// A page of versions after a key and an id.
     List {
-        of: FarBucket,
+        of: RemoteBucket,
         after: Option<(ObjectKey, VersionId)>,
     },
     /// Is answered with the bytes of a version: those of the part with this index, if it has parts.
     Fetch {
-        of: FarBucket,
+        of: RemoteBucket,
         key: ObjectKey,
         version: VersionId,
         null: bool,
@@ -94,8 +94,8 @@ pub enum RegionRequest {
     },
     /// Reports that a version or a delete marker was removed.
     Remove {
-        to: FarBucket,
-        removal: FarRemoval,
+        to: RemoteBucket,
+        removal: RemoteRemoval,
     },
 }
 
@@ -145,7 +145,7 @@ pub enum RegionAnswer {
     /// data, and the sender has not noticed yet.
     Lagging {
         receipts: Vec<ShardReceipt>,
-        buckets: Vec<FarLag>,
+        buckets: Vec<RemoteLag>,
         /// The time since the answering node had a client's request to a replicated bucket.
         idle_ms: u64,
         /// The number of its latest change of identities and settings. 0: it is not a site.
@@ -164,7 +164,7 @@ pub struct ShardReceipt {
 
 /// What a bucket of the caller lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FarLag {
+pub struct RemoteLag {
     pub bucket: BucketName,
     pub lag_ms: u64,
     pub is_refilling: bool,
@@ -177,7 +177,7 @@ pub struct FarLag {
 
 /// A bucket of the region that is asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FarBucket {
+pub struct RemoteBucket {
     pub name: BucketName,
     /// The name that its owner must have, so that no tenant reaches another one's bucket.
     pub owner: String,
@@ -224,7 +224,7 @@ pub struct Replica {
 
 /// A removal in the region that sends it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FarRemoval {
+pub struct RemoteRemoval {
     pub key: ObjectKey,
     /// The removed version, and the row that is sent.
     pub row: Taken,
@@ -247,7 +247,7 @@ pub struct Verdict {
 
 /// Tells how far one shard has got.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FarNote {
+pub struct ProgressReport {
     pub shard: GroupId,
     pub shards: u16,
     pub receipt: Receipt,
@@ -310,7 +310,7 @@ pub fn portable(entry: VersionEntry) -> VersionEntry {
     let guards = Guards { acl: None, retention, legal_hold, encryption };
     VersionEntry::Object(Version {
         owner: UserId(0),
-        spared_bytes: 0,
+        compression_saved_bytes: 0,
         place_epoch: 1,
         is_migrated: false,
         attributes: Attributes { guards, ..version.attributes },

@@ -82,7 +82,7 @@ pub struct PutOutcome {
     pub checksum: Option<Checksum>,
     pub size_bytes: u64,
     /// How many of them compression spares.
-    pub spared_bytes: u64,
+    pub compression_saved_bytes: u64,
     pub modified: TimeMs,
 }
 

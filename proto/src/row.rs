@@ -242,7 +242,7 @@ pub struct ShardBucket {
     pub objects: u64,
     pub size_bytes: u64,
     /// How many of these bytes compression spares.
-    pub spared_bytes: u64,
+    pub compression_saved_bytes: u64,
     /// None: the bucket has never been under a quota.
     pub share: Option<QuotaShare>,
     /// None: it has never had a replication rule or a replica.
@@ -524,7 +524,7 @@ pub struct ClusterRow {
 pub struct ClusterStatus {
     /// The kinds of commands that every node can apply. It never falls, since a node that lacks
     /// them cannot join.
-    pub kinds: u32,
+    pub command_level: u32,
     /// None: no operator keeps garbage from being deleted.
     pub deletions_paused_at: Option<TimeMs>,
     /// None: objects move between tiers.
@@ -535,7 +535,7 @@ pub struct ClusterStatus {
     pub exported_ring_key: u32,
     /// When a generation began that may not know all objects. Nothing is deleted until somebody has
     /// looked through the bytes that no row knows. None: nothing is unknown.
-    pub unknown_since: Option<TimeMs>,
+    pub unreconciled_since: Option<TimeMs>,
     /// How long garbage is kept for backups.
     pub kept_for_backups_ms: u64,
     /// When the cluster's time was behind, the latest last.
@@ -568,19 +568,19 @@ impl ClusterStatus {
 
     /// Since when nothing is deleted, for whichever reason.
     pub fn deletions_wait_since(&self) -> Option<TimeMs> {
-        [self.deletions_paused_at, self.unknown_since].into_iter().flatten().min()
+        [self.deletions_paused_at, self.unreconciled_since].into_iter().flatten().min()
     }
 }
 
 impl Default for ClusterStatus {
     fn default() -> Self {
         Self {
-            kinds: COMMAND_LEVEL_MIN,
+            command_level: COMMAND_LEVEL_MIN,
             deletions_paused_at: None,
             transitions_paused_at: None,
             log_bucket: None,
             exported_ring_key: 0,
-            unknown_since: None,
+            unreconciled_since: None,
             kept_for_backups_ms: 0,
             cloud_backups: None,
             recovery_secret_saved: false,

@@ -342,7 +342,9 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
             member::register(context, *node, *incarnation, report)
         }
         Operation::ChangeMembers(change) => member::change(context, change),
-        Operation::RaiseKinds { kinds } => Ok(cluster_status::raise_kinds(context, *kinds)),
+        Operation::RaiseCommandLevel { command_level } => {
+            Ok(cluster_status::raise_command_level(context, *command_level))
+        }
         Operation::PauseDeletions { paused } => cluster_status::pause_deletions(context, *paused),
         Operation::PauseTransitions { paused } => {
             Ok(cluster_status::pause_transitions(context, *paused))

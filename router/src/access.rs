@@ -228,7 +228,7 @@ pub async fn refusal(
 fn ownership_decides(ctx: &Context, bucket: &Bucket, identity: &Identity) -> bool {
     !bucket.has_policy
         && !identity.has_rules()
-        && (identity.user == Some(bucket.owner) || !acl::counts(ctx, bucket))
+        && (identity.user == Some(bucket.owner) || !acl::are_enabled(ctx, bucket))
 }
 
 /// The prefixes that the sender may list: the empty one, or else those that policies name for it.

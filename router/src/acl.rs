@@ -53,13 +53,13 @@ pub fn permission_name(permission: Permission) -> &'static str {
     }
 }
 
-pub fn counts(ctx: &Context, bucket: &Bucket) -> bool {
+pub fn are_enabled(ctx: &Context, bucket: &Bucket) -> bool {
     ownership(ctx, bucket) != ObjectOwnership::BucketOwnerEnforced
 }
 
 /// The owner and the list of an object that the request writes.
 pub async fn of_new(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<NewOwner, Error> {
-    if !counts(ctx, bucket) {
+    if !are_enabled(ctx, bucket) {
         refuse_effect(&call.headers)?;
         return Ok(NewOwner { owner: bucket.owner, acl: None });
     }
@@ -68,7 +68,7 @@ pub async fn of_new(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<NewOw
         ObjectOwnership::BucketOwnerPreferred if gives_all => bucket.owner,
         _ => call.identity.user.unwrap_or(bucket.owner),
     };
-    let owner = after_transfers(ctx, bucket, owner, None).await?.0;
+    let owner = with_current_owner(ctx, bucket, owner, None).await?.0;
 
     let acl = of_headers(ctx, &call.headers, owner, bucket.owner).await?;
     refuse_public(ctx, bucket, acl.as_ref()).await?;
@@ -77,7 +77,7 @@ pub async fn of_new(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<NewOw
 }
 
 /// The owner and the ACL of an object, with the bucket's owner in the place of its former owners.
-pub async fn after_transfers(
+pub async fn with_current_owner(
     ctx: &Context,
     bucket: &Bucket,
     owner: UserId,

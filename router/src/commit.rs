@@ -164,7 +164,7 @@ pub async fn on_object_by(
 fn log_change(ctx: &Context, bucket: &Bucket, key: &ObjectKey, response: &Response) {
     match response {
         Response::Put(put) => {
-            let size_bytes = put.size_bytes.saturating_sub(put.spared_bytes);
+            let size_bytes = put.size_bytes.saturating_sub(put.compression_saved_bytes);
             ctx.log_access(&bucket.name, key, AccessKind::Put { size_bytes });
         }
         // A delete marker hides the object. Removing one of several versions does not.
@@ -193,7 +193,7 @@ pub async fn control(
 /// succeeds without being stored, as before the upgrade.
 pub async fn can_store_rules(ctx: &Context) -> Result<bool, Error> {
     let status = queries::cluster_status(&*ctx.catalog, Consistency::Linearizable).await?;
-    Ok(status.kinds >= BUCKET_RULES_LEVEL)
+    Ok(status.command_level >= BUCKET_RULES_LEVEL)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //!
 //! A request passes `server -> service -> gate -> s3s (signatures) -> s3 (dispatch) -> ops`. One for an
 //! adopted bucket goes to `adopted` instead of `ops`. `migration` carries the objects of one that the cluster
-//! owns from and to its source bucket. Most requests take `short_way` instead of s3s.
+//! owns from and to its source bucket. Most requests take `fast_path` instead of s3s.
 
 // Other builds of the crate check the code outside of tests.
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test fails by panicking"))]
@@ -76,7 +76,7 @@ mod retries;
 pub mod s3;
 pub mod server;
 pub mod service;
-mod short_way;
+mod fast_path;
 pub mod storage_class;
 pub mod tags;
 pub mod targets;

@@ -59,7 +59,7 @@ pub async fn describe_write(
         alias: None,
         owner: bucket.owner,
         size_bytes: put.size_bytes,
-        spared_bytes: put.spared_bytes,
+        compression_saved_bytes: put.compression_saved_bytes,
         etag: put.etag,
         checksum: None,
         modified: put.modified,

@@ -116,7 +116,7 @@ impl LocalClient {
     }
 
     pub fn acls_apply(&self, bucket: &Bucket) -> bool {
-        crate::acl::counts(self.service.context(), bucket)
+        crate::acl::are_enabled(self.service.context(), bucket)
     }
 
     /// Whether a public policy takes effect in a bucket with this setting of its own.

@@ -38,7 +38,7 @@ async fn are_in_doubt(ctx: &Context, parts: &[&Part]) -> Result<bool, Error> {
     let Some(&first) = copies.iter().min() else { return Ok(false) };
 
     if copies.iter().any(|copy| copy.key.generation < catalog.cluster().generation)
-        || queries::cluster_status(catalog, Consistency::Stale).await?.unknown_since.is_some()
+        || queries::cluster_status(catalog, Consistency::Stale).await?.unreconciled_since.is_some()
     {
         return Ok(true);
     }

@@ -1,13 +1,13 @@
 //! Carries single objects of a migrating bucket from and to its source bucket. Workers decide which and when, so
 //! errors here are for operators.
 //!
-//! `fetch` moves an original to a tier, `evidence` checks the copy, and `home` changes a key at the source bucket.
+//! `fetch` moves an original to a tier, `evidence` checks the copy, and `write_back` changes a key at the source bucket.
 //! `obstacles` says what cannot be written back, and `unlisted` indexes what the source bucket's listings leave out.
 //! In a versioned bucket, `versions` compares the history of a key with its rows, and `locks` reads locks.
 
 pub mod fetch;
 pub mod evidence;
-pub mod home;
+pub mod write_back;
 mod obstacles;
 mod unlisted;
 pub mod versions;
@@ -55,7 +55,7 @@ pub struct MigratingBucket {
 
 /// The rows of a key, and what its source bucket has.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sighting {
+pub struct Observation {
     pub key: ObjectKey,
     pub head: Option<Version>,
     pub pending_write_back: Option<PendingWriteBack>,
@@ -72,7 +72,7 @@ impl Migrator {
     }
 }
 
-impl Sighting {
+impl Observation {
     pub fn is_explained(&self) -> bool {
         migration::is_explained(
             self.head.as_ref(),
@@ -109,9 +109,9 @@ impl MigratingBucket {
         &self,
         key: &ObjectKey,
         found: Option<Fingerprint>,
-    ) -> Result<Sighting, Error> {
+    ) -> Result<Observation, Error> {
         let pending_write_back = pending_write_back(&self.ctx, &self.row, key).await?;
-        Ok(Sighting {
+        Ok(Observation {
             key: key.clone(),
             head: head(&self.ctx, self.row.id, key).await?,
             pending_write_back,
@@ -120,14 +120,14 @@ impl MigratingBucket {
     }
 
     /// Reads the rows of a key, and then asks the source bucket.
-    pub async fn look(&self, key: &ObjectKey) -> Result<Sighting, Error> {
+    pub async fn look(&self, key: &ObjectKey) -> Result<Observation, Error> {
         let rows = self.beside(key, None).await?;
         // MinIO would list the other key's object under this one.
         if self.key_at_source(key).await? != *key {
             return Ok(rows);
         }
 
-        Ok(Sighting {
+        Ok(Observation {
             found: listing::find(self.client(), key.as_str()).await.map_err(failure)?,
             ..rows
         })
@@ -149,18 +149,18 @@ impl MigratingBucket {
     }
 
     /// Returns whether the shard has taken it.
-    pub async fn tell(&self, sighting: &Sighting, occasion: Occasion) -> Result<bool, Error> {
-        let change = OriginalChange::Sighting {
-            head: sighting.head.as_ref().map(|head| head.id),
-            revision: sighting.pending_write_back.as_ref().map(|row| row.revision),
-            found: sighting.found.clone(),
+    pub async fn tell(&self, observation: &Observation, occasion: Occasion) -> Result<bool, Error> {
+        let change = OriginalChange::Observation {
+            head: observation.head.as_ref().map(|head| head.id),
+            revision: observation.pending_write_back.as_ref().map(|row| row.revision),
+            found: observation.found.clone(),
             occasion,
         };
-        self.change(&sighting.key, change).await
+        self.change(&observation.key, change).await
     }
 
     /// Both in one.
-    pub async fn sight(&self, key: &ObjectKey, occasion: Occasion) -> Result<bool, Error> {
+    pub async fn observe(&self, key: &ObjectKey, occasion: Occasion) -> Result<bool, Error> {
         if self.is_versioned() {
             let seen = self.look_at_versions(key, None).await?;
             return self.compare_versions(&seen, occasion).await;

@@ -25,7 +25,7 @@ use crate::error::code::Code;
 use crate::gate::{self, ParsedRequest};
 use crate::operation::S3Operation;
 use crate::reply::Reply;
-use crate::{adopted, body_facts, condition, ops, retries, short_way};
+use crate::{adopted, body_facts, condition, fast_path, ops, retries};
 
 /// The route that s3s calls for every request.
 #[derive(Debug)]
@@ -79,7 +79,7 @@ impl S3Handler {
         };
         // s3s verifies the hash of a body only under SigV4.
         let body = if identity.user.is_none() || parsed.query.has("Signature") {
-            short_way::body::checked_if_declared(input, &headers)?
+            fast_path::body::checked_if_declared(input, &headers)?
         } else {
             input
         };

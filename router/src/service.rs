@@ -27,6 +27,7 @@ use crate::early_answer::RequestLabels;
 use crate::epochs::Epochs;
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::fast_path::{FastPath, VerifiedRequest};
 use crate::functions;
 use crate::gate::{self, ParsedRequest};
 use crate::headers::BUCKET_REGION;
@@ -44,7 +45,6 @@ use crate::reply::{self, Reply};
 use crate::s3::{self, S3Handler, Unrouted};
 use crate::salvage::Salvager;
 use crate::server::Responder;
-use crate::short_way::{ShortWay, VerifiedRequest};
 use crate::traffic::{self, AnsweredRequest, Traffic};
 use crate::website;
 
@@ -95,7 +95,7 @@ pub struct S3Service(Arc<Inner>);
 
 struct Inner {
     s3s: S3sService,
-    short_way: ShortWay,
+    fast_path: FastPath,
     /// Authenticates forms, whose signature s3s does not see.
     forms: Auth,
     base: BaseDomain,
@@ -136,7 +136,7 @@ impl S3Service {
         let s3s = builder.build();
         Self(Arc::new(Inner {
             s3s,
-            short_way: ShortWay::default(),
+            fast_path: FastPath::default(),
             forms,
             base,
             websites,
@@ -287,14 +287,14 @@ impl Inner {
             let labels = RequestLabels { id: parsed.id.clone(), path: head.uri.path().to_owned() };
             head.extensions.insert(labels);
         }
-        let outcome = match self.short_way.verify(&self.ctx, &head, &parsed, &mut body).await {
+        let outcome = match self.fast_path.verify(&self.ctx, &head, &parsed, &mut body).await {
             Ok(Some(verified)) => {
                 parties.user = verified.identity.user;
                 parties.session.clone_from(&verified.identity.session);
                 parties.region = verified.bucket.as_ref().map(|row| row.region.clone());
-                self.take_short_way(head, parsed, body, verified).await
+                self.take_fast_path(head, parsed, body, verified).await
             }
-            Ok(None) => Box::pin(self.take_long_way(head, parsed, body, parties)).await,
+            Ok(None) => Box::pin(self.take_general_path(head, parsed, body, parties)).await,
             Err(error) => {
                 drop(body);
                 Err(error)
@@ -310,7 +310,7 @@ impl Inner {
         (operation, Err(close_if_unread(error, unread.drain(waits).await)))
     }
 
-    async fn take_short_way(
+    async fn take_fast_path(
         &self,
         mut head: Parts,
         parsed: ParsedRequest,
@@ -325,7 +325,7 @@ impl Inner {
         }
     }
 
-    async fn take_long_way(
+    async fn take_general_path(
         &self,
         mut head: Parts,
         parsed: ParsedRequest,

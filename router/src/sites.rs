@@ -41,7 +41,7 @@ pub async fn shares(ctx: &Context, bucket: &Bucket) -> Result<bool, Error> {
 
 /// This cluster's membership, and the entries of all sites. Empty: it is not a site.
 pub async fn members(catalog: &dyn Catalog) -> Result<SiteView, CatalogError> {
-    if queries::cluster_status(catalog, Consistency::Stale).await?.kinds < SITES_LEVEL {
+    if queries::cluster_status(catalog, Consistency::Stale).await?.command_level < SITES_LEVEL {
         return Ok(SiteView::default());
     }
     queries::sites(catalog, Consistency::Stale, SiteQuery::Members).await

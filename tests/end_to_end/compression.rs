@@ -35,7 +35,7 @@ fn switch(cluster: &Cluster, flag: &str) {
     assert_eq!(shown["compresses"], flag == "--on");
 }
 
-fn spared_bytes(cluster: &Cluster) -> usize {
+fn compression_saved_bytes(cluster: &Cluster) -> usize {
     cluster.run_cli(1, &["bucket", "info", BUCKET])["spared_bytes"].as_u64().expect("a number")
         as usize
 }
@@ -69,7 +69,7 @@ async fn clients_see_no_difference() {
     refused(&cluster.try_run_cli(1, &["bucket", "compression", "absent", "--on"]), "absent");
     switch(&cluster, "--on");
     rewrite().await;
-    assert!(spared_bytes(&cluster) > 19 * MIB);
+    assert!(compression_saved_bytes(&cluster) > 19 * MIB);
     assert_eq!(head().await, plain);
     put_parts(&client, "parts", log.chunks(6 * MIB).map(<[u8]>::to_vec).collect()).await;
     let secret = client.put_object().bucket(BUCKET).key("secret").body(log.clone().into());
@@ -94,7 +94,7 @@ async fn clients_see_no_difference() {
     for key in ["parts", "secret"] {
         client.delete_object().bucket(BUCKET).key(key).send().await.expect("DELETE");
     }
-    assert_eq!((spared_bytes(&cluster), head().await), (0, plain));
+    assert_eq!((compression_saved_bytes(&cluster), head().await), (0, plain));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -105,7 +105,7 @@ async fn bills_count_what_is_stored_and_minimum_sizes() {
     switch(&cluster, "--on");
     put(&cluster, 1, "log", lines(MIB)).await;
     get(&cluster, 1, "log").await;
-    let stored_bytes = MIB - spared_bytes(&cluster);
+    let stored_bytes = MIB - compression_saved_bytes(&cluster);
     assert_eq!(ask(&["savings"])["compression"]["spared_bytes"], MIB - stored_bytes);
     ask(&["bucket", "tiering", BUCKET]);
     // The log tells seconds, and what happens in one of them has no order.

@@ -150,7 +150,7 @@ pub async fn in_parts(service: &S3Service, key: &str, content: &str) -> Answered
 
 /// Makes the backend, and the user who is to own the bucket.
 pub async fn found(proposer: &Proposer) -> UserId {
-    control(proposer, Operation::RaiseKinds { kinds: COMMAND_LEVEL }).await;
+    control(proposer, Operation::RaiseCommandLevel { command_level: COMMAND_LEVEL }).await;
     add_backend(proposer).await;
 
     user(proposer, "ann".to_owned(), OWNER).await

@@ -57,9 +57,9 @@ impl Members {
             members.join().await;
         }
 
-        let kinds = supported_command_level();
-        members.ready().await.groups.kinds().learn(kinds);
-        members.commit(GroupId::CONTROL, Operation::RaiseKinds { kinds }).await;
+        let command_level = supported_command_level();
+        members.ready().await.groups.allowed_commands().learn(command_level);
+        members.commit(GroupId::CONTROL, Operation::RaiseCommandLevel { command_level }).await;
         members
     }
 

@@ -279,7 +279,8 @@ impl Node {
             diagnosis: OnceLock::new(),
         };
         let pool = Arc::new(PeerPool::new(CLUSTER, self.id, None));
-        let support = CommandLevelCheck::new(proposer, &pool, &Arc::new(about), groups.kinds());
+        let support =
+            CommandLevelCheck::new(proposer, &pool, &Arc::new(about), groups.allowed_commands());
         let registry = self.registry();
         let start = rollback::Start { node: self.id, groups, log_ends: &log_ends };
         // A start that fails here is repeated.

@@ -54,7 +54,7 @@ struct Facts<'a> {
 
 /// A region has shown that it has a version: by acknowledging it, in a GET or in a list.
 #[derive(Clone, Copy, Debug)]
-struct Sighting<'a> {
+struct Observation<'a> {
     region: usize,
     span: Span,
     key: &'a str,
@@ -108,7 +108,7 @@ pub fn judge(events: &[Event]) -> Report {
 }
 
 impl<'a> Facts<'a> {
-    fn sightings(&self) -> impl Iterator<Item = Sighting<'a>> {
+    fn observations(&self) -> impl Iterator<Item = Observation<'a>> {
         let answered = self.operations.iter().copied().filter_map(|operation| {
             let Operation { region, span, key, outcome, .. } = operation;
             let version = if let Outcome::Read(read) = outcome {
@@ -116,11 +116,11 @@ impl<'a> Facts<'a> {
             } else {
                 operation.written()
             };
-            Some(Sighting { region: *region, span: *span, key, version: version? })
+            Some(Observation { region: *region, span: *span, key, version: version? })
         });
         let listed =
             self.looks.iter().copied().flat_map(|Look { region, span, folders, .. }| {
-                folders.values().flat_map(|change| &change.new).map(|line| Sighting {
+                folders.values().flat_map(|change| &change.new).map(|line| Observation {
                     region: *region,
                     span: *span,
                     key: &line.key,
@@ -152,12 +152,12 @@ fn refused(facts: &Facts<'_>, operation: &Operation) -> Option<Violation> {
             at_ns >= span.began_ns && (*status == 404 || code == "InvalidPart")
         }
         (Request::Tag { version, .. }, Some(_)) => {
-            let is_certain = |shown: Sighting<'_>| {
+            let is_certain = |shown: Observation<'_>| {
                 (shown.region, shown.version) == (*region, version.as_str())
                     && shown.span.ended_ns < span.began_ns
                     && !facts.may_be_undone(*region, shown.span, span.ended_ns)
             };
-            *status == 404 && !facts.sightings().any(is_certain)
+            *status == 404 && !facts.observations().any(is_certain)
         }
         _ => false,
     };

@@ -17,7 +17,7 @@ pub mod disk_watchdog;
 pub mod forward;
 pub mod group;
 pub mod group_failure;
-pub mod kinds;
+pub mod allowed_commands;
 mod leader_history;
 pub mod log_store;
 pub mod members;

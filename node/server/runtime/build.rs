@@ -13,7 +13,7 @@ const FOLDER: &str = "../vaultaire/admin/v1";
 
 /// The released names of fields, and the manual's words under which the code knows them. Clients,
 /// reflection and the audit log see the released names. `src/admin.rs` does the same for types.
-const FIELD_NAMES: [(&str, &str); 9] = [
+const FIELD_NAMES: [(&str, &str); 10] = [
     ("custody", "migration"),
     ("deviations", "pending_write_backs"),
     ("origin", "source_bucket"),
@@ -21,6 +21,7 @@ const FIELD_NAMES: [(&str, &str); 9] = [
     ("remnants", "stale_objects"),
     ("sealed_key", "encrypted_key"),
     ("sealed_token", "encrypted_token"),
+    ("spared_bytes", "compression_saved_bytes"),
     ("spread", "failure_domain"),
     ("strays", "out_of_band_writes"),
 ];

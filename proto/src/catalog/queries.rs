@@ -229,7 +229,7 @@ pub async fn knows_regions(
     catalog: &dyn Catalog,
     consistency: Consistency,
 ) -> Result<bool, CatalogError> {
-    Ok(cluster_status(catalog, consistency).await?.kinds >= REGIONS_LEVEL)
+    Ok(cluster_status(catalog, consistency).await?.command_level >= REGIONS_LEVEL)
 }
 
 /// Whether every node knows the queries about roles and named keys. Until then there are none.
@@ -240,7 +240,7 @@ pub async fn knows_roles(catalog: &dyn Catalog) -> Result<bool, CatalogError> {
 /// Whether every node knows the queries that came with a level of commands.
 pub async fn knows(catalog: &dyn Catalog, level: u32) -> Result<bool, CatalogError> {
     let knows = async |consistency| {
-        cluster_status(catalog, consistency).await.map(|status| status.kinds >= level)
+        cluster_status(catalog, consistency).await.map(|status| status.command_level >= level)
     };
     Ok(knows(Consistency::Stale).await? || knows(Consistency::Linearizable).await?)
 }

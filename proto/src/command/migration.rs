@@ -92,7 +92,7 @@ pub enum PermitMode {
 pub enum OriginalChange {
     /// Tells what the source bucket had after the proposer read this head and this revision of the key's pending
     /// write-back.
-    Sighting {
+    Observation {
         head: Option<VersionId>,
         revision: Option<u64>,
         found: Option<Fingerprint>,
@@ -149,7 +149,7 @@ impl OriginalChange {
             Self::BeginMove { transition, .. }
             | Self::Move { transition, .. }
             | Self::Stay { transition, .. } => Some(*transition),
-            Self::Sighting { .. }
+            Self::Observation { .. }
             | Self::Claim { .. }
             | Self::Release { .. }
             | Self::Revert { .. }

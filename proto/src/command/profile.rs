@@ -177,13 +177,13 @@ impl Operation {
             Self::RegisterNode { .. }      => row(1, Control, Harmless),
             Self::ChangeMembers(change)    => row(level_of(change), Control, Remembered),
             // It enables new fields and rows, so a release that cannot read them must stop at it.
-            Self::RaiseKinds { kinds: 23.. } => row(23, Control, Harmless),
+            Self::RaiseCommandLevel { command_level: 23.. } => row(23, Control, Harmless),
             // From here on, `apply` also keeps change records for older commands.
-            Self::RaiseKinds { kinds: 22.. } => row(22, Control, Harmless),
+            Self::RaiseCommandLevel { command_level: 22.. } => row(22, Control, Harmless),
             // It enables packs and envelopes, so a release that cannot read them must stop at it.
-            Self::RaiseKinds { kinds: 21.. } => row(21, Control, Harmless),
-            Self::RaiseKinds { kinds: 19.. } => row(19, Control, Harmless),
-            Self::RaiseKinds { .. }        => row(4, Control, Harmless),
+            Self::RaiseCommandLevel { command_level: 21.. } => row(21, Control, Harmless),
+            Self::RaiseCommandLevel { command_level: 19.. } => row(19, Control, Harmless),
+            Self::RaiseCommandLevel { .. }        => row(4, Control, Harmless),
             // A late repeat must not undo a newer change.
             Self::PauseDeletions { .. }    => row(4, Control, Remembered),
             Self::PauseTransitions { .. }  => row(5, Control, Remembered),
@@ -582,7 +582,7 @@ fn profile_of_original<'a>(key: &ObjectKey, change: &'a OriginalChange) -> Comma
                 ..profile.with_bytes(key.as_str().len() + attributes_bytes(attributes))
             }
         }
-        OriginalChange::Sighting { occasion: Occasion::Unlisted, .. } => {
+        OriginalChange::Observation { occasion: Occasion::Unlisted, .. } => {
             row(22, Shards, Harmless).with_bytes(key.as_str().len())
         }
         OriginalChange::Revert { .. } => {

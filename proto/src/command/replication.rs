@@ -43,7 +43,7 @@ pub struct RemoveReplica {
     pub version: VersionId,
     pub null: bool,
     pub removal: Removal,
-    /// See [`far_bucket_id`](crate::row::tombstone::far_bucket_id).
+    /// See [`remote_bucket_id`](crate::row::tombstone::far_bucket_id).
     pub sender: u64,
     /// Of a delete marker that replaces a purged one.
     pub owner: UserId,

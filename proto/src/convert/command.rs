@@ -113,7 +113,7 @@ choice!(
         SetTags { target, version, tags, if_source },
         IfUnchanged { version, access_digest, operation },
         AbortUpload { target, upload },
-        RaiseKinds { kinds },
+        RaiseCommandLevel { command_level },
         PauseDeletions { paused },
         PauseTransitions { paused },
         PutPriceBook { text },

@@ -76,7 +76,7 @@ choice!(
     OriginalChange => OriginalOneof in original_change, "change of an original",
     messages [Versions],
     records {
-        Sighting { head, revision, found, occasion },
+        Observation { head, revision, found, occasion },
         BeginMove { transition, attributes },
         Move { transition, attributes, checksum, whole, archive, marks_version },
         Stay { transition, reason },

@@ -47,7 +47,7 @@ record!(
     Version, "version",
     {
         id, null, owner, size_bytes, etag, checksum, place_epoch, attributes, body, tiered,
-        archived, replication, spared_bytes, alias, is_migrated,
+        archived, replication, compression_saved_bytes, alias, is_migrated,
     },
     renamed { modified: modified_ms }
 );

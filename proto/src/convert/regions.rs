@@ -12,8 +12,8 @@ use crate::object::lock_history::LockHistory;
 use crate::object::replication::ReplicationState;
 use crate::object::replication_status::MirrorState;
 use crate::region::{
-    FarBucket, FarLag, FarNote, FarRemoval, RegionAnswer, RegionCall, RegionRequest,
-    RemoteRecoveryPoint, Replica, ShardReceipt, TierPrice, Verdict,
+    ProgressReport, RegionAnswer, RegionCall, RegionRequest, RemoteBucket, RemoteLag,
+    RemoteRecoveryPoint, RemoteRemoval, Replica, ShardReceipt, TierPrice, Verdict,
 };
 use crate::row::link::{
     Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerGuard, Pass, Presence, Taken, Unsent,
@@ -195,14 +195,14 @@ choice!(
 );
 wrapped!(RegionAnswer in wire::RegionAnswer, answer);
 record!(ShardReceipt, "receipt of a shard", { shard, receipt });
-record!(FarLag, "lag of a bucket", { bucket, lag_ms, is_refilling, problem, failed_ms });
-record!(FarBucket, "bucket of a region", { name, owner, site_epoch, acts_as_owner });
+record!(RemoteLag, "lag of a bucket", { bucket, lag_ms, is_refilling, problem, failed_ms });
+record!(RemoteBucket, "bucket of a region", { name, owner, site_epoch, acts_as_owner });
 record!(Replica, "replica", { key, entry, number, storage_class, is_new, source, key_id, revival, has_lock_history, erased_in });
-record!(FarRemoval, "removal in a region", { key, row, null, removal, bucket, mirrored });
+record!(RemoteRemoval, "removal in a region", { key, row, null, removal, bucket, mirrored });
 record!(TierPrice, "price of a tier", { tier, gibibyte_month, object_month, billed_bytes_min, put });
 record!(Verdict, "verdict", { is_wanted, refusal });
 record!(
-    FarNote => region_call::Note, "note of a region", { shard, shards, receipt, recovery_points, sources },
+    ProgressReport => region_call::Note, "note of a region", { shard, shards, receipt, recovery_points, sources },
     renamed { sent_at: sent_at_ms, lost_at: lost_at_ms }
 );
 record!(RemoteRecoveryPoint, "mark of a region", { bucket, id, except }, renamed { until: until_ms });

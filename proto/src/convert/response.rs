@@ -35,7 +35,7 @@ tuple! {
 }
 
 record!(
-    PutOutcome => wire::Put, "put", { version, null, etag, checksum, size_bytes, spared_bytes },
+    PutOutcome => wire::Put, "put", { version, null, etag, checksum, size_bytes, compression_saved_bytes },
     renamed { modified: modified_ms }
 );
 record!(DeleteOutcome => wire::Deleted, "delete", { version, null, marker });

@@ -59,7 +59,7 @@ record!(ArchiveRules, "rules for archives", { restores, days, speed, wait_s });
 record!(
     ShardBucket, "bucket row of a shard",
     {
-        generation, phase, versioning, objects, size_bytes, spared_bytes, share, shared, has_only_timed_ids,
+        generation, phase, versioning, objects, size_bytes, compression_saved_bytes, share, shared, has_only_timed_ids,
         has_aliases, adoption,
     }
 );
@@ -89,7 +89,7 @@ record!(
 record!(
     ClusterStatus => wire::ClusterStatus, "cluster status",
     {
-        kinds, log_bucket, exported_ring_key, kept_for_backups_ms, time_gaps, sharing, watermarks,
+        command_level, log_bucket, exported_ring_key, kept_for_backups_ms, time_gaps, sharing, watermarks,
         cloud_backups, recovery_secret_saved, evaluator_revision
     },
     renamed {
@@ -97,7 +97,7 @@ record!(
         transitions_paused_at: transitions_paused_at_ms,
         released_until: released_until_ms,
         maintenance_until: maintenance_until_ms,
-        unknown_since: unknown_since_ms
+        unreconciled_since: unreconciled_since_ms
     }
 );
 record!(TimeGap, "time gap", { behind_ms }, renamed { since: since_ms, until: until_ms });

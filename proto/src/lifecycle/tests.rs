@@ -33,7 +33,7 @@ fn version(index: u64, modified: TimeMs) -> Version {
         etag: ETag::whole([1; 16]),
         checksum: None,
         modified,
-        spared_bytes: 0,
+        compression_saved_bytes: 0,
         place_epoch: 1,
         is_migrated: false,
         alias: None,

@@ -37,7 +37,7 @@ pub struct Remote {
 impl Remote {
     /// The backup of an older release has no flag until the command level rises.
     pub fn is_paused_by_restore(&self, status: &ClusterStatus) -> bool {
-        let is_older = status.kinds < SITES_LEVEL && status.unknown_since.is_some();
+        let is_older = status.command_level < SITES_LEVEL && status.unreconciled_since.is_some();
         self.is_restored || self.is_paused && is_older
     }
 

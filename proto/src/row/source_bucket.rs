@@ -50,7 +50,7 @@ impl AdoptionMode {
         self.has_rows() && !matches!(self, Self::Clearing | Self::Parted)
     }
 
-    pub fn is_going_home(self) -> bool {
+    pub fn is_rolling_back(self) -> bool {
         matches!(self, Self::Returning | Self::Closing)
     }
 }

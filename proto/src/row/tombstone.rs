@@ -103,6 +103,6 @@ pub struct RemovedElsewhere {
 }
 
 /// Identifies a bucket in [`RemovedElsewhere`]. A recreated bucket has another ID, and is refilled.
-pub fn far_bucket_id(cluster: ClusterId, bucket: BucketId) -> u64 {
+pub fn remote_bucket_id(cluster: ClusterId, bucket: BucketId) -> u64 {
     xxhash_rust::xxh3::xxh3_64_with_seed(&cluster.0, bucket.0)
 }

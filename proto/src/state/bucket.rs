@@ -254,7 +254,7 @@ pub(super) fn transfer(context: &mut Context<'_>, mut row: Bucket, owner: UserId
         }
     });
 
-    if row.owner != owner && cluster_status::get(context.tables).kinds >= EVALUATOR_LEVEL {
+    if row.owner != owner && cluster_status::get(context.tables).command_level >= EVALUATOR_LEVEL {
         inventory::disable_for_others(context, row.id, owner);
     }
 
@@ -266,7 +266,7 @@ pub(super) fn transfer(context: &mut Context<'_>, mut row: Bucket, owner: UserId
 /// A long list omits deleted users, who have no access anyway, so the number of users bounds it.
 fn former_owners_after_transfer(reader: &dyn Reader, row: &Bucket, owner: UserId) -> Vec<UserId> {
     // Nodes of an older release store no such list, and all replicas must have the same rows.
-    if cluster_status::get(reader).kinds < EVALUATOR_LEVEL {
+    if cluster_status::get(reader).command_level < EVALUATOR_LEVEL {
         return Vec::new();
     }
 

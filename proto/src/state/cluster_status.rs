@@ -22,16 +22,20 @@ pub fn get(reader: &(impl Reader + ?Sized)) -> ClusterStatus {
 }
 
 /// Records that every node can apply these kinds of commands. The number never falls.
-pub(crate) fn raise_kinds(context: &mut Context<'_>, kinds: u32) -> Response {
+pub(crate) fn raise_command_level(context: &mut Context<'_>, command_level: u32) -> Response {
     let mut status = get(context.tables);
-    if status.kinds < EVALUATOR_LEVEL && kinds >= EVALUATOR_LEVEL {
+    if status.command_level < EVALUATOR_LEVEL && command_level >= EVALUATOR_LEVEL {
         status.evaluator_revision = context.position_number();
     }
 
-    let enables_identities = status.kinds < IDENTITY_LEVEL && kinds >= IDENTITY_LEVEL;
-    let enables_mirroring = status.kinds < MIRROR_LEVEL && kinds >= MIRROR_LEVEL;
-    let is_restored = status.unknown_since.is_some();
-    let response = put(context, ClusterStatus { kinds: status.kinds.max(kinds), ..status });
+    let enables_identities =
+        status.command_level < IDENTITY_LEVEL && command_level >= IDENTITY_LEVEL;
+    let enables_mirroring = status.command_level < MIRROR_LEVEL && command_level >= MIRROR_LEVEL;
+    let is_restored = status.unreconciled_since.is_some();
+    let response = put(
+        context,
+        ClusterStatus { command_level: status.command_level.max(command_level), ..status },
+    );
 
     if enables_identities {
         sso::copy_all_to_rules(context);
@@ -49,7 +53,7 @@ pub(crate) fn raise_kinds(context: &mut Context<'_>, kinds: u32) -> Response {
 /// Pauses or resumes deletions. A repeated pause keeps the time of the first.
 pub(crate) fn pause_deletions(context: &mut Context<'_>, paused: bool) -> ApplyResult {
     let status = get(context.tables);
-    if status.unknown_since.is_some() && !paused {
+    if status.unreconciled_since.is_some() && !paused {
         return Err(Rejection::UnknownBytes);
     }
     let since = status.deletions_paused_at.unwrap_or(context.now);
@@ -61,13 +65,13 @@ pub(crate) fn pause_deletions(context: &mut Context<'_>, paused: bool) -> ApplyR
 pub(crate) fn keep_unknown(context: &mut Context<'_>) {
     remote::forget_notes(context);
     let status = get(context.tables);
-    put(context, ClusterStatus { unknown_since: Some(context.now), ..status });
+    put(context, ClusterStatus { unreconciled_since: Some(context.now), ..status });
 }
 
 /// A pause that an operator has set goes on.
 pub(crate) fn let_unknown_go(context: &mut Context<'_>) -> Response {
     let status = get(context.tables);
-    put(context, ClusterStatus { unknown_since: None, ..status })
+    put(context, ClusterStatus { unreconciled_since: None, ..status })
 }
 
 pub(crate) fn keep_for_backups(context: &mut Context<'_>, kept_ms: u64) -> Response {
@@ -144,16 +148,16 @@ mod tests {
     fn what_every_node_can_apply_only_rises() {
         let mut control = Control::new();
         assert_eq!(get(&control.tables), ClusterStatus::default());
-        for (kinds, held) in [(4, 4), (3, 4), (5, 5)] {
-            control.run(Operation::RaiseKinds { kinds });
-            assert_eq!(get(&control.tables).kinds, held);
+        for (command_level, held) in [(4, 4), (3, 4), (5, 5)] {
+            control.run(Operation::RaiseCommandLevel { command_level });
+            assert_eq!(get(&control.tables).command_level, held);
         }
     }
 
     #[test]
     fn a_pause_keeps_the_time_of_its_beginning_and_ends_when_it_is_told_to() {
         let mut control = Control::new();
-        control.run(Operation::RaiseKinds { kinds: 4 });
+        control.run(Operation::RaiseCommandLevel { command_level: 4 });
         for (now, paused, since) in [
             (3, true, Some(3)),
             (4, true, Some(3)),
@@ -165,7 +169,7 @@ mod tests {
             control.run(Operation::PauseDeletions { paused });
             assert_eq!(get(&control.tables).deletions_paused_at, since.map(TimeMs));
         }
-        assert_eq!(get(&control.tables).kinds, 4);
+        assert_eq!(get(&control.tables).command_level, 4);
     }
 
     #[test]

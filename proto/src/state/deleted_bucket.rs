@@ -48,7 +48,9 @@ pub fn recoverable(reader: &dyn Reader) -> Vec<Bucket> {
 
 /// Call it before the bucket's settings are deleted.
 pub(super) fn remember(context: &mut Context<'_>, row: &Bucket) {
-    if !row.rules.has_site_replicas || cluster_status::get(context.tables).kinds < MIRROR_LEVEL {
+    if !row.rules.has_site_replicas
+        || cluster_status::get(context.tables).command_level < MIRROR_LEVEL
+    {
         return;
     }
 

@@ -24,7 +24,7 @@ const LOST_CHANGES_MAX: u64 = 1 << 14;
 /// so a change after a restore must not get the number of a lost one, even of an earlier restore.
 pub(crate) fn bucket_step(context: &Context<'_>) -> u64 {
     let status = cluster_status::get(context.tables);
-    if status.unknown_since.is_none() || status.kinds < DEFAULT_BACKUPS_LEVEL {
+    if status.unreconciled_since.is_none() || status.command_level < DEFAULT_BACKUPS_LEVEL {
         return 1;
     }
 

@@ -67,7 +67,9 @@ pub(super) fn apply(
 pub(super) fn delete_other_extras(context: &mut Context<'_>, id: BucketId) {
     let import = bucket::extras(context.tables, id).import.filter(|record| record.is_complete);
 
-    if import.is_some() && cluster_status::get(context.tables).kinds >= DEFAULT_BACKUPS_LEVEL {
+    if import.is_some()
+        && cluster_status::get(context.tables).command_level >= DEFAULT_BACKUPS_LEVEL
+    {
         rows::put(
             context.tables,
             key::bucket_extras(id),

@@ -346,14 +346,14 @@ pub fn bucket_counters_are_exact(reader: &dyn Reader) -> Result<(), Violation> {
         *size = size.saturating_add(version.size_bytes);
         *spared = version::blobs(reader, &version)
             .iter()
-            .map(Blob::spared_bytes)
+            .map(Blob::compression_saved_bytes)
             .fold(*spared, u64::saturating_add);
     }
     for (bucket, row) in shard_buckets(reader) {
         let heads = scan(reader, &key::rows_of_bucket(Prefix::Head, bucket)).count();
         let size = sizes.get(&bucket).copied().unwrap_or_default();
         let held = (u64::try_from(heads).unwrap_or(u64::MAX), size);
-        let stated = (row.objects, (row.size_bytes, row.spared_bytes));
+        let stated = (row.objects, (row.size_bytes, row.compression_saved_bytes));
         if stated != held {
             return Err(format!("bucket {bucket}: counted {stated:?}, holds {held:?}"));
         }

@@ -120,7 +120,7 @@ pub(crate) fn note_creator(context: &mut Context<'_>, by: &Attribution, operatio
     else {
         return;
     };
-    if cluster_status::get(context.tables).kinds < EVALUATOR_LEVEL {
+    if cluster_status::get(context.tables).command_level < EVALUATOR_LEVEL {
         return;
     }
 

@@ -40,7 +40,7 @@ pub(crate) fn put(context: &mut Context<'_>, put: &PutVersion) -> ApplyResult {
         etag: put.etag,
         checksum: put.checksum.clone(),
         modified: context.now,
-        spared_bytes: put.blob.spared_bytes(),
+        compression_saved_bytes: put.blob.compression_saved_bytes(),
         place_epoch: 1,
         is_migrated: false,
         alias: None,
@@ -84,7 +84,8 @@ pub(crate) fn install(
     }
     version::update_counters(context, *bucket, |row| {
         row.size_bytes = row.size_bytes.saturating_add(new.size_bytes);
-        row.spared_bytes = row.spared_bytes.saturating_add(new.spared_bytes);
+        row.compression_saved_bytes =
+            row.compression_saved_bytes.saturating_add(new.compression_saved_bytes);
     });
     version::set_head(context, *bucket, key, Some(&new));
     pending_write_back::note_write(context, target, row, replaced.as_ref());
@@ -98,7 +99,7 @@ pub(crate) fn install(
         etag: new.etag,
         checksum: new.checksum,
         size_bytes: new.size_bytes,
-        spared_bytes: new.spared_bytes,
+        compression_saved_bytes: new.compression_saved_bytes,
         modified: new.modified,
     })
 }

@@ -1,7 +1,7 @@
 //! Objects of a migrating bucket whose bytes are at its source bucket: they get rows, leave for a tier, and come home.
 //! Nothing is deleted or replaced at the source bucket that the rows do not explain (I11).
 
-mod sighting;
+mod observation;
 mod moves;
 mod claims;
 pub(crate) mod import;
@@ -91,9 +91,9 @@ pub(crate) fn change(
 
     match change {
         OriginalChange::Versions(change) => rows.change_versions(context, change)?,
-        OriginalChange::Sighting { head, revision, found, occasion } => {
+        OriginalChange::Observation { head, revision, found, occasion } => {
             rows.check_unchanged(*head, *revision)?;
-            rows.sight(context, found.as_ref(), *occasion)?;
+            rows.observe(context, found.as_ref(), *occasion)?;
         }
         OriginalChange::BeginMove { transition, attributes } => {
             rows.begin_move(context, *transition, attributes)?
@@ -249,7 +249,7 @@ fn row_of(context: &Context<'_>, owner: UserId, found: &Fingerprint) -> Version 
         etag: found.etag,
         checksum: None,
         modified: found.modified,
-        spared_bytes: 0,
+        compression_saved_bytes: 0,
         place_epoch: 1,
         is_migrated: false,
         alias: None,

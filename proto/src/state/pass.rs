@@ -8,7 +8,7 @@ use crate::object::replication_status::ReplicationStatus;
 use crate::object::selector::VersionSelector;
 use crate::row::link::{Contact, Lane, Link, Pass};
 use crate::row::replication::{RULE_PREFIX, ReplicationRule};
-use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone, far_bucket_id};
+use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone, remote_bucket_id};
 use crate::state::context::Context;
 use crate::state::query::merge::Listing;
 use crate::state::unsent::{self, Wanted};
@@ -176,7 +176,7 @@ fn hides_replicated_object(
 /// The destination as it is named in records of its removals. None: it has not answered yet.
 pub(super) fn destination_of(context: &Context<'_>, link: &Link) -> Option<u64> {
     let contact: Contact = rows::get(context.tables, &key::contact(&link.remote))?;
-    Some(far_bucket_id(contact.heard?.cluster, link.destination_id?))
+    Some(remote_bucket_id(contact.heard?.cluster, link.destination_id?))
 }
 
 /// Returns whether more tombstones may follow. Another region needs the removals of data versions

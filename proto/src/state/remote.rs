@@ -137,7 +137,7 @@ pub(crate) fn note_recovery_points(
 fn has_lost_access(reader: &dyn Reader, sender: &str) -> bool {
     let user = user::by_name(reader, &format!("{USER_PREFIX}{sender}"));
 
-    cluster_status::get(reader).kinds >= MIRROR_LEVEL
+    cluster_status::get(reader).command_level >= MIRROR_LEVEL
         && user.is_some_and(|user| access_key::of_user(reader, user.id).is_empty())
 }
 

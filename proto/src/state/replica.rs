@@ -241,7 +241,8 @@ pub(crate) fn sort_in(
     alias::add(context.tables, *bucket, key, entry);
     version::update_counters(context, *bucket, |row| {
         row.size_bytes = row.size_bytes.saturating_add(entry.size_bytes());
-        row.spared_bytes = row.spared_bytes.saturating_add(entry.spared_bytes());
+        row.compression_saved_bytes =
+            row.compression_saved_bytes.saturating_add(entry.compression_saved_bytes());
     });
     if newer.is_none() || planted::is(PlantedFault::LastArrivalWins) {
         version::set_head(context, *bucket, key, entry.clone().object().as_ref());
@@ -264,14 +265,14 @@ fn with_bytes(
     let Target { bucket, key, .. } = &put.target;
     let owner = BlobOwner::Version { bucket: *bucket, key: key.clone(), version: sent.id };
     let mut attributes = sent.attributes.clone();
-    let (spared_bytes, body) = match &put.bytes {
+    let (compression_saved_bytes, body) = match &put.bytes {
         ReplicaBytes::Absent => return Err(Rejection::NoSuchVersion),
         ReplicaBytes::Whole(blob) if blob.content_bytes() != sent.size_bytes => {
             return Err(Rejection::BadDigest);
         }
         ReplicaBytes::Whole(blob) => {
             blob::make_live(context, blob, &owner);
-            (blob.spared_bytes(), Body::Whole(blob.clone()))
+            (blob.compression_saved_bytes(), Body::Whole(blob.clone()))
         }
         ReplicaBytes::Uploaded { parts } => {
             let id = upload_id(context, &put.target, sent.id);
@@ -288,7 +289,7 @@ fn with_bytes(
     Ok(Version {
         attributes,
         body,
-        spared_bytes,
+        compression_saved_bytes,
         place_epoch: 1,
         is_migrated: false,
         tiered: None,

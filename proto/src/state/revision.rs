@@ -54,7 +54,7 @@ pub fn page(reader: &dyn Reader, after: Option<&Entity>, limit: usize) -> Vec<Ch
 
 /// Whether older commands have the effects that level 22 gave them.
 pub(crate) fn is_enabled(reader: &dyn Reader) -> bool {
-    cluster_status::get(reader).kinds >= IDENTITY_LEVEL
+    cluster_status::get(reader).command_level >= IDENTITY_LEVEL
 }
 
 pub(crate) fn note(context: &mut Context<'_>, entity: Entity, event: Event) {

@@ -88,7 +88,8 @@ pub(crate) fn put(context: &mut Context<'_>, role: &Role, policy: &str) -> Apply
 
 /// The user of a deleted role, whose grants must not pass to a new role of that name.
 pub(crate) fn predecessor(reader: &dyn Reader, name: &str) -> Option<UserId> {
-    if cluster_status::get(reader).kinds < EVALUATOR_LEVEL || reader.get(&key::role(name)).is_some()
+    if cluster_status::get(reader).command_level < EVALUATOR_LEVEL
+        || reader.get(&key::role(name)).is_some()
     {
         return None;
     }
@@ -280,7 +281,7 @@ pub fn is_revoked(reader: &(impl Reader + ?Sized), row: &AccessKey, rules: &User
     let ends_by_key = |caller: UserRules| {
         is_quarantined(&caller)
             || session.issued < caller.sessions_revoked
-                && cluster_status::get(reader).kinds >= EVALUATOR_LEVEL
+                && cluster_status::get(reader).command_level >= EVALUATOR_LEVEL
     };
     rows::get(reader, &key::access_key(&session.issuer)).is_none_or(|issuer: AccessKey| {
         digest_of(&issuer) != session.issuer_digest
@@ -397,9 +398,9 @@ mod tests {
 
     #[test]
     fn a_recreated_role_has_a_new_id_and_older_logs_replay_unchanged() {
-        for (kinds, keeps_id) in [(EVALUATOR_LEVEL - 1, true), (EVALUATOR_LEVEL, false)] {
+        for (command_level, keeps_id) in [(EVALUATOR_LEVEL - 1, true), (EVALUATOR_LEVEL, false)] {
             let (mut control, first) = with_role();
-            control.run(Operation::RaiseKinds { kinds });
+            control.run(Operation::RaiseCommandLevel { command_level });
             control.run(put_role("etl"));
             assert_eq!(named(&control.tables, None).remove(0).user, first);
 
@@ -411,9 +412,9 @@ mod tests {
 
     #[test]
     fn a_revocation_ends_the_role_sessions_of_a_users_keys_from_level_23() {
-        for (kinds, remains) in [(EVALUATOR_LEVEL - 1, true), (EVALUATOR_LEVEL, false)] {
+        for (command_level, remains) in [(EVALUATOR_LEVEL - 1, true), (EVALUATOR_LEVEL, false)] {
             let mut control = Control::new();
-            control.run(Operation::RaiseKinds { kinds });
+            control.run(Operation::RaiseCommandLevel { command_level });
             control.run(put_role("etl"));
             control.run(Operation::CreateUser { name: "ann".into() });
             let role = named(&control.tables, None).remove(0).user;

@@ -22,7 +22,7 @@ pub(crate) fn configure_bucket(context: &mut Context<'_>, configure: &ConfigureB
             versioning: configure.versioning,
             objects: former.map_or(0, |row| row.objects),
             size_bytes: former.map_or(0, |row| row.size_bytes),
-            spared_bytes: former.map_or(0, |row| row.spared_bytes),
+            compression_saved_bytes: former.map_or(0, |row| row.compression_saved_bytes),
             share: former.and_then(|row| row.share),
             shared: former.and_then(|row| row.shared),
             has_only_timed_ids: former.is_some_and(|row| row.has_only_timed_ids),

@@ -127,7 +127,7 @@ pub(crate) fn capture_touched(context: &mut Context<'_>) {
 
 pub(crate) fn set_restored(context: &mut Context<'_>, is_restored: bool) {
     if let Some(row) = store::membership(context.tables) {
-        let is_known = cluster_status::get(context.tables).kinds >= MIRROR_LEVEL;
+        let is_known = cluster_status::get(context.tables).command_level >= MIRROR_LEVEL;
         let awaits_contact = row.awaits_contact || is_restored && is_known;
         store::put_membership(context, &SiteMembership { is_restored, awaits_contact, ..row });
     }

@@ -56,7 +56,7 @@ pub(crate) fn check_change(
     // Older releases refuse these settings, and all replicas must decide alike.
     let takes_own_settings = || {
         !row.rules.is_forwarded()
-            && cluster_status::get(context.tables).kinds >= FENCED_CUTOVER_LEVEL
+            && cluster_status::get(context.tables).command_level >= FENCED_CUTOVER_LEVEL
     };
 
     match change {

@@ -186,7 +186,7 @@ fn finish(
     for part in &listed {
         blob::set_owner(context, &part.blob, &owner);
     }
-    let spared_bytes = spared_by(&listed);
+    let compression_saved_bytes = spared_by(&listed);
     let body = version::body_of_parts(context, listed);
     let manifest = version::manifest_name(context, id, &body);
     let new = Version {
@@ -197,7 +197,7 @@ fn finish(
         etag,
         checksum: complete.checksum.clone(),
         modified: context.now,
-        spared_bytes,
+        compression_saved_bytes,
         place_epoch: 1,
         is_migrated: false,
         alias: None,
@@ -211,7 +211,7 @@ fn finish(
 }
 
 pub(crate) fn spared_by(parts: &[Part]) -> u64 {
-    parts.iter().fold(0, |sum, part| sum.saturating_add(part.blob.spared_bytes()))
+    parts.iter().fold(0, |sum, part| sum.saturating_add(part.blob.compression_saved_bytes()))
 }
 
 pub(crate) fn size_of(parts: &[Part]) -> u64 {

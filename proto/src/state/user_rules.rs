@@ -174,7 +174,7 @@ mod tests {
     #[test]
     fn setting_the_same_policy_again_is_a_later_change() {
         let mut control = Control::new();
-        control.run(Operation::RaiseKinds { kinds: COMMAND_LEVEL });
+        control.run(Operation::RaiseCommandLevel { command_level: COMMAND_LEVEL });
         let created = control.run(Operation::CreateUser { name: "ann".to_owned() });
         let Response::User(User { id: user, .. }) = created else { panic!("{created:?}") };
 

@@ -295,7 +295,8 @@ pub(crate) fn release_as(
     }
     update_counters(context, bucket, |row| {
         row.size_bytes = row.size_bytes.saturating_sub(version.size_bytes);
-        row.spared_bytes = row.spared_bytes.saturating_sub(version.spared_bytes);
+        row.compression_saved_bytes =
+            row.compression_saved_bytes.saturating_sub(version.compression_saved_bytes);
     });
 }
 

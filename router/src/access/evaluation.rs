@@ -202,7 +202,7 @@ impl<'a> Evaluation<'a> {
             facts::add_owner_groups(ctx, &mut facts, bucket.owner).await?;
         }
 
-        let acls_count = acl::counts(ctx, bucket);
+        let acls_count = acl::are_enabled(ctx, bucket);
         let is_blocked = rules.public_access.block_policies || rules.public_access.restrict_buckets;
         let needs_share_allow = facts::guarded(wanted.identity).is_some_and(|link| {
             (link.needs_allow() || link.is_folder && is_blocked) && link.user != bucket.owner

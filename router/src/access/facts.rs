@@ -16,9 +16,9 @@ use vaultaire_proto::{Consistency, TimeMs, UserId};
 use crate::auth::Identity;
 use crate::call::{Call, Context};
 use crate::error::Error;
+use crate::fast_path::signature::signing_time;
 use crate::operation::S3Operation;
 use crate::principal::Principal;
-use crate::short_way::signature::signing_time;
 use crate::{attributes, copy, http_date, object_lock, tags};
 
 /// Headers that are keys of the same name, after `s3:`.

@@ -132,7 +132,7 @@ pub async fn affects_decision(
 
     let rules = rules::of(ctx, bucket).await?;
     let signer = SignerPolicies::of(ctx, wanted.identity).await?;
-    Ok(evaluation::depends_on_object(&rules, &signer, wanted, acl::counts(ctx, bucket)))
+    Ok(evaluation::depends_on_object(&rules, &signer, wanted, acl::are_enabled(ctx, bucket)))
 }
 
 /// If the permission for a command depends on the existing object, decides again on the object as it

@@ -149,22 +149,22 @@ pub async fn note_key(
 
     let mut counts = false;
     for attempt in 1..=ATTEMPTS_MAX {
-        let sighting = bucket.look(key).await?;
-        if counts && sighting.is_explained() {
+        let observation = bucket.look(key).await?;
+        if counts && observation.is_explained() {
             break;
         }
-        if !bucket.tell(&sighting, Occasion::Forwarded { etag }).await? {
+        if !bucket.tell(&observation, Occasion::Forwarded { etag }).await? {
             sleep(limits::BACKOFF_FIRST * attempt).await;
             continue;
         }
         // The row of an object that is still at the source bucket follows the source bucket, even if its tags were
         // changed here.
-        counts |= sighting.pending_write_back.is_none()
-            || sighting.head.as_ref().is_some_and(|head| head.is_original());
+        counts |= observation.pending_write_back.is_none()
+            || observation.head.as_ref().is_some_and(|head| head.is_original());
         // A deletion leaves nothing that a compare-and-set could see, so a new row needs a second look.
-        if sighting.pending_write_back.is_some()
-            || sighting.head.is_some()
-            || sighting.found.is_none()
+        if observation.pending_write_back.is_some()
+            || observation.head.is_some()
+            || observation.found.is_none()
         {
             break;
         }

@@ -65,7 +65,7 @@ pub async fn read(
     }
 
     let owned = MigratingBucket::open(ctx, bucket).await?;
-    owned.sight(call.object_key()?, Occasion::Doubt).await?;
+    owned.observe(call.object_key()?, Occasion::Doubt).await?;
     let message = "This version was changed directly in the source bucket; an operator can resolve \
         that with `vaultaire adopt resolve`.";
     Err(Error::with(Code::ServiceUnavailable, message))

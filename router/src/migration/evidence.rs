@@ -12,7 +12,7 @@ use vaultaire_proto::row::history::SourceVersion;
 use vaultaire_proto::row::migration::Fingerprint;
 use vaultaire_storage::error::Class;
 
-use super::{FRESH, MigratingBucket, Sighting};
+use super::{FRESH, MigratingBucket, Observation};
 use crate::body::outgoing;
 use crate::body::outgoing::excerpt::Excerpt;
 use crate::error::Error;
@@ -50,7 +50,7 @@ impl DeletionEvidence {
     }
 
     /// Whether the key is unchanged since the check.
-    pub(super) fn covers(&self, seen: &Sighting) -> bool {
+    pub(super) fn covers(&self, seen: &Observation) -> bool {
         seen.pending_write_back.as_ref().is_some_and(|row| row.revision == self.revision)
     }
 }
@@ -59,7 +59,7 @@ impl MigratingBucket {
     /// Reads the whole current object of a key, if the source bucket may hold the same content.
     pub fn check_copy<'a>(&'a self, key: &'a ObjectKey) -> BoxFuture<'a, Result<CopyCheck, Error>> {
         Box::pin(async move {
-            let Sighting { key, head, pending_write_back, .. } = self.beside(key, None).await?;
+            let Observation { key, head, pending_write_back, .. } = self.beside(key, None).await?;
             let Some(row) = pending_write_back else { return Ok(CopyCheck::Changed) };
             let revision = row.revision;
 

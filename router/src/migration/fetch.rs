@@ -70,7 +70,7 @@ impl<'a> Fetch<'a> {
             };
             match error.status() {
                 StatusCode::NOT_FOUND | StatusCode::PRECONDITION_FAILED => {
-                    self.bucket.sight(self.key, Occasion::Doubt).await.and(Err(error))
+                    self.bucket.observe(self.key, Occasion::Doubt).await.and(Err(error))
                 }
                 StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN => {
                     let (transition, reason) = (self.transition, error.message().to_owned());

@@ -5,12 +5,12 @@ use vaultaire_proto::catalog::{ListItem, ListObjects, queries};
 use vaultaire_proto::row::migration::PendingWriteBack;
 use vaultaire_storage::provider::Provider;
 
-use super::{FRESH, MigratingBucket, Sighting};
+use super::{FRESH, MigratingBucket, Observation};
 use crate::error::Error;
 
 impl MigratingBucket {
     /// Why the source bucket cannot take the current object of a key.
-    pub(super) async fn obstacle(&self, seen: &Sighting) -> Result<Option<String>, Error> {
+    pub(super) async fn obstacle(&self, seen: &Observation) -> Result<Option<String>, Error> {
         let key = &seen.key;
         let other = self.key_at_source(key).await?;
         if other != *key {

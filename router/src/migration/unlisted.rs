@@ -15,7 +15,7 @@ use vaultaire_proto::{GroupId, ObjectKey, Operation, Response};
 use vaultaire_storage::provider::Support;
 use vaultaire_storage::source_bucket::ownership_marker;
 
-use super::{FRESH, MigratingBucket, Sighting, bucket, failure, is_fenced};
+use super::{FRESH, MigratingBucket, Observation, bucket, failure, is_fenced};
 use crate::adopted::permissions::changing;
 use crate::error::Error;
 use crate::{commit, limits, request_id};
@@ -109,7 +109,7 @@ impl MigratingBucket {
         self.client().capabilities().complete_listing == Support::Yes
     }
 
-    pub async fn is_unlisted(&self, seen: &Sighting) -> Result<bool, Error> {
+    pub async fn is_unlisted(&self, seen: &Observation) -> Result<bool, Error> {
         let catalog = &*self.ctx.catalog;
         let Some(found) = &seen.found else { return Ok(false) };
         if is_known(seen) || self.lists_completely() || !is_fenced(catalog).await? {
@@ -130,7 +130,7 @@ impl MigratingBucket {
     }
 
     /// False: the key or the bucket has changed meanwhile.
-    pub async fn index_unlisted(&self, seen: &Sighting) -> Result<bool, Error> {
+    pub async fn index_unlisted(&self, seen: &Observation) -> Result<bool, Error> {
         self.cancel_finish().await?;
 
         let is_indexed = self.tell(seen, Occasion::Unlisted).await?;
@@ -169,7 +169,7 @@ impl MigratingBucket {
 }
 
 /// Whether the rows already describe an object at the source bucket.
-fn is_known(rows: &Sighting) -> bool {
+fn is_known(rows: &Observation) -> bool {
     rows.head.as_ref().is_some_and(|head| head.is_original())
         || rows.pending_write_back.as_ref().is_some_and(PendingWriteBack::has_remains)
 }

@@ -26,7 +26,7 @@ const FOLLOW_ATTEMPTS_MAX: u32 = 16;
 
 /// The history that the rows of a key were imported from, and the one that its source bucket has now.
 #[derive(Clone, Debug)]
-pub struct VersionsSighting {
+pub struct VersionsObservation {
     pub key: ObjectKey,
     pub known: Vec<SourceVersion>,
     pub found: Vec<SourceVersion>,
@@ -42,7 +42,7 @@ enum Presence {
     Unreadable,
 }
 
-impl VersionsSighting {
+impl VersionsObservation {
     pub fn is_unchanged(&self) -> bool {
         history::is_same(&self.known, &self.found)
     }
@@ -54,7 +54,7 @@ impl MigratingBucket {
         &self,
         key: &ObjectKey,
         named: Option<&str>,
-    ) -> Result<VersionsSighting, Error> {
+    ) -> Result<VersionsObservation, Error> {
         let entries = imported::of_key(&*self.ctx.catalog, self.row.id, key).await?;
         let known = history::of_entries(&entries);
 
@@ -65,7 +65,7 @@ impl MigratingBucket {
             found = self.unlisted_versions(key, &known, named).await?;
             is_unlisted = !found.is_empty();
         }
-        Ok(VersionsSighting { key: key.clone(), known, found, is_unlisted })
+        Ok(VersionsObservation { key: key.clone(), known, found, is_unlisted })
     }
 
     /// Before the cutover, makes the rows follow the source bucket. False: they do not, and will not.
@@ -103,7 +103,7 @@ impl MigratingBucket {
     /// After the cutover, lets the shard decide what a history means. Returns whether it has.
     pub async fn compare_versions(
         &self,
-        seen: &VersionsSighting,
+        seen: &VersionsObservation,
         occasion: Occasion,
     ) -> Result<bool, Error> {
         let has_locks = self.row.rules.lock.is_some();

@@ -25,7 +25,7 @@ const ENCRYPTION: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerS
 /// The bucket `plain` has no defaults. `vault` has a default key and a default retention.
 async fn world() -> World {
     let world = World::with_bucket("plain").await;
-    world.control(Operation::RaiseKinds { kinds: COMMAND_LEVEL }).await;
+    world.control(Operation::RaiseCommandLevel { command_level: COMMAND_LEVEL }).await;
     world.add_ring_key().await;
     for (name, number) in [("payroll", PAYROLL), ("bucket-key", BUCKET_KEY)] {
         let key = NamedKey {

@@ -75,7 +75,8 @@ fn read(ctx: &Context, call: &Call, bucket: &Bucket, extras: BucketExtras) -> Re
     }
     if asks_status {
         let policy = Policy::parse(&extras.policy, bucket.name.as_str());
-        let by_acl = acl::counts(ctx, bucket) && extras.acl.as_ref().is_some_and(Acl::is_public);
+        let by_acl =
+            acl::are_enabled(ctx, bucket) && extras.acl.as_ref().is_some_and(Acl::is_public);
         let is_public = by_acl || policy.is_ok_and(|policy| policy.is_public());
         let mut xml = Markup::new();
         xml.open_root("PolicyStatus").element("IsPublic", &is_public.to_string());

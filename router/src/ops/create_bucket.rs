@@ -130,7 +130,8 @@ impl Settings<'_> {
     async fn hold_in(&self, ctx: &Context, bucket: &Bucket) -> Result<bool, Error> {
         let extras = access::rules::extras(ctx, bucket.id).await?;
         let is_private = |acl: &Acl| *acl == Acl::private(bucket.owner);
-        let effective_acl = extras.acl.filter(|acl| acl::counts(ctx, bucket) && !is_private(acl));
+        let effective_acl =
+            extras.acl.filter(|acl| acl::are_enabled(ctx, bucket) && !is_private(acl));
 
         Ok(self.tags.iter().all(|tag| extras.tags.contains(tag))
             && (!self.has_lock || bucket.rules.lock.is_some())

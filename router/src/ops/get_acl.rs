@@ -18,11 +18,12 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         true => {
             let version = access::object::named(ctx, &call, &bucket, Manifest::LeaveOut).await?;
             let version = version.into_version();
-            acl::after_transfers(ctx, &bucket, version.owner, version.attributes.guards.acl).await?
+            acl::with_current_owner(ctx, &bucket, version.owner, version.attributes.guards.acl)
+                .await?
         }
         false => (bucket.owner, rules::extras(ctx, bucket.id).await?.acl),
     };
-    let (owner, list) = match acl::counts(ctx, &bucket) {
+    let (owner, list) = match acl::are_enabled(ctx, &bucket) {
         true => (owner, stored.unwrap_or_else(|| Acl::private(owner))),
         false => (bucket.owner, Acl::private(bucket.owner)),
     };

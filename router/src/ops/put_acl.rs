@@ -25,13 +25,13 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let mut is_plain_replica = false;
     if call.key.is_some() {
         let version = access::object::named(ctx, &call, &bucket, Manifest::LeaveOut).await?;
-        owner = acl::after_transfers(ctx, &bucket, version.owner, None).await?.0;
+        owner = acl::with_current_owner(ctx, &bucket, version.owner, None).await?.0;
         is_plain_replica = version.replication.status == ReplicationStatus::Replica
             && version.attributes.guards.acl.is_none();
     }
     let policy: Option<dto::AccessControlPolicy> = xml::read(ctx, &mut call).await?;
-    if !acl::counts(ctx, &bucket) {
-        check_idle(&call, policy, &bucket)?;
+    if !acl::are_enabled(ctx, &bucket) {
+        require_owner_only_acl(&call, policy, &bucket)?;
         if call.key.is_none() && !bucket_policy::is_redundant(&bucket, true) {
             let set =
                 Operation::ChangeBucket { bucket: bucket.id, change: BucketChange::Acl(None) };
@@ -90,7 +90,7 @@ fn no_list() -> Error {
     Error::with(Code::InvalidRequest, "Send x-amz-acl, or an access control policy.")
 }
 
-fn check_idle(
+fn require_owner_only_acl(
     call: &Call,
     policy: Option<dto::AccessControlPolicy>,
     bucket: &Bucket,

@@ -196,7 +196,7 @@ mod tests {
         for null in [false, true] {
             let version = VersionId { generation: 1, index: 7, sub: 0 };
             let put = PutOutcome {
-                spared_bytes: 0,
+                compression_saved_bytes: 0,
                 version,
                 null,
                 etag: ETag::whole([1; 16]),

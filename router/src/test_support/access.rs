@@ -38,7 +38,7 @@ impl World {
     /// A cluster with identity commands, in which Ann has the objects `a/k` and `b/k` in `photos`.
     pub async fn with_photos() -> Self {
         let world = Self::with_bucket("photos").await;
-        world.apply(Operation::RaiseKinds { kinds: IDENTITY_LEVEL }).await;
+        world.apply(Operation::RaiseCommandLevel { command_level: IDENTITY_LEVEL }).await;
         world.put("/photos/a/k").body("a").await.expect(200);
         world.put("/photos/b/k").body("b").await.expect(200);
         world

@@ -132,7 +132,7 @@ async fn ownership_gives_a_restricted_user_nothing() {
 #[tokio::test]
 async fn a_transfer_takes_objects_and_grants_from_the_former_owner() {
     let world = world().await;
-    world.apply(Operation::RaiseKinds { kinds: EVALUATOR_LEVEL }).await;
+    world.apply(Operation::RaiseCommandLevel { command_level: EVALUATOR_LEVEL }).await;
     world.put("/photos?acl").header("x-amz-acl", "public-read-write").await.expect(200);
     world.put("/photos/own").body("x").await.expect(200);
     let handed_over = world.put("/photos/handed-over").by(&world.bob).body("x");

@@ -68,7 +68,7 @@ async fn a_bucket_has_tags_of_its_own() {
 #[tokio::test]
 async fn what_is_so_anyway_can_be_set_and_nothing_else() {
     let world = World::with_bucket("photos").await;
-    world.control(Operation::RaiseKinds { kinds: ROLES_LEVEL }).await;
+    world.control(Operation::RaiseCommandLevel { command_level: ROLES_LEVEL }).await;
     let one =
         |root: &str, name: &str, value: &str| format!("<{root}><{name}>{value}</{name}></{root}>");
     let pays = |value: &str| one("RequestPaymentConfiguration", "Payer", value);

@@ -7,7 +7,7 @@ use vaultaire_proto::level::REGIONS_LEVEL;
 use vaultaire_proto::object::lock_history::LockHistory;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::region::{
-    self, FarBucket, FarNote, RegionAnswer, RegionCall, RegionRequest, Replica,
+    self, ProgressReport, RegionAnswer, RegionCall, RegionRequest, RemoteBucket, Replica,
 };
 use vaultaire_proto::row::link::Taken;
 use vaultaire_proto::row::replication::Receipt;
@@ -36,7 +36,7 @@ struct Receiver {
 impl Receiver {
     async fn new() -> Self {
         let world = versioned().await;
-        world.control(Operation::RaiseKinds { kinds: REGIONS_LEVEL }).await;
+        world.control(Operation::RaiseCommandLevel { command_level: REGIONS_LEVEL }).await;
         let remote = world::user(&world.catalog, "remote@eu").await;
         let id = world.get("/").by(&remote).await.expect(200).tag("ID").unwrap();
         let change = UserRulesChange::UserPolicy {
@@ -52,7 +52,7 @@ impl Receiver {
     }
 
     fn put_for(&self, owner: &str, version: &Version, bytes: &str) -> TestRequest<'_> {
-        let to = FarBucket {
+        let to = RemoteBucket {
             name: photos(),
             owner: owner.to_owned(),
             site_epoch: 0,
@@ -139,7 +139,7 @@ async fn a_sender_is_told_what_was_taken_last_from_the_sources_that_it_names() {
     us.put(&version, "new").await.expect(200);
     let last = Taken { source: SOURCE, number: 1, version: version.id };
     for (source, expected) in [(SOURCE, vec![last]), (SOURCE + 1, Vec::new())] {
-        let note = FarNote {
+        let note = ProgressReport {
             shard: GroupId(1),
             shards: 1,
             receipt: Receipt::default(),

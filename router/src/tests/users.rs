@@ -185,7 +185,7 @@ async fn a_new_bucket_needs_the_permissions_to_what_its_headers_set() {
 async fn a_deny_on_an_sso_subject_applies_to_the_keys_of_its_user() {
     let world = World::with_photos().await;
     world.put("/photos/k").body("x").await.expect(200);
-    world.control(Operation::RaiseKinds { kinds: IDENTITY_LEVEL }).await;
+    world.control(Operation::RaiseCommandLevel { command_level: IDENTITY_LEVEL }).await;
 
     let of_subject = r#""StringEquals": {"jwt:sub": "bob-7"}"#;
     let statements = [

@@ -97,18 +97,18 @@ async fn a_bucket_still_compresses_new_objects() {
     for sites in FORMATS.recordings() {
         let _store = sites.start("other");
         let main = sites.start("main");
-        let spared_bytes = || {
+        let compression_saved_bytes = || {
             let info = main.run_cli(&["bucket", "info", "compressed"]);
             info["spared_bytes"].as_u64().expect("a number")
         };
 
-        let before = spared_bytes();
+        let before = compression_saved_bytes();
         assert!(before > 25 << 20, "the long and the multipart objects are compressed: {before}");
 
         let body = vec![b'x'; 100_000];
         write(&main.client, "compressed", "new", body.clone()).await;
         assert!(read(&main.client, "compressed", "new").await == body);
-        assert!(spared_bytes() > before);
+        assert!(compression_saved_bytes() > before);
     }
 }
 

@@ -25,7 +25,7 @@ use vaultaire_proto::region::portable;
 use vaultaire_proto::row::lifecycle::LifecycleFilter;
 use vaultaire_proto::row::link::{Contact, Heard, Lane, Unsent};
 use vaultaire_proto::row::replication::{Receipt, ReplicationRule, ShardReplication};
-use vaultaire_proto::row::tombstone::far_bucket_id;
+use vaultaire_proto::row::tombstone::remote_bucket_id;
 use vaultaire_proto::row::{BackendState, BucketPhase, ShardBucket, Versioning};
 use vaultaire_proto::state::query::merge::Listing;
 use vaultaire_proto::state::{apply_entry, invariants, key, link, rows, snapshot, unsent, version};
@@ -362,7 +362,7 @@ impl Site {
                     version: row.version,
                     null: row.null,
                     removal: row.removal.expect("it is the row of a removal"),
-                    sender: far_bucket_id(cluster(*from), self.heard_of(*from).1),
+                    sender: remote_bucket_id(cluster(*from), self.heard_of(*from).1),
                     owner: OWNER,
                     taken: None,
                     mirrored: None,

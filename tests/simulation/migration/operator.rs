@@ -42,7 +42,7 @@ async fn order(world: &World, dice: &Dice) -> Result<&'static str, Error> {
                 .map(|()| "taken over")
         }
         (_, 0) => migration.own(OwnOptions::default()).await.map(|()| "claimed again"),
-        (_, 1) | (AdoptionMode::Owned, 2..=4) => migration.go_home().await.map(|()| "sent home"),
+        (_, 1) | (AdoptionMode::Owned, 2..=4) => migration.roll_back().await.map(|()| "sent home"),
         (_, 5) => migration.compare().await.map(|()| "compared"),
         (_, 6) if world.is_rough => {
             clients::write_directly(world, DIRECT[dice.below(3) as usize], dice).await;
@@ -57,13 +57,13 @@ async fn order(world: &World, dice: &Dice) -> Result<&'static str, Error> {
 
 /// Returns those that must have all objects now.
 pub async fn conclude<'a>(world: &'a World, dice: &Dice) -> Vec<&'a S3Service> {
-    let goes_home = dice.permille(500);
+    let rolls_back = dice.permille(500);
     loop {
         match migration(world).await {
-            Ok(migration) if goes_home && migration.mode == AdoptionMode::Shared => {
+            Ok(migration) if rolls_back && migration.mode == AdoptionMode::Shared => {
                 return vec![&world.store, &world.cluster];
             }
-            Ok(migration) => _ = push_on(world, &migration, goes_home, dice).await,
+            Ok(migration) => _ = push_on(world, &migration, rolls_back, dice).await,
             Err(Error::Rejected { rejection: Rejection::NotAdopted, .. }) => break,
             Err(_) => {}
         }
@@ -81,14 +81,14 @@ pub async fn conclude<'a>(world: &'a World, dice: &Dice) -> Vec<&'a S3Service> {
 async fn push_on(
     world: &World,
     migration: &MigrationState<'_>,
-    goes_home: bool,
+    rolls_back: bool,
     dice: &Dice,
 ) -> Result<(), Error> {
     let is_claimed = !migration.migration.obstacle.contains("--mode own");
     resolve(world, migration).await?;
     match migration.mode {
         _ if !is_claimed => migration.own(OwnOptions::default()).await,
-        _ if goes_home => migration.go_home().await,
+        _ if rolls_back => migration.roll_back().await,
         AdoptionMode::Indexing | AdoptionMode::Parting | AdoptionMode::Parted => Ok(()),
         AdoptionMode::Owned => {
             migration.keep_originals(false).await?;

@@ -128,7 +128,7 @@ impl Machine {
         let local = Arc::new(LocalCatalog::of_cluster(id, SHARDS, self.clock.clone()));
         let proposer = Proposer::new(local.clone(), self.clock.clone());
 
-        control(&proposer, Operation::RaiseKinds { kinds: COMMAND_LEVEL }).await;
+        control(&proposer, Operation::RaiseCommandLevel { command_level: COMMAND_LEVEL }).await;
         front::add_backend(&proposer).await;
         front::complete_upgrade(&proposer).await;
 

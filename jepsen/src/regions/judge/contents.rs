@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Facts, Sighting, seconds};
+use super::{Facts, Observation, seconds};
 use crate::checker::{Violation, ViolationKind};
 use crate::operation::Bytes;
 use crate::regions::history::{Current, Ending, Kept, Operation, Outcome, Request, Stack};
@@ -39,7 +39,7 @@ fn find<'a>(ending: &'a Ending, key: &str, version: &str) -> Option<&'a Kept> {
 fn lost(facts: &Facts<'_>) -> Vec<Violation> {
     let mut judged = BTreeSet::new();
     let mut violations = Vec::new();
-    for Sighting { region, span, key, version } in facts.sightings() {
+    for Observation { region, span, key, version } in facts.observations() {
         if facts.may_be_undone(region, span, u64::MAX) || !judged.insert((key, version)) {
             continue;
         }

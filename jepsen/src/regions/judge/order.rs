@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Facts, Sighting, seconds};
+use super::{Facts, Observation, seconds};
 use crate::checker::{Violation, ViolationKind};
 use crate::regions::history::{Ending, Operation, Outcome};
 use crate::regions::region::name;
@@ -20,10 +20,12 @@ fn check_region(facts: &Facts<'_>, ending: &Ending) -> Vec<Violation> {
     let lines = ending.keys.values().flat_map(|stack| stack.versions.iter().zip(0..));
     let places: BTreeMap<&str, usize> =
         lines.map(|(kept, place)| (kept.listed.version.as_str(), place)).collect();
-    let mut shown: BTreeMap<&str, Vec<(usize, Sighting<'_>)>> = BTreeMap::new();
-    for sighting in facts.sightings().filter(|sighting| sighting.region == ending.region) {
-        let placed = places.get(sighting.version).map(|place| (*place, sighting));
-        shown.entry(sighting.key).or_default().extend(placed);
+    let mut shown: BTreeMap<&str, Vec<(usize, Observation<'_>)>> = BTreeMap::new();
+    for observation in
+        facts.observations().filter(|observation| observation.region == ending.region)
+    {
+        let placed = places.get(observation.version).map(|place| (*place, observation));
+        shown.entry(observation.key).or_default().extend(placed);
     }
     let violation = |operation: &Operation| {
         let Operation { region, span, key, outcome, .. } = operation;

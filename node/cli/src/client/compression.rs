@@ -11,7 +11,8 @@ use crate::output::{bytes, dollars};
 #[derive(Debug, Serialize)]
 pub struct CompressionSaving {
     size_bytes: u64,
-    spared_bytes: u64,
+    #[serde(rename = "spared_bytes")]
+    compression_saved_bytes: u64,
     /// None: the cluster has no prices.
     month_nano_usd: Option<i64>,
     is_estimate: bool,
@@ -22,10 +23,12 @@ impl CompressionSaving {
     pub async fn measure(client: &Client, bucket: Option<&str>) -> Result<Option<Self>, Error> {
         let request = admin::MeasureCostsRequest { only_compressed: true, ..Default::default() };
         let mut costs = client.call(request).await?.costs;
-        costs.retain(|cost| cost.spared_bytes > 0 && bucket.is_none_or(|name| cost.name == name));
+        costs.retain(|cost| {
+            cost.compression_saved_bytes > 0 && bucket.is_none_or(|name| cost.name == name)
+        });
         Ok((!costs.is_empty()).then(|| Self {
             size_bytes: costs.iter().map(|cost| cost.size_bytes).sum(),
-            spared_bytes: costs.iter().map(|cost| cost.spared_bytes).sum(),
+            compression_saved_bytes: costs.iter().map(|cost| cost.compression_saved_bytes).sum(),
             month_nano_usd: costs.iter().map(|cost| cost.spared_month_nano_usd).sum(),
             is_estimate: costs.iter().any(|cost| cost.is_estimate),
         }))
@@ -35,7 +38,7 @@ impl CompressionSaving {
         let about = if self.is_estimate { "about " } else { "" };
         let less =
             self.month_nano_usd.map(|month| format!("{about}{} less a month, ", dollars(month)));
-        let (spared, all) = (bytes(self.spared_bytes), bytes(self.size_bytes));
+        let (spared, all) = (bytes(self.compression_saved_bytes), bytes(self.size_bytes));
         format!("compression: {}{spared} of {all} not stored", less.unwrap_or_default())
     }
 }

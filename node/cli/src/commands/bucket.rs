@@ -368,7 +368,7 @@ fn to_json(bucket: &admin::Bucket) -> Value {
         "objects": bucket.objects,
         "size_bytes": bucket.size_bytes,
         "compresses": bucket.compresses,
-        "spared_bytes": bucket.spared_bytes,
+        "spared_bytes": bucket.compression_saved_bytes,
     })
 }
 

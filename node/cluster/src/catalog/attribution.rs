@@ -41,7 +41,7 @@ pub fn amend(change: impl FnOnce(&mut Attribution)) {
 pub(super) fn of(group: GroupId, operation: &Operation) -> Option<Attribution> {
     let prepares = matches!(
         operation,
-        Operation::RaiseKinds { .. } | Operation::CreateLogBucket | Operation::CompareRows
+        Operation::RaiseCommandLevel { .. } | Operation::CreateLogBucket | Operation::CompareRows
     );
     if group.is_shard() || prepares {
         return None;

@@ -80,7 +80,9 @@ impl BulkReader<'_> {
 
         let Some(replicas) = proposer.replicas() else {
             // A node of an earlier release does not know the query.
-            if queries::cluster_status(catalog, consistency).await?.kinds < MOVE_SOURCES_LEVEL {
+            if queries::cluster_status(catalog, consistency).await?.command_level
+                < MOVE_SOURCES_LEVEL
+            {
                 return Ok(vec![Vec::new(); copies.len()]);
             }
             let ask = |one| queries::sources_of(catalog, consistency, shard, one);

@@ -22,8 +22,8 @@ use vaultaire_proto::{
 
 use crate::catalog::attempts;
 use crate::catalog::recent::RecentAnswers;
+use crate::raft::allowed_commands::AllowedCommands;
 use crate::raft::group::Groups;
-use crate::raft::kinds::AllowedCommands;
 use crate::raft::replica::Replica;
 use crate::runtime::executor::Executor;
 use crate::tables::view::View;
@@ -36,17 +36,17 @@ pub struct RaftCatalog {
     cluster: ClusterRow,
     /// Indexed by group id: the control group, then the shards.
     groups: Vec<Arc<Replica>>,
-    kinds: Arc<AllowedCommands>,
+    allowed_commands: Arc<AllowedCommands>,
     recent: RecentAnswers,
 }
 
 impl RaftCatalog {
     pub fn new(cluster: ClusterRow, groups: &Groups) -> Self {
-        let kinds = Arc::clone(groups.kinds());
+        let allowed_commands = Arc::clone(groups.allowed_commands());
         Self {
             cluster,
             groups: groups.replicas().to_vec(),
-            kinds,
+            allowed_commands,
             recent: RecentAnswers::default(),
         }
     }
@@ -64,15 +64,16 @@ impl RaftCatalog {
     /// apply this one, the rows may. Old rows are good enough, since the recorded level only rises.
     fn fit(&self, command: Command) -> Result<Command, CatalogError> {
         self.refresh_level(command.operation.profile().level);
-        self.kinds.fit(command)
+        self.allowed_commands.fit(command)
     }
 
     /// Reads the recorded level, unless this one is known to be allowed.
     fn refresh_level(&self, level: u32) {
-        if !self.kinds.allow_level(level)
+        if !self.allowed_commands.allow_level(level)
             && let Some(control) = self.groups.first()
         {
-            self.kinds.learn(state::cluster_status::get(&control.table.view()).kinds);
+            self.allowed_commands
+                .learn(state::cluster_status::get(&control.table.view()).command_level);
         }
     }
 
@@ -145,7 +146,7 @@ impl Catalog for RaftCatalog {
 
     fn supports(&self, level: u32) -> bool {
         self.refresh_level(level);
-        self.kinds.allow_level(level)
+        self.allowed_commands.allow_level(level)
     }
 
     /// What waits is boxed, so that the queries of a GET on a single node do not carry its size.

@@ -21,8 +21,8 @@ use super::nearest::{FirstAsked, by_preference};
 use crate::catalog::attempts;
 use crate::peer::calls::CallError;
 use crate::peer::pool::PeerPool;
+use crate::raft::allowed_commands::AllowedCommands;
 use crate::raft::forward;
-use crate::raft::kinds::AllowedCommands;
 use crate::runtime::clock::NodeClock;
 
 /// A node that takes longer hangs, or waits for an election whose result another node may know.
@@ -170,7 +170,7 @@ pub struct RemoteCatalog {
     pub cluster: ClusterRow,
     pub client: Arc<MemberClient>,
     /// `command_level` keeps it up to date.
-    pub kinds: Arc<AllowedCommands>,
+    pub allowed_commands: Arc<AllowedCommands>,
 }
 
 #[async_trait]
@@ -180,7 +180,7 @@ impl Catalog for RemoteCatalog {
     }
 
     fn supports(&self, level: u32) -> bool {
-        self.kinds.allow_level(level)
+        self.allowed_commands.allow_level(level)
     }
 
     async fn query(&self, query: Query, consistency: Consistency) -> Result<Answer, CatalogError> {
@@ -197,7 +197,7 @@ impl Catalog for RemoteCatalog {
         command: Command,
         wait: Duration,
     ) -> Result<Response, CatalogError> {
-        self.client.commit(&self.kinds.fit(command)?, wait).await
+        self.client.commit(&self.allowed_commands.fit(command)?, wait).await
     }
 }
 

@@ -47,7 +47,7 @@ impl NodeReporter {
             groups: groups.collect(),
             disk_free_bytes: space.free_bytes,
             disk_total_bytes: space.total_bytes,
-            kinds: supported_command_level(),
+            command_level: supported_command_level(),
             clock_ms: SystemClock.now().0,
             ..self.diagnosis.get().map(|node| node.report()).unwrap_or_default()
         }

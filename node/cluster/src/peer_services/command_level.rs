@@ -17,7 +17,7 @@ use crate::catalog::commands::Proposer;
 use crate::error::Error;
 use crate::peer::pool::PeerPool;
 use crate::peer_services::about::NodeReporter;
-use crate::raft::kinds::AllowedCommands;
+use crate::raft::allowed_commands::AllowedCommands;
 
 /// How often the leader of the control group checks whether an upgrade is complete. Some
 /// safeguards begin only then, and afterwards a check reads one local row.
@@ -32,7 +32,7 @@ pub struct CommandLevelCheck {
     proposer: Proposer,
     pool: Arc<PeerPool>,
     about: Arc<NodeReporter>,
-    kinds: Arc<AllowedCommands>,
+    command_level: Arc<AllowedCommands>,
 }
 
 impl CommandLevelCheck {
@@ -40,10 +40,10 @@ impl CommandLevelCheck {
         proposer: &Proposer,
         pool: &Arc<PeerPool>,
         about: &Arc<NodeReporter>,
-        kinds: &Arc<AllowedCommands>,
+        command_level: &Arc<AllowedCommands>,
     ) -> Self {
         let (proposer, pool) = (proposer.clone(), Arc::clone(pool));
-        Self { proposer, pool, about: Arc::clone(about), kinds: Arc::clone(kinds) }
+        Self { proposer, pool, about: Arc::clone(about), command_level: Arc::clone(command_level) }
     }
 
     /// Every node that was not removed. Joining and leaving ones apply the log too.
@@ -54,11 +54,11 @@ impl CommandLevelCheck {
 
     /// Fails if some node may be unable to apply the command.
     pub async fn ensure(&self, operation: &Operation) -> Result<(), Error> {
-        if self.kinds.allow(operation) || self.is_recorded(operation).await? {
+        if self.command_level.allow(operation) || self.is_recorded(operation).await? {
             return Ok(());
         }
         self.learn(&self.nodes().await?).await?;
-        match self.kinds.allow(operation) {
+        match self.command_level.allow(operation) {
             true => Ok(()),
             false => Err(Error::Catalog(CatalogError::Unsupported)),
         }
@@ -73,26 +73,28 @@ impl CommandLevelCheck {
         for (row, told) in nodes.iter().zip(told) {
             all.push(told.map_err(|why| Error::Unmet(no_answer_text(row.id, &why)))?);
         }
-        let kinds = all.iter().map(|told| told.kinds.max(COMMAND_LEVEL_MIN)).min();
-        let kinds = kinds.unwrap_or(COMMAND_LEVEL_MIN);
-        self.kinds.learn(kinds);
-        self.record(kinds).await?;
+        let command_level = all.iter().map(|told| told.command_level.max(COMMAND_LEVEL_MIN)).min();
+        let command_level = command_level.unwrap_or(COMMAND_LEVEL_MIN);
+        self.command_level.learn(command_level);
+        self.record(command_level).await?;
         Ok(all)
     }
 
     /// Whether the recorded level allows the command, no matter which nodes are up now.
     async fn is_recorded(&self, operation: &Operation) -> Result<bool, Error> {
         let catalog = self.proposer.catalog();
-        self.kinds.learn(queries::cluster_status(catalog, Consistency::Stale).await?.kinds);
-        Ok(self.kinds.allow(operation))
+        self.command_level
+            .learn(queries::cluster_status(catalog, Consistency::Stale).await?.command_level);
+        Ok(self.command_level.allow(operation))
     }
 
     /// Records what all nodes can apply, if they know the command that does so.
-    async fn record(&self, kinds: u32) -> Result<(), Error> {
-        let raise = Operation::RaiseKinds { kinds };
-        let recorded =
-            queries::cluster_status(self.proposer.catalog(), Consistency::Stale).await?.kinds;
-        if kinds <= recorded || !self.kinds.allow(&raise) {
+    async fn record(&self, command_level: u32) -> Result<(), Error> {
+        let raise = Operation::RaiseCommandLevel { command_level };
+        let recorded = queries::cluster_status(self.proposer.catalog(), Consistency::Stale)
+            .await?
+            .command_level;
+        if command_level <= recorded || !self.command_level.allow(&raise) {
             return Ok(());
         }
         let subject = "the command level of the cluster";
@@ -104,14 +106,14 @@ impl CommandLevelCheck {
     pub async fn follow(&self) {
         let catalog = self.proposer.catalog();
         if let Ok(status) = queries::cluster_status(catalog, Consistency::Stale).await {
-            self.kinds.learn(status.kinds);
+            self.command_level.learn(status.command_level);
         }
     }
 
     /// Raises the recorded level if all nodes run a release that can apply more.
     pub async fn step(&self) {
         let status = queries::cluster_status(self.proposer.catalog(), Consistency::Stale).await;
-        if status.is_ok_and(|status| status.kinds >= supported_command_level()) {
+        if status.is_ok_and(|status| status.command_level >= supported_command_level()) {
             return;
         }
         let learned = async { self.learn(&self.nodes().await?).await };

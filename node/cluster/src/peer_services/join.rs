@@ -111,7 +111,7 @@ impl JoinHandler {
                 group: GroupId::CONTROL,
             }));
         };
-        let wire::JoinRequest { secret, name, address, role, format, kinds } = request;
+        let wire::JoinRequest { secret, name, address, role, format, command_level } = request;
         if format < u32::from(FORMAT) {
             return Err(Error::Usage(format!(
                 "the joining node reads formats up to {format} and this cluster writes {FORMAT}: install the release that the cluster runs"
@@ -119,9 +119,9 @@ impl JoinHandler {
         }
         // The node would stop at an entry that it cannot apply, and the log may have one already.
         let known = supported_command_level();
-        if kinds.max(COMMAND_LEVEL_MIN) < known {
+        if command_level.max(COMMAND_LEVEL_MIN) < known {
             return Err(Error::Usage(format!(
-                "the joining node supports command levels up to {kinds} and this cluster's nodes \
+                "the joining node supports command levels up to {command_level} and this cluster's nodes \
                  up to {known}: install the release that the cluster runs"
             )));
         }
@@ -219,7 +219,7 @@ pub async fn request_admission(
         }
         .into(),
         format: u32::from(FORMAT),
-        kinds: supported_command_level(),
+        command_level: supported_command_level(),
     });
     request.set_timeout(JOIN_MAX);
     let answer = JoinClient::new(channel).join(request).await;

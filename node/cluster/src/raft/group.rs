@@ -13,9 +13,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use vaultaire_proto::GroupId;
 use vaultaire_proto::row::ClusterRow;
 
+use super::allowed_commands::AllowedCommands;
 use super::directory::Directory;
 use super::disk_watchdog::{self, DiskStall};
-use super::kinds::AllowedCommands;
 use super::replica::{GroupMetrics, NodeServices, Replica};
 use super::startup::{GroupsConfig, Startup};
 use super::sync_batcher::{SyncBatcher, WriteCounter};
@@ -63,7 +63,7 @@ pub struct Groups {
     stop: CancellationToken,
     place: Executor,
     stall: Arc<DiskStall>,
-    kinds: Arc<AllowedCommands>,
+    allowed_commands: Arc<AllowedCommands>,
     /// Stops the tasks if `shutdown` is never called.
     _guard: DropGuard,
 }
@@ -89,7 +89,7 @@ impl Groups {
             stop,
             place: Executor::Threads,
             stall: Arc::default(),
-            kinds: Arc::default(),
+            allowed_commands: Arc::default(),
         }
     }
 
@@ -138,7 +138,7 @@ impl Groups {
                     stop,
                     place,
                     stall,
-                    kinds: Arc::default(),
+                    allowed_commands: Arc::default(),
                     _guard: guard,
                 },
                 cluster,
@@ -162,8 +162,8 @@ impl Groups {
         &self.place
     }
 
-    pub fn kinds(&self) -> &Arc<AllowedCommands> {
-        &self.kinds
+    pub fn allowed_commands(&self) -> &Arc<AllowedCommands> {
+        &self.allowed_commands
     }
 
     pub fn stall(&self) -> Arc<DiskStall> {

@@ -114,11 +114,11 @@ pub fn decode_next(meta: &mut Meta, entry: Entry) -> io::Result<Option<vaultaire
             let commands = vaultaire_proto::Entry::decode(codec::entry_of(&proposal));
             let commands = commands.map_err(|error| unreadable(&entry.log_id, &error))?;
             let levels = commands.commands.iter().map(|command| command.operation.profile().level);
-            let kinds = levels.max().unwrap_or_default();
-            if kinds > COMMAND_LEVEL_MIN && kinds > supported_command_level() {
+            let command_level = levels.max().unwrap_or_default();
+            if command_level > COMMAND_LEVEL_MIN && command_level > supported_command_level() {
                 return Err(unreadable(&entry.log_id, &"a command of an unknown kind"));
             }
-            meta.kinds = meta.kinds.max(kinds);
+            meta.command_level = meta.command_level.max(command_level);
             Some(commands)
         }
         EntryPayload::Membership(membership) => {

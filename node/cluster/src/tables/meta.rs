@@ -17,10 +17,10 @@ pub const META_KEY: &[u8] = &[0];
 const FORMAT: u8 = 3;
 
 /// The format until then, so that an older release can still be started.
-const FORMAT_WITHOUT_KINDS: u8 = 2;
+const FORMAT_WITHOUT_LEVEL: u8 = 2;
 
 /// The newest kind of command that releases with the older format can apply.
-const KINDS_WITHOUT_FORMAT: u32 = 3;
+const LEVEL_WITHOUT_FORMAT: u32 = 3;
 
 /// The format before `installed` was added.
 const FORMAT_WITHOUT_INSTALLED: u8 = 1;
@@ -43,7 +43,7 @@ pub struct Meta {
     /// The snapshot from another node with which these rows began. The log may begin after it.
     pub installed: Option<Applied>,
     /// The newest kind of command that was applied. A release that does not know it must not start.
-    pub kinds: u32,
+    pub command_level: u32,
     /// The last applied membership, encoded by `raft::codec`.
     pub membership: Vec<u8>,
 }
@@ -52,16 +52,16 @@ impl Meta {
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(HEAD_BYTES + 2 * POSITION_BYTES + self.membership.len());
         let has = |position: Option<Applied>, flag| if position.is_some() { flag } else { 0 };
-        let has_new_kinds = self.kinds > KINDS_WITHOUT_FORMAT;
-        bytes.push(if has_new_kinds { FORMAT } else { FORMAT_WITHOUT_KINDS });
+        let has_new_level = self.command_level > LEVEL_WITHOUT_FORMAT;
+        bytes.push(if has_new_level { FORMAT } else { FORMAT_WITHOUT_LEVEL });
         bytes.push(has(self.applied, HAS_APPLIED) | has(self.installed, HAS_INSTALLED));
         for position in [self.applied, self.installed] {
             let position = position.unwrap_or_default();
             bytes.extend_from_slice(&position.term.to_be_bytes());
             bytes.extend_from_slice(&position.index.to_be_bytes());
         }
-        if has_new_kinds {
-            bytes.extend_from_slice(&self.kinds.to_be_bytes());
+        if has_new_level {
+            bytes.extend_from_slice(&self.command_level.to_be_bytes());
         }
         bytes.extend_from_slice(&self.membership);
         bytes
@@ -76,7 +76,7 @@ impl Meta {
         };
         let cut = || damaged(format!("cut short ({} bytes of its reserved row)", bytes.len()));
         let format = match bytes.first() {
-            Some(&format @ (FORMAT | FORMAT_WITHOUT_KINDS | FORMAT_WITHOUT_INSTALLED)) => format,
+            Some(&format @ (FORMAT | FORMAT_WITHOUT_LEVEL | FORMAT_WITHOUT_INSTALLED)) => format,
             Some(&found) if found > FORMAT => {
                 return Err(Error::DataDirNewer {
                     path: path.to_owned(),
@@ -92,21 +92,21 @@ impl Meta {
             FORMAT_WITHOUT_INSTALLED => (None, rest),
             _ => position(rest, flags & HAS_INSTALLED != 0).ok_or_else(cut)?,
         };
-        let (kinds, membership) = match format {
+        let (command_level, membership) = match format {
             FORMAT => {
-                let (kinds, membership) = rest.split_first_chunk::<4>().ok_or_else(cut)?;
-                (u32::from_be_bytes(*kinds), membership)
+                let (command_level, membership) = rest.split_first_chunk::<4>().ok_or_else(cut)?;
+                (u32::from_be_bytes(*command_level), membership)
             }
             _ => (0, rest),
         };
-        if kinds > supported_command_level() {
+        if command_level > supported_command_level() {
             return Err(Error::RowsNewer {
                 path: path.to_owned(),
-                found: kinds,
+                found: command_level,
                 supported: supported_command_level(),
             });
         }
-        Ok(Self { applied, installed, kinds, membership: membership.to_vec() })
+        Ok(Self { applied, installed, command_level, membership: membership.to_vec() })
     }
 }
 
@@ -132,11 +132,11 @@ mod tests {
         fn what_is_encoded_is_decoded(
             applied: Option<(u64, u64)>,
             installed: Option<(u64, u64)>,
-            kinds in prop_oneof![Just(0), Just(COMMAND_LEVEL)],
+            command_level in prop_oneof![Just(0), Just(COMMAND_LEVEL)],
             membership: Vec<u8>,
         ) {
             let of = |(term, index)| Applied { term, index };
-            let meta = Meta { applied: applied.map(of), installed: installed.map(of), kinds, membership };
+            let meta = Meta { applied: applied.map(of), installed: installed.map(of), command_level, membership };
             prop_assert_eq!(Meta::decode(&meta.encode(), Path::new("rows")).unwrap(), meta);
         }
     }
@@ -148,14 +148,15 @@ mod tests {
         bytes.extend_from_slice(&9_u64.to_be_bytes());
         bytes.extend_from_slice(b"members");
         let applied = Some(Applied { term: 7, index: 9 });
-        let expected = Meta { applied, installed: None, kinds: 0, membership: b"members".to_vec() };
+        let expected =
+            Meta { applied, installed: None, command_level: 0, membership: b"members".to_vec() };
         assert_eq!(Meta::decode(&bytes, Path::new("rows")).unwrap(), expected);
     }
 
     #[test]
     fn an_older_release_goes_on_until_something_new_was_applied() {
-        let meta = |kinds| Meta { kinds, ..Meta::default() };
-        assert_eq!(meta(KINDS_WITHOUT_FORMAT).encode().first(), Some(&FORMAT_WITHOUT_KINDS));
+        let meta = |command_level| Meta { command_level, ..Meta::default() };
+        assert_eq!(meta(LEVEL_WITHOUT_FORMAT).encode().first(), Some(&FORMAT_WITHOUT_LEVEL));
         assert_eq!(meta(COMMAND_LEVEL).encode().first(), Some(&FORMAT));
         let newer = Meta::decode(&meta(COMMAND_LEVEL + 1).encode(), Path::new("rows")).unwrap_err();
         assert!(matches!(newer, Error::RowsNewer { .. }), "{newer}");

@@ -73,7 +73,7 @@ async fn of_buckets(
     all.retain(|bucket| bucket.rules.adoption.is_none());
     if request.only_compressed {
         for bucket in std::mem::take(&mut all) {
-            if buckets::to_proto(&ctx.proposer, bucket.clone()).await?.spared_bytes > 0 {
+            if buckets::to_proto(&ctx.proposer, bucket.clone()).await?.compression_saved_bytes > 0 {
                 all.push(bucket);
             }
         }
@@ -98,25 +98,23 @@ pub async fn of_bucket(
 ) -> Result<admin::StorageCost, Error> {
     let name = bucket.name.to_string();
     let row = names::find_any_bucket(&ctx.proposer, &format!("{}{name}", names::BUCKETS)).await?;
-    let admin::Bucket { size_bytes, spared_bytes, .. } =
+    let admin::Bucket { size_bytes, compression_saved_bytes, .. } =
         buckets::to_proto(&ctx.proposer, row).await?;
     let read = of_folder(ctx, bucket, "", pages).await?;
     let is_estimate = pages == 0 || !read.stopped_at.is_empty();
     let of_plan = planned.iter().filter(|tier| is_estimate && tier.bucket == name);
     let mut known: Vec<_> = of_plan.map(|tier| (tier.size_bytes, tier.month)).collect();
     if known.is_empty() {
-        known.extend(
-            read.costs.iter().map(|cost| {
-                (cost.size_bytes - cost.spared_bytes, cost.month_nano_usd.unwrap_or(0))
-            }),
-        );
+        known.extend(read.costs.iter().map(|cost| {
+            (cost.size_bytes - cost.compression_saved_bytes, cost.month_nano_usd.unwrap_or(0))
+        }));
     }
     let rest_bytes = size_bytes
-        .saturating_sub(spared_bytes)
+        .saturating_sub(compression_saved_bytes)
         .saturating_sub(known.iter().map(|(bytes, _)| bytes).sum());
     let book = gather::bucket_book(&ctx.history.objects, bucket).await.ok();
     let spared_month_nano_usd =
-        book.as_ref().map(|book| price_spared(book, &read.costs, spared_bytes));
+        book.as_ref().map(|book| price_spared(book, &read.costs, compression_saved_bytes));
     let month_nano_usd = book.map(|book| {
         known
             .iter()
@@ -128,18 +126,18 @@ pub async fn of_bucket(
         size_bytes,
         month_nano_usd,
         is_estimate,
-        spared_bytes,
+        compression_saved_bytes,
         spared_month_nano_usd,
     })
 }
 
 /// What all spared bytes of a bucket would cost: as much as those that were read, or else as new objects.
-fn price_spared(book: &Book, read: &[admin::StorageCost], spared_bytes: u64) -> i64 {
-    let read_bytes: u64 = read.iter().map(|cost| cost.spared_bytes).sum();
+fn price_spared(book: &Book, read: &[admin::StorageCost], compression_saved_bytes: u64) -> i64 {
+    let read_bytes: u64 = read.iter().map(|cost| cost.compression_saved_bytes).sum();
     let month: i64 = read.iter().filter_map(|cost| cost.spared_month_nano_usd).sum();
-    match (i128::from(month) * i128::from(spared_bytes)).checked_div(read_bytes.into()) {
+    match (i128::from(month) * i128::from(compression_saved_bytes)).checked_div(read_bytes.into()) {
         Some(month) => i64::try_from(month).unwrap_or(i64::MAX),
-        None => month_nano_usd(book, book.hot_tier(), spared_bytes),
+        None => month_nano_usd(book, book.hot_tier(), compression_saved_bytes),
     }
 }
 
@@ -199,7 +197,7 @@ fn add(
     facts: &BucketFacts,
 ) {
     sum.size_bytes += version.size_bytes;
-    sum.spared_bytes += version.spared_bytes;
+    sum.compression_saved_bytes += version.compression_saved_bytes;
     let Some(book) = &facts.book else { return };
     let tier = facts
         .tier_of(version)
@@ -211,7 +209,8 @@ fn add(
     };
     let month = price(version.billed_bytes());
     // A tier's minimum size may take back what compression spares.
-    let spared = if version.spared_bytes > 0 { price(version.size_bytes) - month } else { 0 };
+    let spared =
+        if version.compression_saved_bytes > 0 { price(version.size_bytes) - month } else { 0 };
     let month = match pack.zip(tier) {
         Some((pack, tier)) => share_of_pack(book, tier, pack, version.billed_bytes()),
         None => month,

@@ -290,11 +290,12 @@ pub async fn to_proto(proposer: &Proposer, row: Bucket) -> Result<admin::Bucket,
     let held = proposer
         .shards()
         .map(|shard| queries::shard_bucket(catalog, Consistency::Stale, shard, row.id));
-    let (mut objects, mut size_bytes, mut spared_bytes) = (0_u64, 0_u64, 0_u64);
+    let (mut objects, mut size_bytes, mut compression_saved_bytes) = (0_u64, 0_u64, 0_u64);
     for held in futures::future::try_join_all(held).await?.into_iter().flatten() {
         objects = objects.saturating_add(held.objects);
         size_bytes = size_bytes.saturating_add(held.size_bytes);
-        spared_bytes = spared_bytes.saturating_add(held.spared_bytes);
+        compression_saved_bytes =
+            compression_saved_bytes.saturating_add(held.compression_saved_bytes);
     }
     let copies = row.copies.unwrap_or_default();
     Ok(admin::Bucket {
@@ -307,7 +308,7 @@ pub async fn to_proto(proposer: &Proposer, row: Bucket) -> Result<admin::Bucket,
         state: state(row.phase).into(),
         objects,
         size_bytes,
-        spared_bytes,
+        compression_saved_bytes,
         compresses: row.rules.compresses,
         is_adopted: row.rules.adoption.is_some(),
         is_owned: row.rules.adoption.is_some_and(|mode| mode.is_owned()),

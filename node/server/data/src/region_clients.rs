@@ -15,7 +15,7 @@ use vaultaire_cluster::catalog::commands::rejected;
 use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::region::{FarBucket, RegionAnswer, RegionRequest, ShardReceipt};
+use vaultaire_proto::region::{RegionAnswer, RegionRequest, RemoteBucket, ShardReceipt};
 use vaultaire_proto::row::replication::{RecoveryPointNote, Remote};
 use vaultaire_proto::{BucketId, BucketName, Catalog, CatalogError, Consistency, Rejection};
 use vaultaire_storage::region::client::RegionClient;
@@ -123,17 +123,17 @@ pub async fn find(catalog: &dyn Catalog, name: &str) -> Result<Remote, Error> {
 }
 
 /// The destination of a bucket, which must have an owner of the same name.
-pub async fn far_bucket(
+pub async fn remote_bucket(
     catalog: &dyn Catalog,
     bucket: BucketId,
     name: BucketName,
-) -> Result<FarBucket, Error> {
+) -> Result<RemoteBucket, Error> {
     let missing = |rejection| rejected(&format!("bucket {bucket}"), rejection);
     let row = queries::bucket_by_id(catalog, Consistency::Stale, bucket).await?;
     let owner = row.ok_or_else(|| missing(Rejection::NoSuchBucket))?.owner;
     let user = queries::user(catalog, Consistency::Stale, owner).await?;
     let owner = user.ok_or_else(|| missing(Rejection::NoSuchUser))?.name;
-    Ok(FarBucket { name, owner, site_epoch: 0, acts_as_owner: false })
+    Ok(RemoteBucket { name, owner, site_epoch: 0, acts_as_owner: false })
 }
 
 /// The history identifies the note. Its cluster does not: a rebuilt sender continues the note of its

@@ -19,7 +19,7 @@ pub fn new_id() -> u32 {
 pub async fn are_supported(proposer: &Proposer, consistency: Consistency) -> Result<bool, Error> {
     let status = queries::cluster_status(proposer.catalog(), consistency).await?;
 
-    Ok(status.kinds >= STORED_OPERATION_LEVEL)
+    Ok(status.command_level >= STORED_OPERATION_LEVEL)
 }
 
 pub async fn all(

@@ -223,7 +223,7 @@ impl Verifier {
         let status = queries::cluster_status(self.proposer.catalog(), Consistency::Linearizable);
         let status = status.await?;
         self.log_bucket = status.log_bucket;
-        self.keeps_unknown = status.unknown_since.is_some();
+        self.keeps_unknown = status.unreconciled_since.is_some();
         if let Some(reunion) = &mut self.reunion {
             let rows =
                 queries::backends(self.proposer.catalog(), Consistency::Linearizable).await?;
@@ -281,7 +281,7 @@ impl Verifier {
     pub async fn list_unknown(mut self) -> Result<(), Error> {
         self.await_backends().await?;
         let status = queries::cluster_status(self.proposer.catalog(), Consistency::Linearizable);
-        self.keeps_unknown = status.await?.unknown_since.is_some();
+        self.keeps_unknown = status.await?.unreconciled_since.is_some();
         let rows = queries::backends(self.proposer.catalog(), Consistency::Linearizable).await?;
         self.check_backends(&rows).await?;
         self.report_closed(&rows).await

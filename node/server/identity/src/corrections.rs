@@ -87,7 +87,7 @@ async fn predates(
     status: &ClusterStatus,
     entity: Entity,
 ) -> Result<bool, Error> {
-    Ok(status.kinds < EVALUATOR_LEVEL
+    Ok(status.command_level < EVALUATOR_LEVEL
         || queries::revision(catalog, STALE, entity).await? < status.evaluator_revision)
 }
 
@@ -177,7 +177,7 @@ async fn of_identities(
         }
     }
 
-    if status.kinds >= IDENTITY_LEVEL {
+    if status.command_level >= IDENTITY_LEVEL {
         for key in directory::keys(catalog, None).await? {
             add(
                 format!("access key {}", key.access_key),
@@ -269,7 +269,7 @@ mod tests {
     async fn an_affected_policy_is_named_until_it_is_set_after_the_upgrade() {
         let catalog = LocalCatalog::new(1, Arc::new(FixedClock));
         let run = async |operation| commit(&catalog, operation).await;
-        run(Operation::RaiseKinds { kinds: IDENTITY_LEVEL }).await;
+        run(Operation::RaiseCommandLevel { command_level: IDENTITY_LEVEL }).await;
         run(group("unaffected", deny("arn:aws:s3:::data/*"))).await;
 
         let Response::User(ann) = run(Operation::CreateUser { name: "ann".into() }).await else {
@@ -302,7 +302,7 @@ mod tests {
         assert_eq!(found.len(), 3);
         assert!(found[2].contains("user ann") && found[2].contains(OWNERSHIP), "{found:?}");
 
-        run(Operation::RaiseKinds { kinds: EVALUATOR_LEVEL }).await;
+        run(Operation::RaiseCommandLevel { command_level: EVALUATOR_LEVEL }).await;
         for (holder, set) in affected {
             assert!(warnings(true).await[0].contains(holder), "{holder}");
             run(set).await;

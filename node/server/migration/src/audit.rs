@@ -15,7 +15,7 @@ use vaultaire_proto::command::shard_of;
 use vaultaire_proto::row::migration::{Audit, Fingerprint};
 use vaultaire_proto::row::source_bucket::AdoptionMode;
 use vaultaire_proto::{ObjectKey, Operation, Rejection};
-use vaultaire_router::migration::Sighting;
+use vaultaire_router::migration::Observation;
 use vaultaire_storage::backoff::Backoff;
 
 use crate::audit_steps::{NOTED_AFTER, SUSPECTS_MAX, all, conclude};
@@ -221,7 +221,7 @@ async fn examine(
     migration: &MigrationState<'_>,
     key: ObjectKey,
     listed: Option<Fingerprint>,
-) -> Result<Option<Sighting>, Error> {
+) -> Result<Option<Observation>, Error> {
     let seen = migration.bucket.beside(&key, listed).await.map_err(failed)?;
     if !seen.is_explained() {
         let seen = migration.bucket.look(&key).await.map_err(failed)?;
@@ -244,7 +244,7 @@ async fn examine(
 
 /// MinIO lists `a/b` once `a` is deleted. Returns whether the object was such a one. If a client has
 /// written the key too, an operator decides.
-async fn index_unlisted(migration: &MigrationState<'_>, seen: &Sighting) -> Result<bool, Error> {
+async fn index_unlisted(migration: &MigrationState<'_>, seen: &Observation) -> Result<bool, Error> {
     let is_absent_here = migration.mode.is_owned() && seen.head.is_none();
     if !is_absent_here || !migration.bucket.is_unlisted(seen).await.map_err(failed)? {
         return Ok(false);
@@ -261,9 +261,9 @@ async fn index_unlisted(migration: &MigrationState<'_>, seen: &Sighting) -> Resu
 /// `written` has the keys with a permit.
 async fn confirm(
     migration: &MigrationState<'_>,
-    first: Sighting,
+    first: Observation,
     written: &BTreeSet<ObjectKey>,
-) -> Result<Option<Sighting>, Error> {
+) -> Result<Option<Observation>, Error> {
     let is_forwarded = migration.mode == AdoptionMode::Indexing && written.contains(&first.key);
     if is_forwarded && migration.bucket.follow_write(&first.key).await.map_err(failed)? {
         return Ok(None);
@@ -274,6 +274,6 @@ async fn confirm(
         .then_some(second))
 }
 
-async fn tell(migration: &MigrationState<'_>, seen: &Sighting) -> Result<Option<()>, Error> {
+async fn tell(migration: &MigrationState<'_>, seen: &Observation) -> Result<Option<()>, Error> {
     Ok(migration.bucket.tell(seen, Occasion::Doubt).await.map_err(failed)?.then_some(()))
 }

@@ -187,7 +187,7 @@ impl MigrationState<'_> {
         self.change(MigrationChange::AcceptUnverified(accepts)).await
     }
 
-    pub async fn go_home(&self) -> Result<(), Error> {
+    pub async fn roll_back(&self) -> Result<(), Error> {
         if self.is_versioned() && self.mode.is_owned() {
             rollback::check_possible(self).await?;
         }
@@ -361,12 +361,12 @@ impl MigrationState<'_> {
         out_of_band_writes: &[OutOfBandWrite],
         decision: Occasion,
     ) -> Result<(), Error> {
-        let sightings = Vec::from_iter(
+        let observations = Vec::from_iter(
             out_of_band_writes
                 .iter()
-                .map(|out_of_band_write| self.bucket.sight(&out_of_band_write.key, decision)),
+                .map(|out_of_band_write| self.bucket.observe(&out_of_band_write.key, decision)),
         );
-        stream::iter(sightings)
+        stream::iter(observations)
             .buffer_unordered(KEYS_AT_ONCE)
             .map_ok(drop)
             .try_collect()

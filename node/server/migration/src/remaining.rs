@@ -25,7 +25,7 @@ impl MigrationState<'_> {
 
         let mut pages = ObjectPages::new(self.row().id, prefix).after(after);
         let mut objects = pages.next(self.proposer.catalog()).await?.unwrap_or_default();
-        if self.mode.is_going_home() {
+        if self.mode.is_rolling_back() {
             objects.retain(|object| needs_write_back(&object.version));
         } else {
             objects.retain(|object| object.version.is_original());
@@ -45,7 +45,7 @@ impl MigrationState<'_> {
 
         // The rollback of a versioned bucket writes nothing back.
         let mut objects = Vec::from_iter(keys.into_iter().flat_map(ImportedKey::into_objects));
-        objects.retain(|object| object.version.is_original() && !self.mode.is_going_home());
+        objects.retain(|object| object.version.is_original() && !self.mode.is_rolling_back());
         Ok(RemainingPage { objects, continues_after })
     }
 }

@@ -16,7 +16,7 @@ use vaultaire_proto::row::history::{self, History};
 use vaultaire_proto::row::migration::Audit;
 use vaultaire_proto::row::source_bucket::AdoptionMode;
 use vaultaire_proto::{GroupId, ObjectKey, Operation, Rejection};
-use vaultaire_router::migration::versions::VersionsSighting;
+use vaultaire_router::migration::versions::VersionsObservation;
 
 use crate::audit_steps::{NOTED_AFTER, SUSPECTS_MAX, all, conclude};
 use crate::cutover::Permits;
@@ -189,7 +189,7 @@ async fn report(
     migration: &MigrationState<'_>,
     key: ObjectKey,
 ) -> Result<Option<ObjectKey>, Error> {
-    if !migration.bucket.sight(&key, Occasion::Doubt).await.map_err(failed)? {
+    if !migration.bucket.observe(&key, Occasion::Doubt).await.map_err(failed)? {
         let subject = format!("{:?}", key.as_str());
         return Err(Error::Rejected { subject, rejection: Rejection::Superseded });
     }
@@ -211,7 +211,10 @@ async fn report(
         .find(|out_of_band_write| *out_of_band_write == key))
 }
 
-async fn look(migration: &MigrationState<'_>, key: &ObjectKey) -> Result<VersionsSighting, Error> {
+async fn look(
+    migration: &MigrationState<'_>,
+    key: &ObjectKey,
+) -> Result<VersionsObservation, Error> {
     migration.bucket.look_at_versions(key, None).await.map_err(failed)
 }
 

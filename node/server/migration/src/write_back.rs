@@ -289,6 +289,6 @@ async fn send(
     size_bytes: u64,
 ) -> Result<bool, String> {
     limits.bytes.take(size_bytes).await;
-    let outcome = migration.bucket.send_home(&key, migration.migration.terms).await;
+    let outcome = migration.bucket.write_back(&key, migration.migration.terms).await;
     outcome.map_err(|error| format!("{:?}: {}", key.as_str(), error.message()))
 }

@@ -120,7 +120,7 @@ pub async fn steer(
 
 /// A rollback that is already running changes the bucket too, so a conflict only calls for a new look.
 async fn roll_back(ctx: &AdoptionContext, migration: MigrationState<'_>) -> Result<(), Error> {
-    let mut outcome = migration.go_home().await;
+    let mut outcome = migration.roll_back().await;
 
     for _ in 0..ROLLBACK_RETRIES_MAX {
         if !matches!(outcome, Err(Error::Rejected { rejection: Rejection::OperationAborted, .. })) {
@@ -129,7 +129,7 @@ async fn roll_back(ctx: &AdoptionContext, migration: MigrationState<'_>) -> Resu
 
         let current =
             MigrationState::read(&ctx.proposer, &ctx.migrator, migration.row().id).await?;
-        outcome = current.go_home().await;
+        outcome = current.roll_back().await;
     }
     outcome
 }

@@ -106,7 +106,7 @@ async fn info(
         tolerance,
         nodes,
         deletions_paused_since_ms: status.deletions_wait_since().map(|at| at.0),
-        has_unknown: status.unknown_since.is_some(),
+        has_unknown: status.unreconciled_since.is_some(),
         redundancy: Some(admin::Redundancy {
             scanned_shards: counts.shards,
             shards: ctx.proposer.catalog().cluster().shards.into(),
@@ -119,7 +119,7 @@ async fn info(
 /// The backends that some node has open. `None` if an earlier release does not report its own.
 fn usable_backends(replies: &[NodeReply]) -> Option<BTreeSet<u32>> {
     let reports = replies.iter().flatten();
-    let is_known = reports.clone().all(|report| report.kinds >= PLACEMENT_LEVEL);
+    let is_known = reports.clone().all(|report| report.command_level >= PLACEMENT_LEVEL);
     is_known.then(|| reports.flat_map(|report| report.own_backends.clone()).collect())
 }
 
@@ -173,7 +173,7 @@ async fn check_metadata(
             }),
         is_unreconciled: queries::cluster_status(catalog, Consistency::Stale)
             .await?
-            .unknown_since
+            .unreconciled_since
             .is_some(),
         has_remotes: region_clients::takes_part(catalog).await?,
         problems,

@@ -174,7 +174,7 @@ impl NodeReadiness {
     }
 
     /// Finds out whether clients may return from other regions.
-    pub async fn come_home(&self) {
+    pub async fn check_failback(&self) {
         match (self.failback.get(), self.ready()) {
             (Some(failback), Ok(())) => failback.step().await,
             (Some(failback), Err(_)) => failback.leave(),

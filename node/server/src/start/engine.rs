@@ -106,7 +106,12 @@ pub struct LocalIdentity {
 impl Engine {
     /// Finds out which commands all nodes know.
     pub fn support(&self) -> CommandLevelCheck {
-        CommandLevelCheck::new(&self.proposer, &self.pool, &self.about, self.groups.kinds())
+        CommandLevelCheck::new(
+            &self.proposer,
+            &self.pool,
+            &self.about,
+            self.groups.allowed_commands(),
+        )
     }
 
     /// Returns once every group has a leader, and everything acknowledged before is applied.
@@ -177,7 +182,7 @@ impl Engine {
         let proposer = Proposer::of_replicas(catalog, Arc::clone(&clock) as _);
         // Nothing else sets these two cells, so neither call can fail.
         let _ = for_gateways.set(proposer.clone());
-        let support = CommandLevelCheck::new(&proposer, &pool, &about, groups.kinds());
+        let support = CommandLevelCheck::new(&proposer, &pool, &about, groups.allowed_commands());
         let _ =
             admitting.set(AdmissionDeps { proposer: proposer.clone(), support: support.clone() });
         let first_made = has_lost_identity || identity.is_some_and(|identity| identity.first_made);

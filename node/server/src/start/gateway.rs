@@ -53,12 +53,14 @@ pub async fn start(
     let cluster = fetch_cluster(&client, &pool, data_dir.path(), local.cluster).await?;
     stopwatch.lap("the cluster's answer");
     let groups = Arc::new(Groups::none());
-    let kinds = Arc::clone(groups.kinds());
-    let catalog = Arc::new(RemoteCatalog { cluster, client: Arc::clone(&client), kinds });
+    let allowed_commands = Arc::clone(groups.allowed_commands());
+    let catalog =
+        Arc::new(RemoteCatalog { cluster, client: Arc::clone(&client), allowed_commands });
     let proposer = Proposer::new(catalog, Arc::clone(&clock) as _);
     let incarnation = bootstrap::register(&proposer, local.node, settings).await?;
     roster::follow(&pool, proposer.catalog(), data_dir.path()).await?;
-    let support = CommandLevelCheck::new(&proposer, &pool, &peer_state.about, groups.kinds());
+    let support =
+        CommandLevelCheck::new(&proposer, &pool, &peer_state.about, groups.allowed_commands());
     let (backends, ()) = tokio::try_join!(
         bootstrap::open_backends(
             &proposer,

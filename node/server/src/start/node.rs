@@ -490,8 +490,12 @@ impl Node {
 /// Admin calls wait for a quorum for a limited time, unlike workers.
 fn control_plane(engine: &Engine) -> ControlPlane {
     let proposer = engine.proposer.clone().answering_within(WAIT_MAX);
-    let command_levels =
-        CommandLevelCheck::new(&proposer, &engine.pool, &engine.about, engine.groups.kinds());
+    let command_levels = CommandLevelCheck::new(
+        &proposer,
+        &engine.pool,
+        &engine.about,
+        engine.groups.allowed_commands(),
+    );
     ControlPlane { proposer, command_levels, is_gateway: engine.gateway.is_some() }
 }
 

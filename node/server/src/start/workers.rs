@@ -177,7 +177,7 @@ pub fn spawn_all(
             => |worker, node| worker.step(&node.context);
         "switchovers", switchover::worker::PAUSE, SwitchoverWorker::new(Arc::clone(&parts.replication))
             => |worker, node| worker.step(&node.context);
-        "homecoming", failback::PAUSE, () => |(), node| node.ready.come_home();
+        "homecoming", failback::PAUSE, () => |(), node| node.ready.check_failback();
 
         "inventories", export_schedule::PAUSE, NightShift { ctx: Arc::clone(&parts.analytics), leads: Arc::clone(&context.leads), tidied_day: 0 }
             => |shift, _| shift.step();
@@ -278,7 +278,7 @@ impl WorkerParts {
         // Once its own rows have this level, no release that knows no packs starts on this node.
         let status =
             queries::cluster_status(self.engine.proposer.catalog(), Consistency::Stale).await;
-        if status.is_ok_and(|status| status.kinds >= PACKS_LEVEL) {
+        if status.is_ok_and(|status| status.command_level >= PACKS_LEVEL) {
             self.data.registry.allow_packs();
         }
     }

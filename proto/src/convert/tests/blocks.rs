@@ -8,7 +8,10 @@ use crate::level::ENVELOPE_LEVEL;
 /// Envelopes are written from then on, so no older release may start on these rows.
 #[test]
 fn raising_the_level_needs_that_level() {
-    assert_eq!(Operation::RaiseKinds { kinds: ENVELOPE_LEVEL }.profile().level, ENVELOPE_LEVEL);
+    assert_eq!(
+        Operation::RaiseCommandLevel { command_level: ENVELOPE_LEVEL }.profile().level,
+        ENVELOPE_LEVEL
+    );
 }
 
 pub fn check(golden: &mut Golden) {

@@ -11,8 +11,9 @@ pub fn check(golden: &mut Golden) {
     let compression =
         Some(Compression { size_bytes: 5 << 20, crc64nvme: 7, frame_sizes: vec![1, 2, 3] });
     let blob = Blob { compression, ..encrypted_blob() };
-    let (spared_bytes, body) = (blob.spared_bytes(), Body::Whole(blob.clone()));
-    golden.check("version.compressed", &Version { spared_bytes, body, ..version() });
+    let (compression_saved_bytes, body) =
+        (blob.compression_saved_bytes(), Body::Whole(blob.clone()));
+    golden.check("version.compressed", &Version { compression_saved_bytes, body, ..version() });
     let Operation::PutVersion(put) = put_version() else { panic!("it is no put") };
     for (name, operation) in [
         ("put_compressed", Operation::PutVersion(PutVersion { blob, ..put })),
@@ -20,7 +21,7 @@ pub fn check(golden: &mut Golden) {
             "compress",
             Operation::ChangeBucket { bucket: BUCKET, change: BucketChange::Compression(true) },
         ),
-        ("allow_packs", Operation::RaiseKinds { kinds: PACKS_LEVEL }),
+        ("allow_packs", Operation::RaiseCommandLevel { command_level: PACKS_LEVEL }),
     ] {
         assert_eq!(operation.profile().level, 19, "{name}");
         golden.check(&format!("entry.{name}"), &entry(operation));

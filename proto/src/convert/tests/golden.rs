@@ -155,7 +155,7 @@ fn responses(golden: &mut Golden) {
 
 fn put() -> PutOutcome {
     PutOutcome {
-        spared_bytes: 0,
+        compression_saved_bytes: 0,
         version: version_id(),
         null: true,
         etag: etag(),
@@ -342,8 +342,11 @@ fn control_rows(golden: &mut Golden) {
         &ClusterRow { generation: 2, recovered_node: Some(NODE), ..cluster },
     );
     golden.check("settings", &settings());
-    let status =
-        ClusterStatus { kinds: 4, deletions_paused_at: Some(NOW), ..ClusterStatus::default() };
+    let status = ClusterStatus {
+        command_level: 4,
+        deletions_paused_at: Some(NOW),
+        ..ClusterStatus::default()
+    };
     golden.check("cluster_status", &status);
     let paused = ClusterStatus { transitions_paused_at: Some(NOW), ..status };
     golden.check("cluster_status.transitions_paused", &paused);
@@ -352,13 +355,13 @@ fn control_rows(golden: &mut Golden) {
     let status = ClusterStatus { exported_ring_key: 2, ..ClusterStatus::default() };
     golden.check("cluster_status.exported_ring_key", &status);
     let status = ClusterStatus {
-        unknown_since: Some(NOW),
+        unreconciled_since: Some(NOW),
         kept_for_backups_ms: 604_800_000,
         ..ClusterStatus::default()
     };
     golden.check("cluster_status.unknown_since", &status);
     // The field once told only that there are unknown bytes, and reads as long ago.
-    let untimed = ClusterStatus { unknown_since: Some(TimeMs(1)), ..status };
+    let untimed = ClusterStatus { unreconciled_since: Some(TimeMs(1)), ..status };
     golden.check("cluster_status.has_unknown", &untimed);
     let gap = TimeGap { since: TimeMs(5), until: NOW, behind_ms: 604_800_000 };
     let status = ClusterStatus { time_gaps: vec![gap], ..ClusterStatus::default() };
@@ -368,7 +371,7 @@ fn control_rows(golden: &mut Golden) {
 
 fn shard_rows(golden: &mut Golden) {
     let shard_bucket = ShardBucket {
-        spared_bytes: 0,
+        compression_saved_bytes: 0,
         generation: 4,
         phase: BucketPhase::Deleted,
         versioning: Versioning::Off,

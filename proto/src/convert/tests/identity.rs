@@ -126,7 +126,7 @@ fn operations() -> Vec<(&'static str, Operation)> {
     let role = Role { trusted_tokens: Some(tokens), ..Role::default() };
     let attribution = Attribution { principal: "p".into(), ..Attribution::default() };
     vec![
-        ("raise_kinds_to_22", Operation::RaiseKinds { kinds: 22 }),
+        ("raise_kinds_to_22", Operation::RaiseCommandLevel { command_level: 22 }),
         (
             "if_revision",
             Operation::DeleteRole { name: "r".into() }.if_revision(Entity::Role("r".into()), 7),

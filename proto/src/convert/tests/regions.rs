@@ -18,8 +18,8 @@ use crate::object::replication::ReplicationState;
 use crate::object::replication_status::ReplicationStatus;
 use crate::object::{Version, VersionEntry};
 use crate::region::{
-    self, FarBucket, FarNote, RegionAnswer, RegionCall, RegionRequest, RemoteRecoveryPoint,
-    Replica, Verdict,
+    self, ProgressReport, RegionAnswer, RegionCall, RegionRequest, RemoteBucket,
+    RemoteRecoveryPoint, Replica, Verdict,
 };
 use crate::response::Response;
 use crate::row::lifecycle::LifecycleFilter;
@@ -222,7 +222,7 @@ fn rows(golden: &mut Golden) {
         BucketRules { has_replication: true, switchover_until: Some(NOW), ..bucket_rules() };
     golden.check("bucket_rules.with_replication", &rules);
     let shard_bucket = ShardBucket {
-        spared_bytes: 0,
+        compression_saved_bytes: 0,
         generation: 4,
         phase: BucketPhase::Open,
         versioning: Versioning::Enabled,
@@ -316,7 +316,7 @@ fn rows(golden: &mut Golden) {
 }
 
 fn requests() -> Vec<(&'static str, RegionRequest)> {
-    let far = || FarBucket {
+    let far = || RemoteBucket {
         name: bucket_name(),
         owner: "alice".to_owned(),
         site_epoch: 0,
@@ -361,7 +361,7 @@ fn requests() -> Vec<(&'static str, RegionRequest)> {
         ("complete", RegionRequest::Complete { to: far(), replica: replica() }),
         (
             "note",
-            RegionRequest::Note(FarNote {
+            RegionRequest::Note(ProgressReport {
                 shard: GroupId(2),
                 shards: 4,
                 receipt: RECEIPT,

@@ -78,7 +78,7 @@ fn operations() -> [(&'static str, Operation); 11] {
     [
         ("note_retry", Operation::NoteRetry),
         ("permit.grant_exclusive", permit),
-        ("raise_kinds_to_23", Operation::RaiseKinds { kinds: 23 }),
+        ("raise_kinds_to_23", Operation::RaiseCommandLevel { command_level: 23 }),
         ("deduplicated.attempt", scoped(RetryScope::Proposal { attempt })),
         ("deduplicated.key", scoped(RetryScope::IdempotencyKey)),
         ("replace_metadata", Operation::ReplaceMetadata(replace)),

@@ -152,7 +152,7 @@ fn commands_of_migration() -> Vec<(&'static str, Operation)> {
         ("add_originals", Operation::AddOriginals { bucket, owner, rows: vec![(key(), found())] }),
         (
             "original.sighting",
-            original(OriginalChange::Sighting {
+            original(OriginalChange::Observation {
                 head,
                 revision: Some(3),
                 found: Some(found()),
@@ -210,7 +210,7 @@ fn commands_of_level_22() -> Vec<(&'static str, Operation)> {
                 bucket: BUCKET,
                 owner: USER,
                 key: key(),
-                change: OriginalChange::Sighting {
+                change: OriginalChange::Observation {
                     head: None,
                     revision: None,
                     found: Some(found()),

@@ -250,9 +250,9 @@ fn only_a_gateway_with_a_reusable_token_gets_its_id_again_after_it_has_run() {
 
 #[test]
 fn from_level_23_a_token_ends_with_its_creator() {
-    for (kinds, is_deleted) in [(22, false), (22, true), (23, false), (23, true)] {
+    for (command_level, is_deleted) in [(22, false), (22, true), (23, false), (23, true)] {
         let mut control = Control::new();
-        control.run(Operation::RaiseKinds { kinds });
+        control.run(Operation::RaiseCommandLevel { command_level });
         let Response::User(row) = control.run(Operation::CreateUser { name: "ann".into() }) else {
             panic!("not created")
         };
@@ -274,6 +274,6 @@ fn from_level_23_a_token_ends_with_its_creator() {
         }
 
         let again = admit(&mut control, HASH, "two", NodeRole::Gateway);
-        assert_eq!(again == no(Rejection::InvalidToken), kinds == 23, "{again:?}");
+        assert_eq!(again == no(Rejection::InvalidToken), command_level == 23, "{again:?}");
     }
 }

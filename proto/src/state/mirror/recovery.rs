@@ -48,7 +48,8 @@ pub(crate) fn set_aside(context: &mut Context<'_>, target: &Target, entry: &Vers
     version::reset_head(context, area, key);
     version::update_counters(context, area, |row| {
         row.size_bytes = row.size_bytes.saturating_add(moved.size_bytes());
-        row.spared_bytes = row.spared_bytes.saturating_add(moved.spared_bytes());
+        row.compression_saved_bytes =
+            row.compression_saved_bytes.saturating_add(moved.compression_saved_bytes());
     });
 }
 
@@ -223,7 +224,8 @@ fn take_out(
     let VersionEntry::Object(version) = entry else { return entry.clone() };
     version::update_counters(context, from, |row| {
         row.size_bytes = row.size_bytes.saturating_sub(version.size_bytes);
-        row.spared_bytes = row.spared_bytes.saturating_sub(version.spared_bytes);
+        row.compression_saved_bytes =
+            row.compression_saved_bytes.saturating_sub(version.compression_saved_bytes);
     });
 
     let owner = BlobOwner::Version { bucket: to, key: key.clone(), version: version.id };
@@ -260,7 +262,7 @@ fn create_area(context: &mut Context<'_>, area: BucketId) {
         versioning: Versioning::Enabled,
         objects: 0,
         size_bytes: 0,
-        spared_bytes: 0,
+        compression_saved_bytes: 0,
         share: None,
         shared: None,
         has_only_timed_ids: false,

@@ -24,7 +24,7 @@ impl KeyRows<'_> {
             .as_ref()
             .filter(|row| row.revision == revision && self.explains(found));
         let row = row.ok_or(Rejection::Superseded)?;
-        let is_allowed = match self.mode.is_going_home() {
+        let is_allowed = match self.mode.is_rolling_back() {
             true => {
                 let head = self.head.clone().map(|head| version::with_parts(context.tables, head));
                 returning == head.as_ref().map(upload::unencrypted_etag)
@@ -65,7 +65,7 @@ impl KeyRows<'_> {
             returned == Some((head.id, &head.attributes.tags))
                 && found.size_bytes == head.size_bytes
         });
-        if is_home && self.mode.is_going_home() {
+        if is_home && self.mode.is_rolling_back() {
             self.follow(context, found, true);
             return Ok(());
         }

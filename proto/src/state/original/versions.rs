@@ -277,7 +277,7 @@ impl KeyRows<'_> {
         let locks = moved.replication.locks.clone();
         let original = Version {
             body: Body::Original { is_retagged: true, has_unread_locks: false },
-            spared_bytes: 0,
+            compression_saved_bytes: 0,
             place_epoch: moved.place_epoch.saturating_add(1),
             tiered: None,
             archived: None,

@@ -37,7 +37,7 @@ pub(super) fn retry(context: &mut Context<'_>, subject: &Subject) {
 
 /// A site that joins again may have been removed before the other sites revoked the subject's sessions.
 fn has_missed_revocation(context: &Context<'_>, entry: &SiteEntry) -> bool {
-    cluster_status::get(context.tables).kinds >= MIRROR_LEVEL
+    cluster_status::get(context.tables).command_level >= MIRROR_LEVEL
         && store::is_receiving(context.tables)
         && entry.is_set(field::SESSIONS_REVOKED)
 }

@@ -17,7 +17,7 @@ pub(super) const FIRST_EPOCH: u64 = 1;
 
 /// Whether all nodes of this site tell roles apart.
 pub(super) fn is_enabled(reader: &dyn Reader) -> bool {
-    cluster_status::get(reader).kinds >= EVALUATOR_LEVEL
+    cluster_status::get(reader).command_level >= EVALUATOR_LEVEL
 }
 
 /// The role that a user stands for, if this site tells roles apart.

@@ -131,7 +131,7 @@ fn rule(remote: String, bucket: &Bucket, current: &[ReplicationRule]) -> Replica
 }
 
 pub(super) fn supports_mirroring(reader: &dyn Reader) -> bool {
-    cluster_status::get(reader).kinds >= MIRROR_LEVEL
+    cluster_status::get(reader).command_level >= MIRROR_LEVEL
 }
 
 pub(super) fn is_mirroring(reader: &dyn Reader) -> bool {

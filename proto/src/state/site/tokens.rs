@@ -22,7 +22,7 @@ pub(crate) fn note_creator(context: &mut Context<'_>, by: &Attribution, operatio
     let IdentityChange::CreateKey { key: new } = &command.change else { return };
 
     let is_token = user::get(context.tables, new.user).is_ok_and(|one| one.name == INVITATION_USER);
-    if !is_token || cluster_status::get(context.tables).kinds < EVALUATOR_LEVEL {
+    if !is_token || cluster_status::get(context.tables).command_level < EVALUATOR_LEVEL {
         return;
     }
 
@@ -42,7 +42,7 @@ pub(crate) fn note_creator(context: &mut Context<'_>, by: &Attribution, operatio
 
 pub(crate) fn revoke_those_of(context: &mut Context<'_>, creator: &str) {
     // Nodes of an older release keep the tokens, and all replicas must decide alike.
-    if cluster_status::get(context.tables).kinds < EVALUATOR_LEVEL {
+    if cluster_status::get(context.tables).command_level < EVALUATOR_LEVEL {
         return;
     }
     let Some(holder) = user::by_name(context.tables, INVITATION_USER) else { return };

@@ -20,7 +20,7 @@ use crate::time::TimeMs;
 impl Control {
     fn upgraded() -> Self {
         let mut control = Self::new();
-        control.accepts(Operation::RaiseKinds { kinds: IDENTITY_LEVEL });
+        control.accepts(Operation::RaiseCommandLevel { command_level: IDENTITY_LEVEL });
         control
     }
 
@@ -361,7 +361,7 @@ fn older_commands_have_their_new_effects_only_after_the_upgrade() {
     }
     assert_eq!(revision::page(&control.tables, None, 9), []);
 
-    control.accepts(Operation::RaiseKinds { kinds: IDENTITY_LEVEL });
+    control.accepts(Operation::RaiseCommandLevel { command_level: IDENTITY_LEVEL });
     control.accepts(policy(ann, ""));
     control.accepts(policy(bob, ""));
     assert_eq!(

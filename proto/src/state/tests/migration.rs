@@ -166,7 +166,7 @@ fn head(shard: &Shard) -> Option<Version> {
 }
 
 fn report_unlisted(shard: &mut Shard) -> Response {
-    let change = OriginalChange::Sighting {
+    let change = OriginalChange::Observation {
         head: head(shard).map(|head| head.id),
         revision: pending_write_back::find(&shard.tables, BUCKET, &key()).map(|row| row.revision),
         found: Some(hidden()),
@@ -229,13 +229,13 @@ fn an_owned_bucket_takes_settings_once_every_node_does() {
     let events = change(BucketChange::Events(Vec::new()));
 
     let mut indexing = control.clone();
-    indexing.run(Operation::RaiseKinds { kinds: 22 });
+    indexing.run(Operation::RaiseCommandLevel { command_level: 22 });
     assert_eq!(indexing.run(events.clone()), refused);
 
     settled(&mut control, migration(row.id, MigrationChange::Audited { audit, is_over: true }));
     assert_eq!(control.run(events.clone()), refused);
 
-    control.run(Operation::RaiseKinds { kinds: 22 });
+    control.run(Operation::RaiseCommandLevel { command_level: 22 });
     settled(&mut control, events);
     assert!(settled(&mut control, change(BucketChange::Compression(true))).rules.compresses);
     assert_eq!(control.run(change(BucketChange::Lifecycle(Vec::new()))), refused);

@@ -249,7 +249,7 @@ impl Model {
     ) -> Response {
         let null = versioning != Versioning::Enabled;
         let put = PutOutcome {
-            spared_bytes: object.size / PART_BYTES_MIN * PART_BYTES_MIN / 2,
+            compression_saved_bytes: object.size / PART_BYTES_MIN * PART_BYTES_MIN / 2,
             version: id,
             null,
             etag: object.etag,

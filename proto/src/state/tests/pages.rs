@@ -67,7 +67,7 @@ fn entry(id: VersionId, null: bool, marker: bool) -> VersionEntry {
         etag: ETag::whole([0; 16]),
         checksum: None,
         modified: TimeMs(0),
-        spared_bytes: 0,
+        compression_saved_bytes: 0,
         place_epoch: 1,
         is_migrated: false,
         alias: None,

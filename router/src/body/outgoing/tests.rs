@@ -76,7 +76,7 @@ fn excerpt(blob: &Blob, range: Range<u64>) -> Excerpt {
         etag: ETag::whole([0; 16]),
         checksum: None,
         modified: TimeMs(0),
-        spared_bytes: 0,
+        compression_saved_bytes: 0,
         place_epoch: 1,
         is_migrated: false,
         alias: None,

@@ -192,7 +192,9 @@ fn keeps_key(source: &CopySource, new: &NewVersion<'_>) -> bool {
 fn keeps_compression(stored: &Version, bucket: &Bucket) -> bool {
     let is_compressed = match &stored.body {
         Body::Whole(blob) => blob.compression.is_some(),
-        Body::Parts(_) | Body::Manifest { .. } | Body::Original { .. } => stored.spared_bytes > 0,
+        Body::Parts(_) | Body::Manifest { .. } | Body::Original { .. } => {
+            stored.compression_saved_bytes > 0
+        }
     };
     let is_eligible = stored.size_bytes >= CONTENT_BYTES_MIN
         && !matches!(stored.attributes.guards.encryption, Some(Encryption::Customer(_)));

@@ -8,7 +8,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::level::{MIRROR_LEVEL, SITES_LEVEL, TOMBSTONES_LEVEL};
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::lock_changes::SITES_MAX;
-use vaultaire_proto::region::FarBucket;
+use vaultaire_proto::region::RemoteBucket;
 use vaultaire_proto::row::replication::USER_PREFIX;
 use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
 use vaultaire_proto::site::change::SiteQuery;
@@ -49,8 +49,8 @@ async fn checked_entry(
     bucket: &Bucket,
     wanted: u64,
 ) -> Result<Option<SiteEntry>, Error> {
-    let has_sites =
-        queries::cluster_status(&*ctx.catalog, Consistency::Stale).await?.kinds >= SITES_LEVEL;
+    let has_sites = queries::cluster_status(&*ctx.catalog, Consistency::Stale).await?.command_level
+        >= SITES_LEVEL;
     let name = &bucket.name;
     let mut entry = None;
     if has_sites {
@@ -86,9 +86,9 @@ impl<'a> Destination<'a> {
     pub async fn open(
         ctx: &'a Arc<Context>,
         call: &'a Call,
-        far: FarBucket,
+        far: RemoteBucket,
     ) -> Result<Self, Error> {
-        let FarBucket { name, owner, site_epoch, acts_as_owner } = far;
+        let RemoteBucket { name, owner, site_epoch, acts_as_owner } = far;
         let bucket =
             access::read(ctx, &name).await?.filter(|bucket| bucket.phase != BucketPhase::Deleted);
         let bucket = bucket.ok_or_else(|| {

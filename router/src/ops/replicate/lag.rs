@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::future::try_join_all;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::region::{FarLag, RegionAnswer, ShardReceipt};
+use vaultaire_proto::region::{RegionAnswer, RemoteLag, ShardReceipt};
 use vaultaire_proto::row::link::{Link, LinkProgress, Links};
 use vaultaire_proto::row::replication::Remote;
 use vaultaire_proto::{Consistency, TimeMs, shard_commands};
@@ -44,7 +44,7 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
                     continue;
                 }
 
-                let sum = buckets.entry(link.destination.clone()).or_insert_with(|| FarLag {
+                let sum = buckets.entry(link.destination.clone()).or_insert_with(|| RemoteLag {
                     bucket: link.destination.clone(),
                     lag_ms: 0,
                     is_refilling: false,
@@ -72,7 +72,7 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
     Ok(RegionAnswer::Lagging { receipts, buckets, idle_ms, site_sequence, has_paused_deletions })
 }
 
-/// One shard's part of [`FarLag::failed_ms`].
+/// One shard's part of [`RemoteLag::failed_ms`].
 fn failed_ms(progress: &LinkProgress, now: TimeMs) -> Option<u64> {
     let link = &progress.link;
     if link.has_failed_refill() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::region::{FarNote, RegionAnswer, RemoteRecoveryPoint, TierPrice};
+use vaultaire_proto::region::{ProgressReport, RegionAnswer, RemoteRecoveryPoint, TierPrice};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::link::{Link, Links, Taken};
 use vaultaire_proto::row::replication::{RecoveryPoint, RecoveryPointNote};
@@ -83,7 +83,7 @@ pub async fn greet(
 pub async fn note(
     ctx: &Context,
     sender: Sender<'_>,
-    FarNote {
+    ProgressReport {
         shard,
         shards,
         receipt,
@@ -91,7 +91,7 @@ pub async fn note(
         recovery_points: remote_recovery_points,
         lost_at,
         sources,
-    }: FarNote,
+    }: ProgressReport,
 ) -> Result<RegionAnswer, Error> {
     check_is_another(ctx, sender)?;
     // The key of the request was read behind a barrier, so this node's rows are new enough.

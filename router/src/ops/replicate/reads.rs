@@ -11,7 +11,7 @@ use vaultaire_proto::object::guards::Guards;
 use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Attributes, Blob, Body, VersionEntry};
-use vaultaire_proto::region::{self, FarBucket, RegionAnswer};
+use vaultaire_proto::region::{self, RegionAnswer, RemoteBucket};
 use vaultaire_proto::{Consistency, GroupId, ObjectKey, VersionId};
 
 use super::destination::Destination;
@@ -102,7 +102,7 @@ pub async fn fetch(
     ctx: &Arc<Context>,
     call: &Call,
     sender: Sender<'_>,
-    of: FarBucket,
+    of: RemoteBucket,
     wanted: &WantedBytes,
 ) -> Result<Reply, Error> {
     let is_elsewhere = |answer: &Result<Reply, Error>| {
@@ -120,7 +120,7 @@ pub async fn fetch(
     for bucket in sending.map(|link| link.bucket).collect::<Vec<_>>() {
         let row = queries::bucket_by_id(&*ctx.catalog, Consistency::Stale, bucket).await?;
         let Some(row) = row.filter(|row| row.name != of.name) else { continue };
-        let other = FarBucket {
+        let other = RemoteBucket {
             name: row.name,
             owner: of.owner.clone(),
             site_epoch: 0,
@@ -137,7 +137,7 @@ pub async fn fetch(
 async fn fetch_from(
     ctx: &Arc<Context>,
     call: &Call,
-    of: FarBucket,
+    of: RemoteBucket,
     WantedBytes { key, version: id, null, place }: &WantedBytes,
 ) -> Result<Reply, Error> {
     let of = Destination::open(ctx, call, of).await?;

@@ -4,8 +4,8 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::RemoveReplica;
 use vaultaire_proto::level::TOMBSTONES_LEVEL;
 use vaultaire_proto::object::selector::VersionSelector;
-use vaultaire_proto::region::{FarRemoval, RegionAnswer};
-use vaultaire_proto::row::tombstone::{Removal, far_bucket_id};
+use vaultaire_proto::region::{RegionAnswer, RemoteRemoval};
+use vaultaire_proto::row::tombstone::{Removal, remote_bucket_id};
 use vaultaire_proto::{Consistency, Operation};
 
 use super::destination::{Destination, unfit};
@@ -19,7 +19,7 @@ use crate::{commit, request_id};
 pub async fn remove(
     to: &Destination<'_>,
     sender: Sender<'_>,
-    FarRemoval { key, row, null, removal, bucket, mirrored }: FarRemoval,
+    RemoteRemoval { key, row, null, removal, bucket, mirrored }: RemoteRemoval,
 ) -> Result<RegionAnswer, Error> {
     // The sender treats this answer like that of an older release.
     if !to.ctx.catalog.supports(TOMBSTONES_LEVEL) {
@@ -70,7 +70,7 @@ pub async fn remove(
             version: row.version,
             null,
             removal,
-            sender: far_bucket_id(sender.cluster, bucket),
+            sender: remote_bucket_id(sender.cluster, bucket),
             owner: to.bucket.owner,
             taken: Some(row),
             mirrored: mirrored.clone(),

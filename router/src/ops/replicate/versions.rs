@@ -138,7 +138,7 @@ pub async fn put(
     let class = tiers::first_class(to, &replica.storage_class, described.size_bytes).await?;
     let content = (described, version.etag.md5);
     let written = store(to, decided, String::new(), class, content, payload).await?;
-    version.spared_bytes = written.blob.spared_bytes();
+    version.compression_saved_bytes = written.blob.compression_saved_bytes();
     let committed = commit(
         to,
         &replica,
@@ -228,7 +228,8 @@ pub async fn complete(to: &Destination<'_>, mut replica: Replica) -> Result<Regi
     if stored.len() != described.len() {
         return Err(Error::new(Code::InvalidPart));
     }
-    version.spared_bytes = stored.iter().map(|part| part.blob.spared_bytes()).sum();
+    version.compression_saved_bytes =
+        stored.iter().map(|part| part.blob.compression_saved_bytes()).sum();
     commit(to, &replica, VersionEntry::Object(version), ReplicaBytes::Uploaded { parts }).await?;
     Ok(RegionAnswer::Done)
 }

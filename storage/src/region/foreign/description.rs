@@ -27,7 +27,7 @@ const LEGAL_HOLD: &str = "x-amz-object-lock-legal-hold";
 
 /// The current object of a key there.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct FarObject {
+pub struct RemoteObject {
     /// Without quotes.
     pub etag: String,
     /// The store's own id.
@@ -53,7 +53,7 @@ pub enum Standing {
     Itself,
 }
 
-impl FarObject {
+impl RemoteObject {
     pub(super) fn of(headers: &HeaderMap) -> Self {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
         let metadata = |name: &str| text(&format!("x-amz-meta-{name}"));
@@ -77,7 +77,7 @@ impl FarObject {
 }
 
 impl Standing {
-    pub fn of(far: Option<&FarObject>, entry: &VersionEntry) -> Self {
+    pub fn of(far: Option<&RemoteObject>, entry: &VersionEntry) -> Self {
         let (far, version) = match (far, entry) {
             (None, VersionEntry::Object(_)) => return Self::Behind,
             (None, VersionEntry::DeleteMarker(_)) => return Self::Same,
@@ -230,7 +230,7 @@ mod tests {
             etag: ETag::whole([1; 16]),
             checksum: None,
             modified: TimeMs(1000),
-            spared_bytes: 0,
+            compression_saved_bytes: 0,
             place_epoch: 1,
             is_migrated: false,
             alias: None,
@@ -289,7 +289,7 @@ mod tests {
             (None, 4000, Standing::Behind),
             (None, 9000, Standing::Overwritten),
         ] {
-            let far = FarObject { origin, modified: TimeMs(arrived), ..FarObject::default() };
+            let far = RemoteObject { origin, modified: TimeMs(arrived), ..RemoteObject::default() };
             assert_eq!(Standing::of(Some(&far), &marker), standing, "{far:?}");
         }
     }

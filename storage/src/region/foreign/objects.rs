@@ -18,7 +18,7 @@ use vaultaire_proto::region::Replica;
 use vaultaire_proto::{BucketName, ObjectKey, TimeMs, VersionId};
 
 use super::description::{
-    self, ENCRYPTION, FarObject, KMS_KEY, TAGGING, mode_text, set, time_text,
+    self, ENCRYPTION, KMS_KEY, RemoteObject, TAGGING, mode_text, set, time_text,
 };
 use super::{Call, ForeignStore, escaped, failure, parsed, refused};
 use crate::provider::Support;
@@ -33,7 +33,7 @@ pub(super) type OpenUploads = Mutex<BTreeMap<String, Arc<Upload>>>;
 
 /// A key that the store takes for what it is.
 #[derive(Debug)]
-pub struct FarKey<'a> {
+pub struct RemoteKey<'a> {
     store: &'a ForeignStore,
     bucket: BucketName,
     path: String,
@@ -44,7 +44,7 @@ pub struct FarKey<'a> {
 pub enum Condition<'a> {
     Anything,
     Nothing,
-    Object(&'a FarObject),
+    Object(&'a RemoteObject),
 }
 
 #[derive(Debug)]
@@ -52,7 +52,7 @@ pub struct Upload {
     id: String,
     /// The version, and what was there at the start. AWS sorts an upload in by when it began, so one that
     /// another write has passed would never be current.
-    purpose: (VersionId, Option<FarObject>),
+    purpose: (VersionId, Option<RemoteObject>),
     etags: Mutex<BTreeMap<usize, String>>,
 }
 
@@ -79,7 +79,7 @@ impl ForeignStore {
         &self,
         bucket: &BucketName,
         key: &ObjectKey,
-    ) -> Result<FarKey<'_>, RegionError> {
+    ) -> Result<RemoteKey<'_>, RegionError> {
         let far = self.unchecked_key(bucket, key);
         let has_empty_segment = key.as_str().starts_with('/') || key.as_str().contains("//");
         if has_empty_segment && self.profile.capabilities().exact_keys != Support::Yes {
@@ -95,14 +95,14 @@ impl ForeignStore {
         Ok(far)
     }
 
-    pub(super) fn unchecked_key(&self, bucket: &BucketName, key: &ObjectKey) -> FarKey<'_> {
+    pub(super) fn unchecked_key(&self, bucket: &BucketName, key: &ObjectKey) -> RemoteKey<'_> {
         let segments: Vec<String> = key.as_str().split('/').map(escaped).collect();
         let path = format!("/{bucket}/{}", segments.join("/"));
-        FarKey { store: self, bucket: bucket.clone(), path }
+        RemoteKey { store: self, bucket: bucket.clone(), path }
     }
 }
 
-impl FarKey<'_> {
+impl RemoteKey<'_> {
     /// The headers for a copy of a version, as far as the remote takes them.
     pub async fn headers(
         &self,
@@ -126,11 +126,11 @@ impl FarKey<'_> {
     }
 
     /// None: it has no object, or a delete marker hides that.
-    pub async fn head(&self) -> Result<Option<FarObject>, RegionError> {
+    pub async fn head(&self) -> Result<Option<RemoteObject>, RegionError> {
         let answer =
             self.store.send(&self.path, Call { method: Method::HEAD, ..Call::default() }).await?;
         match answer.status() {
-            StatusCode::OK => Ok(Some(FarObject::of(answer.headers()))),
+            StatusCode::OK => Ok(Some(RemoteObject::of(answer.headers()))),
             StatusCode::NOT_FOUND => Ok(None),
             StatusCode::FORBIDDEN => Err(refused(
                 "AccessDenied",
@@ -170,7 +170,7 @@ impl FarKey<'_> {
         &self,
         headers: HeaderMap,
         version: VersionId,
-        over: Option<&FarObject>,
+        over: Option<&RemoteObject>,
     ) -> Result<Arc<Upload>, RegionError> {
         let purpose = (version, over.cloned());
         let open = self.store.uploads.lock().get(&self.path).cloned();
@@ -201,7 +201,7 @@ impl FarKey<'_> {
         let query = &[("partNumber", number.as_str()), ("uploadId", upload.id.as_str())];
         let call =
             Call { method: Method::PUT, query, headers, payload: Some(payload), ..Call::default() };
-        let etag = FarObject::of(&self.call(call).await?.0).etag;
+        let etag = RemoteObject::of(&self.call(call).await?.0).etag;
         upload.etags.lock().insert(place, etag);
         Ok(())
     }
@@ -249,7 +249,7 @@ impl FarKey<'_> {
     /// Gives the copy of a version the tags that this has now, and its locks as far as they are stronger.
     pub async fn update(
         &self,
-        far: &FarObject,
+        far: &RemoteObject,
         version: &Version,
         now: TimeMs,
     ) -> Result<(), RegionError> {
@@ -287,7 +287,7 @@ impl FarKey<'_> {
     /// The store's id keeps a late request from reaching a newer version.
     async fn put_document(
         &self,
-        far: &FarObject,
+        far: &RemoteObject,
         resource: &str,
         (headers, document): (HeaderMap, Bytes),
     ) -> Result<(), RegionError> {

@@ -12,7 +12,7 @@ use vaultaire_proto::{BucketName, ObjectKey, TimeMs};
 
 use super::ForeignStore;
 use super::description::{ENCRYPTION, TAGGING};
-use super::objects::FarKey;
+use super::objects::RemoteKey;
 use crate::provider::{Capabilities, Support};
 use crate::region::RegionError;
 use crate::source_bucket::documents::texts;
@@ -63,7 +63,7 @@ impl ForeignStore {
     pub(super) async fn defaults_to_kms(
         &self,
         bucket: &BucketName,
-        key: &FarKey<'_>,
+        key: &RemoteKey<'_>,
     ) -> Result<bool, RegionError> {
         let now = Instant::now();
         let cached = self.kms_defaults.lock().get(bucket).copied();
@@ -133,12 +133,12 @@ impl ForeignStore {
     }
 }
 
-async fn default_of_upload(key: &FarKey<'_>) -> Result<String, RegionError> {
+async fn default_of_upload(key: &RemoteKey<'_>) -> Result<String, RegionError> {
     unless_refused(key.try_upload(HeaderMap::new()).await.map(|begun| begun.encryption))
 }
 
 /// None: the response shows neither.
-async fn accepts(key: &FarKey<'_>, name: &'static str, value: &'static str) -> Option<Support> {
+async fn accepts(key: &RemoteKey<'_>, name: &'static str, value: &'static str) -> Option<Support> {
     let header = (HeaderName::from_static(name), HeaderValue::from_static(value));
     match key.try_upload(HeaderMap::from_iter([header])).await {
         Ok(_) => Some(Support::Yes),

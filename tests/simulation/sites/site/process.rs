@@ -10,7 +10,7 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::peer_services::about::NodeReporter;
 use vaultaire_cluster::peer_services::command_level::CommandLevelCheck;
-use vaultaire_cluster::raft::kinds::AllowedCommands;
+use vaultaire_cluster::raft::allowed_commands::AllowedCommands;
 use vaultaire_data::accesses::objects::InternalBucket;
 use vaultaire_data::data::DataContext;
 use vaultaire_data::lifecycle::worker as lifecycle;

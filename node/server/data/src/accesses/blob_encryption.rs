@@ -47,7 +47,7 @@ pub async fn encrypt(
 /// `None`: they are not encrypted, or some node runs a release that reads the log as it is stored.
 async fn key(catalog: &dyn Catalog, keys: &KeyRing) -> Result<Option<MasterKey>, Error> {
     let status = queries::cluster_status(catalog, Consistency::Stale).await?;
-    if status.kinds < ENCRYPTED_SINCE || !keys.is_default().await.map_err(unknown)? {
+    if status.command_level < ENCRYPTED_SINCE || !keys.is_default().await.map_err(unknown)? {
         return Ok(None);
     }
     match keys.current().await.map_err(unknown)? {

@@ -56,7 +56,7 @@ impl RestorePrices {
         let pack = packs::describe(ctx.proposer.catalog(), version.pack()).await?;
         let whole = pack.map(|pack| Version {
             size_bytes: pack.size_bytes,
-            spared_bytes: 0,
+            compression_saved_bytes: 0,
             ..version.clone()
         });
         self.add(book, whole.as_ref().unwrap_or(version), days, ctx.proposer.clock().now());
@@ -270,7 +270,7 @@ mod tests {
             etag: ETag::whole([0; 16]),
             checksum: None,
             modified: TimeMs(0),
-            spared_bytes: 0,
+            compression_saved_bytes: 0,
             place_epoch: 1,
             is_migrated: false,
             alias: None,

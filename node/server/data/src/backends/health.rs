@@ -63,8 +63,11 @@ pub async fn of_cluster(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
 
     let status = queries::cluster_status(catalog, Consistency::Stale).await?;
     if status.deletions_wait_since().is_some() {
-        let command =
-            if status.unknown_since.is_some() { "cluster reconcile" } else { "cluster gc resume" };
+        let command = if status.unreconciled_since.is_some() {
+            "cluster reconcile"
+        } else {
+            "cluster gc resume"
+        };
         let message =
             format!("no space is freed and no disk is rebalanced until `vaultaire {command}`");
         problems.push(Problem::new(Code::DeletionsPaused, CLUSTER, message));

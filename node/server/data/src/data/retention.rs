@@ -21,7 +21,7 @@ impl Retention {
     /// With too short a `drain_ms`, released data counts as retained until it is collected.
     pub async fn current(proposer: &Proposer, drain_ms: u64) -> Result<Option<Self>, Error> {
         let status = queries::cluster_status(proposer.catalog(), Consistency::Stale).await?;
-        if status.kept_for_backups_ms == 0 || status.unknown_since.is_some() {
+        if status.kept_for_backups_ms == 0 || status.unreconciled_since.is_some() {
             return Ok(None);
         }
 

@@ -189,7 +189,7 @@ async fn recover_shard(
 async fn may_hold_unknown(ctx: &LostDiskContext, disk: &dyn Backend) -> Result<bool, Error> {
     let catalog = ctx.data.proposer.catalog();
     let cluster = catalog.cluster();
-    if queries::cluster_status(catalog, FRESH).await?.unknown_since.is_some() {
+    if queries::cluster_status(catalog, FRESH).await?.unreconciled_since.is_some() {
         return Ok(true);
     }
     if cluster.generation <= FIRST_GENERATION {

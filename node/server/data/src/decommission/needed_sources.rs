@@ -43,7 +43,7 @@ impl NeededSources {
         let backend = row.id;
         let catalog = ctx.proposer.catalog();
         let mut found = Self::default();
-        let level = queries::cluster_status(catalog, FRESH).await?.kinds;
+        let level = queries::cluster_status(catalog, FRESH).await?.command_level;
         if level < MOVE_SOURCES_LEVEL || row.state == BackendState::Removed {
             return Ok(found);
         }

@@ -156,7 +156,7 @@ async fn ensure_room_for_copies(
 
 /// A drain moves only the blobs that the metadata knows, and `reconcile` cannot see a removed backend.
 async fn ensure_reconciled(ctx: &DecommissionContext, name: &str) -> Result<(), Error> {
-    if queries::cluster_status(ctx.proposer.catalog(), FRESH).await?.unknown_since.is_none() {
+    if queries::cluster_status(ctx.proposer.catalog(), FRESH).await?.unreconciled_since.is_none() {
         return Ok(());
     }
     Err(Error::Unmet(format!(

@@ -29,7 +29,7 @@ const RECHECK_MAX_MS: u64 = 24 * 3600 * 1000;
 /// Makes a shard record the sources of moves, once every node can apply that.
 pub async fn track_sources(context: &DataContext, shard: GroupId) -> Result<(), Error> {
     let catalog = context.proposer.catalog();
-    let level = queries::cluster_status(catalog, Consistency::Stale).await?.kinds;
+    let level = queries::cluster_status(catalog, Consistency::Stale).await?.command_level;
     if level < MOVE_SOURCES_LEVEL {
         return Ok(());
     }

@@ -12,7 +12,7 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::lifecycle::day;
-use vaultaire_proto::region::{FarLag, RegionAnswer, RegionRequest};
+use vaultaire_proto::region::{RegionAnswer, RegionRequest, RemoteLag};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::replication::{self, RecoveryPoint};
 use vaultaire_proto::site::change::SiteQuery;
@@ -61,7 +61,7 @@ struct Answers {
 /// What another site has still to send here.
 #[derive(Debug)]
 struct Backlog {
-    lags: Vec<FarLag>,
+    lags: Vec<RemoteLag>,
     recovery_points: Vec<RecoveryPoint>,
     has_unsent_settings: bool,
     is_silent: bool,
@@ -211,7 +211,7 @@ impl Answers {
     }
 }
 
-fn why_behind(site: &str, lag: &FarLag, recovery_point: Option<TimeMs>) -> String {
+fn why_behind(site: &str, lag: &RemoteLag, recovery_point: Option<TimeMs>) -> String {
     if !lag.problem.is_empty() {
         return format!(
             "site {site} cannot send its changes: {}",

@@ -38,7 +38,8 @@ impl Relinker {
 
     async fn search(&mut self, ctx: &RecoveryContext) -> Result<(), Error> {
         let catalog = ctx.proposer.catalog();
-        if queries::cluster_status(catalog, Consistency::Stale).await?.unknown_since.is_none() {
+        if queries::cluster_status(catalog, Consistency::Stale).await?.unreconciled_since.is_none()
+        {
             return Ok(());
         }
 

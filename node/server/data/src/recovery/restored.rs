@@ -198,7 +198,7 @@ impl Metadata {
 
         // An earlier recovery that was never reconciled may have lost changes.
         let was_reconciled =
-            cluster_status::get(&self.new.tables[0].view()).unknown_since.is_none();
+            cluster_status::get(&self.new.tables[0].view()).unreconciled_since.is_none();
 
         // The backends are opened again below.
         self.sources = Sources::default();

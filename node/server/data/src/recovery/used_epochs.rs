@@ -33,7 +33,7 @@ impl FormerUse for UsedEpochs {
     async fn is_used(&self, key: &BlobKey) -> bool {
         let status =
             timeout(ANSWER_MAX, queries::cluster_status(&*self.catalog, Consistency::Stale));
-        if !matches!(status.await, Ok(Ok(status)) if status.unknown_since.is_some()) {
+        if !matches!(status.await, Ok(Ok(status)) if status.unreconciled_since.is_some()) {
             return false;
         }
 

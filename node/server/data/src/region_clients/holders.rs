@@ -12,7 +12,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_proto::object::{Body, Location, Version};
-use vaultaire_proto::region::{FarBucket, RegionRequest};
+use vaultaire_proto::region::{RegionRequest, RemoteBucket};
 use vaultaire_proto::row::BlobOwner;
 use vaultaire_proto::row::replication::{self, Remote};
 use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey};
@@ -51,7 +51,7 @@ pub struct SharedBlob {
 #[derive(Debug)]
 pub struct Source {
     pub remote: Remote,
-    bucket: FarBucket,
+    bucket: RemoteBucket,
     /// Otherwise the bucket is only a guess, and need not exist.
     is_of_rule: bool,
 }
@@ -137,7 +137,7 @@ async fn sources(
     let Some(row) = queries::bucket_by_id(catalog, STALE, bucket).await? else {
         return Ok(Vec::new());
     };
-    let own = region_clients::far_bucket(catalog, bucket, row.name).await?;
+    let own = region_clients::remote_bucket(catalog, bucket, row.name).await?;
     let rules = queries::bucket_extras(catalog, STALE, bucket).await?.replication.rules;
     let mut sources = Vec::new();
     for remote in remotes {
@@ -145,7 +145,7 @@ async fn sources(
         let mut names: BTreeMap<_, _> = to_there.map(|rule| (&rule.destination, true)).collect();
         names.entry(&own.name).or_insert(false);
         sources.extend(names.into_iter().map(|(name, is_of_rule)| {
-            let bucket = FarBucket { name: name.clone(), ..own.clone() };
+            let bucket = RemoteBucket { name: name.clone(), ..own.clone() };
             Source { remote: remote.clone(), bucket, is_of_rule }
         }));
     }

@@ -20,7 +20,7 @@ pub async fn delete(proposer: &Proposer, shard: GroupId, owner: &BlobOwner) -> R
     let is_log = key.as_str().starts_with(PREFIX) || key.as_str().starts_with(MOVES);
 
     // After a restore, a reconciliation may still find the file.
-    if !is_log || queries::cluster_status(catalog, FRESH).await?.unknown_since.is_some() {
+    if !is_log || queries::cluster_status(catalog, FRESH).await?.unreconciled_since.is_some() {
         return Ok(());
     }
 

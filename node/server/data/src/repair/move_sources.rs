@@ -21,7 +21,9 @@ use crate::repair::retries::PAID_RETRY_AFTER_MAX;
 /// The sources of the blob that has this live copy.
 pub async fn sources_of(catalog: &dyn Catalog, copy: Location) -> Result<Vec<MoveSource>, Error> {
     // A gateway may ask a node of an earlier release, which does not know the query.
-    if queries::cluster_status(catalog, Consistency::Stale).await?.kinds < MOVE_SOURCES_LEVEL {
+    if queries::cluster_status(catalog, Consistency::Stale).await?.command_level
+        < MOVE_SOURCES_LEVEL
+    {
         return Ok(Vec::new());
     }
     Ok(queries::sources_of(catalog, Consistency::Stale, copy.key.shard, copy).await?)

@@ -78,7 +78,7 @@ impl Comparer {
         groups: Arc<Groups>,
         metrics: Arc<Metrics>,
     ) -> Self {
-        let support = CommandLevelCheck::new(&proposer, &pool, &about, groups.kinds());
+        let support = CommandLevelCheck::new(&proposer, &pool, &about, groups.allowed_commands());
         let (due, running) =
             (Mutex::new(Instant::now() + FIRST_AFTER), tokio::sync::Mutex::default());
         let has_difference = AtomicBool::new(false);

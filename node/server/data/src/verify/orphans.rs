@@ -124,7 +124,8 @@ impl Verifier {
         // An open epoch may have the ID of one from before a rollback, whose blobs are older than that.
         let mut rolled_back = None;
         if is_open && unswept && self.keeps_unknown {
-            rolled_back = queries::cluster_status(catalog, Consistency::Stale).await?.unknown_since;
+            rolled_back =
+                queries::cluster_status(catalog, Consistency::Stale).await?.unreconciled_since;
         }
 
         for (key, size_bytes) in blobs {

@@ -326,7 +326,7 @@ impl Verifier {
         }
 
         // Unless deletions wait, a sweep may be deleting the bytes.
-        if queries::cluster_status(catalog, FRESH).await?.unknown_since.is_none() {
+        if queries::cluster_status(catalog, FRESH).await?.unreconciled_since.is_none() {
             return Ok(Verdict::Unexamined(NOT_PAUSED));
         }
 

@@ -25,7 +25,10 @@ pub async fn is_upgraded(ctx: &IdentityContext) -> Result<bool, Error> {
 pub async fn require_upgraded(ctx: &IdentityContext) -> Result<(), Error> {
     if !is_upgraded(ctx).await? {
         ctx.control
-            .propose_anywhere("the command level", Operation::RaiseKinds { kinds: IDENTITY_LEVEL })
+            .propose_anywhere(
+                "the command level",
+                Operation::RaiseCommandLevel { command_level: IDENTITY_LEVEL },
+            )
             .await?;
     }
     Ok(())

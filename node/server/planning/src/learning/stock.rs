@@ -232,7 +232,7 @@ mod tests {
             alias: None,
             owner: UserId(1),
             size_bytes: 0,
-            spared_bytes: 0,
+            compression_saved_bytes: 0,
             etag: ETag::whole([0; 16]),
             checksum: None,
             modified: TimeMs(9_000),

@@ -73,7 +73,7 @@ async fn look_up(objects: &InternalBucket) -> Result<Lookup, Error> {
     }
 
     // The requests of an older node would be missing. Metering is in the same release as this level.
-    if queries::cluster_status(catalog, STALE).await?.kinds < MOVE_SOURCES_LEVEL {
+    if queries::cluster_status(catalog, STALE).await?.command_level < MOVE_SOURCES_LEVEL {
         return Ok(Lookup::Unmetered(OLD_NODES));
     }
 

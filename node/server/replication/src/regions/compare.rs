@@ -16,7 +16,7 @@ use vaultaire_proto::catalog::{ListedVersion, queries};
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::guards::Retention;
 use vaultaire_proto::object::replication_status::ReplicationStatus;
-use vaultaire_proto::region::{self, FarBucket};
+use vaultaire_proto::region::{self, RemoteBucket};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::{BucketId, Catalog, Consistency, TimeMs};
@@ -86,7 +86,7 @@ pub(crate) async fn send_pages(
     for rules in rules.chunk_by(|one, next| one.link() == next.link()).collect::<Vec<_>>() {
         let ReplicationRule { remote, destination, .. } = &rules[0];
         let region = ctx.regions.named(remote).await?;
-        let far = region_clients::far_bucket(catalog, bucket, destination.clone()).await?;
+        let far = region_clients::remote_bucket(catalog, bucket, destination.clone()).await?;
         let now = ctx.proposer.clock().now();
 
         let comparison =
@@ -113,7 +113,7 @@ struct Comparison<'a> {
     rules: &'a [ReplicationRule],
     remote: &'a str,
     region: Arc<dyn Region>,
-    far: FarBucket,
+    far: RemoteBucket,
     now: TimeMs,
 }
 

@@ -19,7 +19,7 @@ use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Body, Version, VersionEntry};
 use vaultaire_proto::prices::Book;
-use vaultaire_proto::region::{FarBucket, RegionAnswer, RegionRequest, TierPrice};
+use vaultaire_proto::region::{RegionAnswer, RegionRequest, RemoteBucket, TierPrice};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::{BackendId, Consistency, ObjectKey, TimeMs};
@@ -124,10 +124,10 @@ async fn there(
     let Some(ReplicationRule { remote, destination, .. }) = rules.first() else {
         return Ok(There { prices: Ok(Vec::new()), sends_back: false });
     };
-    let to =
-        region_clients::far_bucket(ctx.proposer.catalog(), bucket.id, destination.clone()).await?;
+    let to = region_clients::remote_bucket(ctx.proposer.catalog(), bucket.id, destination.clone())
+        .await?;
     let site_epoch = shared_epoch(ctx.proposer.catalog(), bucket.id, remote, destination).await?;
-    let to = FarBucket { site_epoch, ..to };
+    let to = RemoteBucket { site_epoch, ..to };
     let storage_classes = rules.iter().map(|rule| rule.storage_class.clone()).collect();
     let request = RegionRequest::Inspect { to, storage_classes, needs_lock: false };
     let (why, sends_back) = match region_clients::ask(&*ctx.regions.named(remote).await?, request)

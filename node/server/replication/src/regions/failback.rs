@@ -29,7 +29,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
 use vaultaire_data::region_clients::RegionClients;
 use vaultaire_proto::catalog::{ListVersions, queries};
-use vaultaire_proto::region::{FarLag, RegionRequest};
+use vaultaire_proto::region::{RegionRequest, RemoteLag};
 use vaultaire_proto::row::replication::{
     RecoveryPointNote, Remote, ReplicationRule, SILENCE_MIN_MS,
 };
@@ -274,7 +274,7 @@ impl Failback {
     }
 
     /// None: an operator has allowed stale reads of the bucket.
-    async fn unless_allowed(&self, lag: FarLag) -> Result<Option<Lagging>, Error> {
+    async fn unless_allowed(&self, lag: RemoteLag) -> Result<Option<Lagging>, Error> {
         let row = queries::bucket(self.proposer.catalog(), STALE, lag.bucket.clone()).await?;
         let row = row.filter(|row| row.phase != BucketPhase::Deleted);
         if row.as_ref().is_some_and(|row| self.allows_stale_reads(row)) {

@@ -10,7 +10,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::{ListItem, ListPage, ListVersions, ListedVersion, queries};
 use vaultaire_proto::object::selector::VersionSelector;
-use vaultaire_proto::region::{FarBucket, RegionAnswer, RegionRequest};
+use vaultaire_proto::region::{RegionAnswer, RegionRequest, RemoteBucket};
 use vaultaire_proto::site::call::DatedVersion;
 use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey, TimeMs, VersionId};
 use vaultaire_router::reader::ObjectReader;
@@ -66,7 +66,7 @@ pub struct LocalListing<'a> {
 pub struct RegionListing<'a> {
     remote: &'a str,
     region: &'a dyn Region,
-    bucket: &'a FarBucket,
+    bucket: &'a RemoteBucket,
     has_attributes: AtomicBool,
 }
 
@@ -201,7 +201,7 @@ impl Listing<Entry> for LocalListing<'_> {
 }
 
 impl<'a> RegionListing<'a> {
-    pub fn new(remote: &'a str, region: &'a dyn Region, bucket: &'a FarBucket) -> Self {
+    pub fn new(remote: &'a str, region: &'a dyn Region, bucket: &'a RemoteBucket) -> Self {
         Self { remote, region, bucket, has_attributes: AtomicBool::new(false) }
     }
 

@@ -11,7 +11,7 @@ use vaultaire_data::region_clients::{self, RegionClients};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::command::replication::LinkChange;
-use vaultaire_proto::region::{FarBucket, RegionAnswer, RegionRequest};
+use vaultaire_proto::region::{RegionAnswer, RegionRequest, RemoteBucket};
 use vaultaire_proto::row::lifecycle::LifecycleFilter;
 use vaultaire_proto::row::replication::{LINKS_MAX, RULE_PREFIX, Replication, ReplicationRule};
 use vaultaire_proto::row::{Bucket, Versioning};
@@ -86,10 +86,11 @@ async fn inspect(
 ) -> Result<(), S3Error> {
     let Some(ReplicationRule { remote, destination, .. }) = rules.first() else { return Ok(()) };
     let region = clients.named(remote).await.map_err(to_s3)?;
-    let to =
-        region_clients::far_bucket(catalog, bucket.id, destination.clone()).await.map_err(to_s3)?;
+    let to = region_clients::remote_bucket(catalog, bucket.id, destination.clone())
+        .await
+        .map_err(to_s3)?;
     let site_epoch = shared_epoch(catalog, bucket.id, remote, destination).await?;
-    let to = FarBucket { site_epoch, acts_as_owner, ..to };
+    let to = RemoteBucket { site_epoch, acts_as_owner, ..to };
     let storage_classes = rules.iter().map(|rule| rule.storage_class.clone()).collect();
     let request = RegionRequest::Inspect {
         to: to.clone(),

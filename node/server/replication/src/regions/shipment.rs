@@ -27,7 +27,7 @@ use vaultaire_proto::command::replication::{
 };
 use vaultaire_proto::level::FOREIGN_CONTACT_LEVEL;
 use vaultaire_proto::region::{
-    FarNote, OFFERED_MAX, RegionAnswer, RegionRequest, RemoteRecoveryPoint,
+    OFFERED_MAX, ProgressReport, RegionAnswer, RegionRequest, RemoteRecoveryPoint,
 };
 use vaultaire_proto::row::link::{Contact, Heard, Lane, Link, LinkProgress, Links, Taken};
 use vaultaire_proto::row::replication;
@@ -420,7 +420,7 @@ impl Shipment {
         };
         let at = self.context.proposer.clock().now().max(links.clock);
         let asked = links.links.iter().filter(|_| occasion == Occasion::Contact);
-        let note = FarNote {
+        let note = ProgressReport {
             shard: self.shard,
             shards: self.context.proposer.catalog().cluster().shards,
             receipt: links.heard(&self.remote).map(|heard| heard.receipt).unwrap_or_default(),

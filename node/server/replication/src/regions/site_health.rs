@@ -158,7 +158,7 @@ fn missing_contact(sites: &SiteView) -> Option<String> {
 }
 
 async fn disk_missing_after_restore(catalog: &dyn Catalog) -> Result<Option<String>, Error> {
-    if queries::cluster_status(catalog, STALE).await?.unknown_since.is_none() {
+    if queries::cluster_status(catalog, STALE).await?.unreconciled_since.is_none() {
         return Ok(None);
     }
 

@@ -16,7 +16,7 @@ const SETTLED_AT_ONCE: usize = 32;
 
 pub async fn all(proposer: &Proposer, consistency: Consistency) -> Result<Vec<Switchover>, Error> {
     let catalog = proposer.catalog();
-    if queries::cluster_status(catalog, consistency).await?.kinds < SWITCHOVER_LEVEL {
+    if queries::cluster_status(catalog, consistency).await?.command_level < SWITCHOVER_LEVEL {
         return Ok(Vec::new());
     }
     Ok(queries::switchovers(catalog, consistency).await?)

@@ -13,8 +13,8 @@ use futures::{StreamExt, TryStreamExt, stream};
 use prometheus_client::metrics::counter::Counter;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::runtime::throttle::Throttle;
-use vaultaire_data::region_clients::far_bucket;
 use vaultaire_data::region_clients::pace::paced;
+use vaultaire_data::region_clients::remote_bucket;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::archives::RequestRestore;
 use vaultaire_proto::command::{Target, shard_of};
@@ -22,7 +22,7 @@ use vaultaire_proto::object::archived::RestoreSpeed;
 use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Body, Part, Version, VersionEntry};
-use vaultaire_proto::region::{self, FarBucket, RegionAnswer, RegionRequest, Replica, Verdict};
+use vaultaire_proto::region::{self, RegionAnswer, RegionRequest, RemoteBucket, Replica, Verdict};
 use vaultaire_proto::row::link::{Lane, Unsent};
 use vaultaire_proto::row::named_key::{self, OF_RING};
 use vaultaire_proto::{BucketId, BucketName, CatalogError, Consistency, ObjectKey, Operation};
@@ -76,14 +76,14 @@ impl Transfer {
     }
 
     /// The destination with the bucket's present owner, which `bucket transfer` can change at any time.
-    async fn to(&self, authority: Authority) -> Result<FarBucket, TransferOutcome> {
+    async fn to(&self, authority: Authority) -> Result<RemoteBucket, TransferOutcome> {
         let catalog = self.proposer.catalog();
-        let to = far_bucket(catalog, self.bucket, self.destination.clone()).await;
+        let to = remote_bucket(catalog, self.bucket, self.destination.clone()).await;
         let to = to.map_err(|error| TransferOutcome::Failed(error.to_string()))?;
 
         let site_epoch = shared_epoch(catalog, self.bucket, &self.remote, &to.name).await?;
         let acts_as_owner = authority == Authority::Owner;
-        Ok(FarBucket { site_epoch, acts_as_owner, ..to })
+        Ok(RemoteBucket { site_epoch, acts_as_owner, ..to })
     }
 
     /// The version of a row. This node's rows are at least as new as that row. None: it was removed.

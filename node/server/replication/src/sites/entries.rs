@@ -40,7 +40,9 @@ impl Roster {
         ctx: &ReplicationContext,
         consistency: Consistency,
     ) -> Result<Option<Self>, Error> {
-        if queries::cluster_status(ctx.proposer.catalog(), consistency).await?.kinds < SITES_LEVEL {
+        if queries::cluster_status(ctx.proposer.catalog(), consistency).await?.command_level
+            < SITES_LEVEL
+        {
             return Ok(None);
         }
 

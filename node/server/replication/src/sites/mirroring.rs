@@ -119,7 +119,7 @@ impl Copies<'_> {
 /// The shared buckets of this site.
 pub(super) async fn survey(ctx: &ReplicationContext) -> Result<Vec<MirrorSurvey>, Error> {
     let catalog = ctx.proposer.catalog();
-    if queries::cluster_status(catalog, FRESH).await?.kinds < MIRROR_LEVEL {
+    if queries::cluster_status(catalog, FRESH).await?.command_level < MIRROR_LEVEL {
         return Err(Error::Unmet(
             "mirroring needs all nodes of all sites to be upgraded".to_owned(),
         ));

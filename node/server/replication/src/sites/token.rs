@@ -100,7 +100,10 @@ pub(super) async fn ensure_supported(ctx: &ReplicationContext) -> Result<(), Err
     ctx.control.ensure_groups()?;
     if !queries::knows(ctx.proposer.catalog(), SITES_LEVEL).await? {
         ctx.control
-            .propose("the command level", Operation::RaiseKinds { kinds: SITES_LEVEL })
+            .propose(
+                "the command level",
+                Operation::RaiseCommandLevel { command_level: SITES_LEVEL },
+            )
             .await?;
     }
     Ok(())

@@ -21,7 +21,7 @@ use crate::row::mirror::MirroredRemoval;
 use crate::row::replication::{
     self, RecoveryPoint, RecoveryPointNote, ReplicationRule, ShardReplication,
 };
-use crate::row::tombstone::far_bucket_id;
+use crate::row::tombstone::remote_bucket_id;
 use crate::state::query::merge::Listing;
 use crate::state::tests::control::Control;
 use crate::state::tests::shard::{BUCKET, SHARD, Shard, USER};
@@ -239,7 +239,7 @@ impl Site {
                     mirror: Default::default(),
                 }),
             };
-            let sender = far_bucket_id(self.cluster, self.bucket);
+            let sender = remote_bucket_id(self.cluster, self.bucket);
             let mirrored =
                 tombstone::find(tables, BUCKET, &row.key, row.version).and_then(|row| row.mirrored);
             Parcel { lane, row, entry: portable(entry), source, sender, mirrored }

@@ -194,7 +194,7 @@ fn the_deletion_of_expiration_rules_holds_in_all_copies_of_an_excluded_bucket() 
 fn a_recreated_role_inherits_no_id_and_no_bucket_at_any_site() {
     let mut sites = pair();
     for site in &mut sites {
-        site.accepts(Operation::RaiseKinds { kinds: EVALUATOR_LEVEL });
+        site.accepts(Operation::RaiseCommandLevel { command_level: EVALUATOR_LEVEL });
     }
 
     let role = Role { name: "etl".into(), ..Role::default() };

@@ -33,7 +33,7 @@ fn a_token_ends_at_all_sites_when_any_site_disables_or_deletes_its_creator() {
     for (at, is_deleted) in [(0, false), (0, true), (1, false), (1, true)] {
         let mut sites = joined(["eu", "us"]);
         for site in &mut sites {
-            site.accepts(Operation::RaiseKinds { kinds: EVALUATOR_LEVEL });
+            site.accepts(Operation::RaiseCommandLevel { command_level: EVALUATOR_LEVEL });
         }
         for name in [INVITATION_USER, "olga", "omar"] {
             sites[0].add_user(name);
@@ -124,7 +124,7 @@ fn a_join_repeats_the_session_revocations_of_the_other_sites() {
     let [mut eu] = joined(["eu"]);
     let mut us = Site::alone("us");
     for site in [&mut eu, &mut us] {
-        site.accepts(Operation::RaiseKinds { kinds: MIRROR_LEVEL });
+        site.accepts(Operation::RaiseCommandLevel { command_level: MIRROR_LEVEL });
         site.add_user("ann");
         site.add_user("bob");
     }

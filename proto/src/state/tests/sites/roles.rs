@@ -69,13 +69,13 @@ fn recreate(site: &mut Site) {
     create(site);
 }
 
-fn raise(sites: &mut [Site], kinds: u32) {
-    sites.iter_mut().for_each(|site| site.accepts(Operation::RaiseKinds { kinds }));
+fn raise(sites: &mut [Site], command_level: u32) {
+    sites.iter_mut().for_each(|site| site.accepts(Operation::RaiseCommandLevel { command_level }));
 }
 
-fn with_role(kinds: u32) -> [Site; 2] {
+fn with_role(command_level: u32) -> [Site; 2] {
     let mut sites = pair();
-    raise(&mut sites, kinds);
+    raise(&mut sites, command_level);
     create(&mut sites[0]);
     exchange(&mut sites);
     sites
@@ -92,14 +92,14 @@ fn reapply(sites: &mut [Site; 2]) {
 
 #[test]
 fn a_concurrent_grant_never_reaches_the_new_role() {
-    for kinds in [SITES_LEVEL, EVALUATOR_LEVEL] {
+    for command_level in [SITES_LEVEL, EVALUATOR_LEVEL] {
         for (number, grant) in GRANTS.into_iter().enumerate() {
-            let mut sites = with_role(kinds);
+            let mut sites = with_role(command_level);
             grant(&mut sites[1]);
             raise(&mut sites, EVALUATOR_LEVEL);
             recreate(&mut sites[0]);
             reapply(&mut sites);
-            assert!(!sites.iter().any(has_access), "grant {number} at level {kinds}");
+            assert!(!sites.iter().any(has_access), "grant {number} at level {command_level}");
 
             revoke(&mut sites[1]);
             exchange(&mut sites);
@@ -107,7 +107,7 @@ fn a_concurrent_grant_never_reaches_the_new_role() {
 
             grant(&mut sites[1]);
             reapply(&mut sites);
-            assert!(sites.iter().all(has_access), "grant {number} at level {kinds}");
+            assert!(sites.iter().all(has_access), "grant {number} at level {command_level}");
         }
     }
 }

@@ -20,7 +20,7 @@ const SUPERSEDED: Response = Response::Rejected(Rejection::Superseded);
 
 fn upgraded_pair() -> [Site; 2] {
     let mut sites = pair();
-    sites[0].accepts(Operation::RaiseKinds { kinds: SWITCHOVER_LEVEL });
+    sites[0].accepts(Operation::RaiseCommandLevel { command_level: SWITCHOVER_LEVEL });
     sites
 }
 

@@ -88,7 +88,7 @@ impl Site {
     /// A cluster that is not a site yet.
     pub fn alone(name: &'static str) -> Self {
         let mut site = Self { name, control: Control::new(), has_data: false };
-        site.accepts(Operation::RaiseKinds { kinds: SITES_LEVEL });
+        site.accepts(Operation::RaiseCommandLevel { command_level: SITES_LEVEL });
         site
     }
 

@@ -38,7 +38,7 @@ impl BackupKeeper {
         if self.lacks_secret(&status) {
             warnings.push(Problem::new(Code::SecretNotSaved, CLUSTER, SECRET_NOT_SAVED));
         }
-        if status.kinds >= DEFAULT_BACKUPS_LEVEL {
+        if status.command_level >= DEFAULT_BACKUPS_LEVEL {
             let warning = self.cloud_warning(&status).await?;
             warnings
                 .extend(warning.map(|text| Problem::new(Code::CloudBackupMissing, CLUSTER, text)));
@@ -182,7 +182,7 @@ impl BackupKeeper {
 
     /// The passphrase of `[backup]` opens every backup too.
     fn lacks_secret(&self, status: &ClusterStatus) -> bool {
-        status.kinds >= DEFAULT_BACKUPS_LEVEL
+        status.command_level >= DEFAULT_BACKUPS_LEVEL
             && !status.has_saved_secret()
             && status.kept_for_backups_ms == 0
     }

@@ -51,7 +51,7 @@ pub async fn all(
 ) -> Result<BTreeMap<String, Plan>, Error> {
     let catalog = ctx.proposer.catalog();
     let rows = eligible_backends(catalog).await?;
-    let has_defaults = status.kinds >= DEFAULT_BACKUPS_LEVEL;
+    let has_defaults = status.command_level >= DEFAULT_BACKUPS_LEVEL;
     let with_data = backends_with_data(catalog).await?;
 
     let mut plans = BTreeMap::new();
@@ -102,7 +102,7 @@ fn base_plan(ctx: &KeeperContext, status: &ClusterStatus, tier: &str) -> Plan {
         every: schedule.map_or(EVERY, |settings| settings.every),
         changes_every: schedule.map_or(Some(CHANGES_EVERY), |settings| settings.changes_every),
         kept_ms: status.kept_for_backups_ms.max(settings.map_or(0, |settings| settings.kept_ms)),
-        recovered_at: status.unknown_since,
+        recovered_at: status.unreconciled_since,
         has_mirror: false,
         other_disks: Vec::new(),
     }

@@ -30,7 +30,7 @@ struct Moved {
 impl Moved {
     async fn new() -> Self {
         let mut tiers = Tiers::new().await;
-        let raise = Operation::RaiseKinds { kinds: COMMAND_LEVEL };
+        let raise = Operation::RaiseCommandLevel { command_level: COMMAND_LEVEL };
         tiers.world.context.proposer.commit_accepted("", GroupId::CONTROL, raise).await.unwrap();
 
         let source = tiers.world.put("a", BYTES).await;

@@ -37,7 +37,7 @@ fn version(tier: &str, age_days: u64) -> Version {
         etag: ETag::whole([0; 16]),
         checksum: None,
         modified,
-        spared_bytes: 0,
+        compression_saved_bytes: 0,
         place_epoch: 1,
         is_migrated: false,
         alias: None,

@@ -7,7 +7,7 @@ use tokio::time::sleep;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients::{self, note_of};
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::region::{FarLag, RegionAnswer, RegionRequest};
+use vaultaire_proto::region::{RegionAnswer, RegionRequest, RemoteLag};
 use vaultaire_proto::row::ClusterStatus;
 use vaultaire_proto::row::replication::{RecoveryPointNote, Remote};
 use vaultaire_proto::site::entry::SiteEntry;
@@ -36,7 +36,7 @@ pub enum Report {
 #[derive(Debug, Default)]
 pub struct Backlogs {
     /// One for each bucket that it replicates to.
-    pub buckets: Vec<FarLag>,
+    pub buckets: Vec<RemoteLag>,
     /// This region has lost what it had acknowledged, and the sender has not begun the refill yet.
     pub has_lost_data: bool,
     /// They were read from the sender's notes, since it could not be asked.
@@ -96,7 +96,7 @@ pub async fn ask(
         }
         Err(RegionError::Refused { code, .. }) if KEY_REFUSALS.contains(&code.as_str()) => {
             // Unless this region was restored, the other one may be the region that lost its keys.
-            if !remote.is_restored && status.unknown_since.is_none() {
+            if !remote.is_restored && status.unreconciled_since.is_none() {
                 return Ok(Report::Unreachable);
             }
 
@@ -166,7 +166,7 @@ async fn from_notes(
         for recovery_point in &note.recovery_points {
             let bucket =
                 queries::bucket_by_id(catalog, Consistency::Stale, recovery_point.bucket).await?;
-            buckets.extend(bucket.map(|bucket| FarLag {
+            buckets.extend(bucket.map(|bucket| RemoteLag {
                 bucket: bucket.name,
                 lag_ms: recovery_point.until.map_or(u64::MAX, |until| note.sent_at.since_ms(until)),
                 is_refilling: false,

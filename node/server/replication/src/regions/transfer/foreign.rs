@@ -30,8 +30,8 @@ use vaultaire_proto::{BucketId, CatalogError, Consistency, GroupId, LinkId, Obje
 use vaultaire_runtime::workers::{Leads, WorkerContext};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::provider::Support;
-use vaultaire_storage::region::foreign::description::{FarObject, Standing};
-use vaultaire_storage::region::foreign::objects::{Condition, FarKey};
+use vaultaire_storage::region::foreign::description::{RemoteObject, Standing};
+use vaultaire_storage::region::foreign::objects::{Condition, RemoteKey};
 use vaultaire_storage::region::foreign::{ForeignStore, UNFIT};
 use vaultaire_storage::region::{Payload, RegionError};
 
@@ -81,7 +81,7 @@ struct Errand<'a> {
     transfer: &'a Transfer,
     parcel: &'a Parcel,
     store: &'a ForeignStore,
-    far: FarKey<'a>,
+    far: RemoteKey<'a>,
 }
 
 impl WriteOrder {
@@ -267,7 +267,7 @@ impl Errand<'_> {
     /// Returns the version that the key has reached there. None: that is not known.
     async fn bring_up_to_date(&self) -> Result<Option<VersionId>, Setback> {
         // What HEAD had shown before a write that was refused for its condition, and the code of that.
-        let mut refused: Option<(Option<FarObject>, String)> = None;
+        let mut refused: Option<(Option<RemoteObject>, String)> = None;
         for _ in 0..ATTEMPTS_MAX {
             let current = self.far.head().await?;
             let step = match self.parcel.row.removal {
@@ -348,7 +348,7 @@ impl Errand<'_> {
 
     async fn update(
         &self,
-        current: Option<&FarObject>,
+        current: Option<&RemoteObject>,
         entry: &VersionEntry,
     ) -> Result<(), Setback> {
         let (Some(current), VersionEntry::Object(version)) = (current, entry) else {
@@ -364,7 +364,7 @@ impl Errand<'_> {
     async fn write(
         &self,
         change: &Change,
-        current: Option<&FarObject>,
+        current: Option<&RemoteObject>,
         condition: Condition<'_>,
     ) -> Result<(), Setback> {
         let transfer = self.transfer;

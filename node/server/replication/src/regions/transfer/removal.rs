@@ -2,7 +2,7 @@
 
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::shard_of;
-use vaultaire_proto::region::{FarRemoval, RegionAnswer, RegionRequest};
+use vaultaire_proto::region::{RegionAnswer, RegionRequest, RemoteRemoval};
 use vaultaire_proto::row::link::{Taken, Unsent};
 use vaultaire_proto::row::tombstone::{Removal, Tombstone};
 use vaultaire_proto::{CatalogError, Consistency};
@@ -29,7 +29,7 @@ impl Transfer {
             mirrored = tombstone.mirrored;
         }
 
-        let sent = FarRemoval {
+        let sent = RemoteRemoval {
             key: row.key.clone(),
             row: Taken { source: self.source, number: row.number, version: row.version },
             null: row.null,

@@ -6,7 +6,7 @@ use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::link::Unsent;
 use vaultaire_proto::row::tombstone::Removal;
 use vaultaire_proto::{CatalogError, Consistency, VersionId};
-use vaultaire_storage::region::foreign::description::{FarObject, Standing};
+use vaultaire_storage::region::foreign::description::{RemoteObject, Standing};
 
 use super::{Errand, Setback};
 use crate::regions::board::TransferOutcome;
@@ -29,7 +29,10 @@ pub(super) enum Change {
 
 impl Errand<'_> {
     /// For the row of a version or a delete marker.
-    pub(super) async fn step_forward(&self, current: Option<&FarObject>) -> Result<Step, Setback> {
+    pub(super) async fn step_forward(
+        &self,
+        current: Option<&RemoteObject>,
+    ) -> Result<Step, Setback> {
         let row = self.search().successor(&self.parcel.row).await?;
         let is_own = row.version == self.parcel.row.version;
         let Some(entry) = self.transfer.find(&row, true).await? else {
@@ -58,7 +61,7 @@ impl Errand<'_> {
 
     /// For the row of a removal. If the store serves a version that a client has erased here, the version
     /// that remains is written above it. The erased one stays there as a noncurrent version.
-    pub(super) async fn step_back(&self, current: Option<&FarObject>) -> Result<Step, Setback> {
+    pub(super) async fn step_back(&self, current: Option<&RemoteObject>) -> Result<Step, Setback> {
         let serves_erased = self.is_erased(current).await?;
 
         if let Some(row) = self.search().remaining(&self.parcel.row).await? {
@@ -84,7 +87,7 @@ impl Errand<'_> {
         Ok(Step::Done(None))
     }
 
-    async fn is_erased(&self, current: Option<&FarObject>) -> Result<bool, CatalogError> {
+    async fn is_erased(&self, current: Option<&RemoteObject>) -> Result<bool, CatalogError> {
         let Some((id, _)) = current.and_then(|object| object.origin) else { return Ok(false) };
 
         let catalog = self.transfer.proposer.catalog();

@@ -23,7 +23,7 @@ use vaultaire_storage::source_bucket::tags::Original;
 use vaultaire_storage::source_bucket::writes::{Content, Expected};
 
 use super::evidence::DeletionEvidence;
-use super::{MigratingBucket, Sighting, failure};
+use super::{MigratingBucket, Observation, failure};
 use crate::checksum;
 use crate::encryption::{ALGORITHM, KMS_KEY};
 use crate::error::Error;
@@ -41,7 +41,7 @@ struct Claim<'a> {
     bucket: &'a MigratingBucket,
     object: Original<'a>,
     terms: MigrationTerms,
-    seen: &'a Sighting,
+    seen: &'a Observation,
     revision: u64,
     began: Instant,
 }
@@ -66,7 +66,7 @@ impl MigratingBucket {
     }
 
     /// Gives the source bucket the current object of a key, which is an original from then on. False as above.
-    pub fn send_home<'a>(
+    pub fn write_back<'a>(
         &'a self,
         key: &'a ObjectKey,
         terms: MigrationTerms,
@@ -109,7 +109,7 @@ impl MigratingBucket {
     }
 
     /// A HEAD costs a twelfth of a list, and will do if it shows what is expected.
-    async fn look_cheaply(&self, key: &ObjectKey) -> Result<Sighting, Error> {
+    async fn look_cheaply(&self, key: &ObjectKey) -> Result<Observation, Error> {
         if self.key_at_source(key).await? != *key {
             return self.look(key).await;
         }
@@ -119,13 +119,13 @@ impl MigratingBucket {
             Ok(object) => object.head().await.ok().flatten().and_then(|head| head.fingerprint()),
             Err(_) => None,
         };
-        let seen = Sighting { found, ..rows };
+        let seen = Observation { found, ..rows };
         if seen.found.is_some() && seen.is_explained() { Ok(seen) } else { self.look(key).await }
     }
 
     async fn claim<'a>(
         &'a self,
-        seen: &'a Sighting,
+        seen: &'a Observation,
         terms: MigrationTerms,
         returning: Option<ETag>,
     ) -> Result<Option<Claim<'a>>, Error> {

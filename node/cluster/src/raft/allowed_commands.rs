@@ -20,10 +20,14 @@ impl Default for AllowedCommands {
 
 impl AllowedCommands {
     /// Records what every node can apply. It never falls: a node that can apply less may not join.
-    pub fn learn(&self, kinds: u32) {
-        let former = self.0.fetch_max(kinds, Ordering::Relaxed);
-        if former < kinds {
-            tracing::info!(former, kinds, "the command level supported by all nodes has changed");
+    pub fn learn(&self, command_level: u32) {
+        let former = self.0.fetch_max(command_level, Ordering::Relaxed);
+        if former < command_level {
+            tracing::info!(
+                former,
+                command_level,
+                "the command level supported by all nodes has changed"
+            );
         }
     }
 

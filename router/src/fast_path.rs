@@ -33,7 +33,7 @@ const FRESH: Consistency = Consistency::Linearizable;
 const HASH_OF_NOTHING: &[u8; 64] =
     b"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
-pub struct ShortWay {
+pub struct FastPath {
     /// By their credentials, with the encrypted secrets that they came from.
     signing_keys: Cache<String, Arc<(Vec<u8>, SigningKey)>>,
     /// The id and the generation that each bucket had last.
@@ -48,7 +48,7 @@ pub struct VerifiedRequest {
     pub entry: Option<FoundEntry>,
 }
 
-impl Default for ShortWay {
+impl Default for FastPath {
     fn default() -> Self {
         Self {
             signing_keys: Cache::new(limits::SECRETS_CACHED_MAX),
@@ -57,7 +57,7 @@ impl Default for ShortWay {
     }
 }
 
-impl ShortWay {
+impl FastPath {
     /// From then on, `body` checks itself. `None`: the request has to take the long way.
     pub async fn verify(
         &self,
@@ -128,7 +128,7 @@ impl ShortWay {
     }
 }
 
-/// The length of the body, if the request is of a kind that can take the short way.
+/// The length of the body, if the request is of a kind that can take the fast path.
 fn plain_size(operation: S3Operation, head: &Parts, body: &Body) -> Option<u64> {
     match operation {
         S3Operation::GetObject | S3Operation::HeadObject => body.is_end_stream().then_some(0),

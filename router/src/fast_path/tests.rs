@@ -1,4 +1,4 @@
-//! The short way answers as the long one does, and waits for one leader instead of two.
+//! The fast path answers as the long one does, and waits for one leader instead of two.
 
 use bytes::Bytes;
 use chrono::{Duration, Utc};

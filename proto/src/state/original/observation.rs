@@ -27,7 +27,7 @@ impl KeyRows<'_> {
         migration::is_explained(self.head.as_ref(), self.pending_write_back.as_ref(), found)
     }
 
-    pub(super) fn sight(
+    pub(super) fn observe(
         &self,
         context: &mut Context<'_>,
         found: Option<&Fingerprint>,
