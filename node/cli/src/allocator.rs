@@ -9,8 +9,8 @@ const GROWTH_BYTES_MAX: u64 = 32 << 20;
 
 /// Must be called before any other thread starts.
 pub fn configure() {
-    // By itself, glibc raises both limits with each large block that is freed, until each thread may
-    // keep 64 MiB of a plan that is over. The buffers of requests stay below these limits.
+    // By default, glibc raises both limits with each large block that is freed, until each thread may keep 64 MiB
+    // from a finished tiering plan. The buffers of requests stay below these limits.
     #[allow(unsafe_code, reason = "it takes numbers only, and no other thread allocates yet")]
     unsafe {
         libc::mallopt(libc::M_MMAP_THRESHOLD, 2 << 20);

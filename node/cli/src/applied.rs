@@ -1,4 +1,4 @@
-//! What a command has changed so far, so that an error never hides a change.
+//! Tracks the changes that a command has made so far, so that a failure or signal never hides a change.
 //!
 //! The admin client records every call that changes something, so a command needs no code for that.
 //! A command adds only what the client cannot know: the files that it wrote, and the steps that an

@@ -1,4 +1,4 @@
-//! How a command reaches a node: by the data directory it runs on, or by address and token file.
+//! The command line's client of the admin API. It finds a node by its data directory, or by address and token file.
 
 #[cfg(test)]
 mod admin_tests;
@@ -40,7 +40,7 @@ use crate::applied::SentChange;
 
 const CONNECT_MAX: Duration = Duration::from_secs(3);
 
-/// A node that does not even answer pings for so long hangs, whatever it was asked.
+/// A node that does not answer pings for this long counts as hung, whatever the call.
 const PING_EVERY: Duration = Duration::from_secs(5);
 const PING_MAX: Duration = Duration::from_secs(5);
 
@@ -120,8 +120,8 @@ impl Client {
         Ok(response.into_inner())
     }
 
-    /// Fails for a node that would silently ignore conditions and the limits of a key. It asks for
-    /// a method that came with them.
+    /// Fails for an older node that would silently ignore conditions and the limits of a key. It calls a method
+    /// that was introduced with them.
     pub async fn refuse_older_release(&self) -> Result<(), Error> {
         let probe = admin::GetShareSettingsRequest::default();
         self.with(Conditions::default()).try_call(&probe).await.map(drop).map_err(refused)
@@ -134,7 +134,7 @@ impl Client {
             return self.exchange(request, None).await;
         };
 
-        // A stream can still be refused after it has opened, so its first item or its end settles the change.
+        // A stream can still be refused after it has opened, so only its first item or its end confirms the change.
         let sent = SentChange::new(change);
         let outcome = self.exchange(request, M::Answer::IS_STREAM.then(|| sent.clone())).await;
 
@@ -301,7 +301,7 @@ async fn no_node(data_dir: &Path, named: bool) -> Error {
     }
 }
 
-/// What a node that starts or stops says on its HTTP port.
+/// The status that a starting or stopping node reports on its HTTP port.
 async fn progress(data_dir: &Path) -> String {
     let ask = async {
         let url = format!("{}/readyz", StartingNode::read(data_dir)?.http_url);

@@ -18,7 +18,7 @@ pub const GROUPS: [(&str, &[&str]); 7] = [
 
 const FIRST_STEP: &str = "To start a server and get credentials for it, run `vaultaire dev`.";
 
-/// The commands about keys, under all their names. People take one kind for the other.
+/// The commands for access keys and encryption keys, under all their names. Users confuse the two kinds.
 const KEY_COMMANDS: [&str; 4] = ["access-key", "encryption", "key", "keys"];
 
 /// Makes the help of the top level list its commands in groups.

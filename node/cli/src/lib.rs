@@ -148,7 +148,7 @@ fn refuse_command_line(error: &clap::Error, output: Output) -> ExitCode {
         error.exit();
     }
 
-    // If stderr is closed, nobody can be told.
+    // If stderr is closed, the error cannot be reported.
     let _ = error.print();
     Failure::of_command_line(error).print_code(output);
     ExitCode::from(Exit::Usage as u8)

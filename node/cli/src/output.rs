@@ -20,7 +20,7 @@ use vaultaire_cluster::error::Error;
 
 const ACTIVITY_TICK: Duration = Duration::from_millis(200);
 
-/// For whom a command prints.
+/// The output format: text for people, or JSON for programs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Output {
     People,
@@ -48,7 +48,7 @@ impl Output {
         self == Self::People && io::stderr().is_terminal()
     }
 
-    /// A progress bar, which is hidden if nobody watches.
+    /// A progress bar, which is hidden unless progress is shown.
     pub fn bar(self, template: &str, length: u64) -> ProgressBar {
         if !self.is_watched() {
             return ProgressBar::hidden();
@@ -101,7 +101,7 @@ pub fn line(text: &str) -> Result<(), Error> {
 
 /// Writes a line to stderr.
 pub fn print_note(text: &str) {
-    // If stderr is closed, nobody can be told.
+    // If stderr is closed, the failure cannot be reported.
     let _ = writeln!(io::stderr(), "{text}");
 }
 
@@ -139,7 +139,7 @@ pub fn all_bare(names: &[String]) -> Vec<&str> {
     names.iter().map(|name| bare(name)).collect()
 }
 
-/// A time of which 0 means that there is none.
+/// Formats a time for which 0 means none.
 pub fn optional_time(ms: u64) -> String {
     if ms == 0 { "-".to_owned() } else { time(ms) }
 }

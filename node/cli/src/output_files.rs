@@ -1,5 +1,5 @@
-//! Files that a command writes. Each is written beside its name and takes its place at the end, so
-//! a command that fails or is stopped leaves the former file. No output may be an input.
+//! Writes a command's output files atomically. Each is written to a temporary file and renamed at the end, so a
+//! command that fails or is stopped leaves the former file. No output may overwrite an input.
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, BufWriter, Write};
@@ -89,7 +89,7 @@ pub struct OutputFile {
 }
 
 impl OutputFile {
-    /// Fails if the file could not be written, since that should be told before the work.
+    /// Fails if the file could not be written, so that the error comes before the command's work.
     pub fn new(path: &Path) -> Result<Self, Error> {
         let file = Self { path: path.to_owned(), target: target(path) };
         let tried = match fs::metadata(&file.target) {
@@ -124,7 +124,7 @@ impl OutputFile {
         self.write(|out| out.write_all(bytes).map_err(|source| self.failed(source)))
     }
 
-    /// A file without a name on the same disk, for what has to be written during the work.
+    /// An unnamed temporary file on the same disk, for data that is written while the command works.
     pub fn draft(&self) -> Result<File, Error> {
         tempfile::tempfile_in(folder(&self.target)).map_err(|why| self.failed(why))
     }

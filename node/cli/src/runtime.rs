@@ -12,8 +12,8 @@ use crate::applied;
 /// How long a finished command waits for blocking tasks.
 const ENDS_WITHIN: Duration = Duration::from_secs(2);
 
-/// Threads for calls that wait for a disk. They are started when they are needed. Each disk that hangs
-/// keeps some of them, and the others must still find one.
+/// Threads for calls that wait for a disk, started on demand. Each disk that hangs occupies some of them, and the
+/// other disks must still find one.
 const BLOCKING_THREADS_MAX: usize = 512 + 8 * disk::THREADS_MAX;
 
 /// Runs a node: with logs, and on every core.
@@ -25,7 +25,7 @@ pub fn run_node<F: Future<Output = Result<(), Error>>>(
     builder.max_blocking_threads(BLOCKING_THREADS_MAX);
     let ended = block_on(builder, Box::pin(task()));
 
-    // What a node set up when it started is not part of why it stopped.
+    // The changes that a node made at start-up do not belong in the report of why it stopped.
     applied::clear();
     ended
 }

@@ -1,5 +1,5 @@
-//! The admin port: `vaultaire.admin.v1` for authorized `callers`, beside open health and reflection
-//! services. The handlers of its calls lie with their subjects.
+//! The admin port: serves the gRPC API `vaultaire.admin.v1` to authorized callers, and the health and reflection
+//! services to anyone. Each handler is defined in the module of its feature.
 
 pub mod callers;
 
@@ -97,7 +97,7 @@ async fn answer(
     grpc.server_streaming(Call { api, route, access }, request).await
 }
 
-/// A route as tonic calls it.
+/// Adapts a route of the admin API to tonic's service interface.
 #[derive(Clone)]
 struct Call {
     api: Arc<AdminApi>,

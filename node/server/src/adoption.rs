@@ -1,9 +1,9 @@
-//! The `adopt` commands. An adopted bucket's objects stay in a source bucket at another store, and
-//! the router serves them. Here operators adopt buckets, list them and remove them.
+//! The admin calls behind `vaultaire adopt`, which adopt, list and remove adopted buckets. An adopted bucket's
+//! objects stay in a source bucket at another provider, and the router serves them from there.
 //!
-//! These calls belong to the top layer, because they combine two features: tiering plans
-//! (`learning::adopted`) and migration (`migration`). `source_bucket` validates the connection to the source
-//! bucket, and `owning` answers the calls about a migration.
+//! These calls belong to the top layer, because they combine two features: tiering plans (`learning::adopted`) and
+//! migration (`migration`). `source_bucket` validates the connection to the source bucket, and `owning` handles the
+//! mode `own`, which migrates the objects into the cluster.
 
 mod source_bucket;
 pub mod owning;
@@ -100,7 +100,7 @@ async fn adopt(
             "an Azure container can only be served read-only; nothing was changed".to_owned(),
         ));
     }
-    // Writes and deletions can be stopped while the store is down.
+    // An operator can stop writes and deletions even while the source bucket is unreachable.
     let only_stops = !owns
         && mode != AdoptionMode::Shared
         && former.as_ref().is_some_and(|former| former.source_bucket == asked);
@@ -178,13 +178,13 @@ async fn adopt(
     })?;
     let row = names::find_any_bucket(&ctx.proposer, &format!("{}{name}", names::BUCKETS)).await?;
 
-    // The rest of the survey is from before the change.
+    // Only the capabilities are reported, because the rest of the survey predates the change.
     let store = survey.ok().map(|survey| providers::of_source(&survey.capabilities));
     let adoption = shown(ctx, Adopted { row, ..adopted }, None).await?;
     Ok(admin::AdoptBucketResponse { adoption: Some(admin::Adoption { store, ..adoption }) })
 }
 
-/// The mode that a request gives a bucket at once. Rows come and go by the steps of `owning`.
+/// The mode that a request sets immediately. Starting or rolling back a migration is left to `owning`.
 fn first_mode(
     name: &BucketName,
     present: AdoptionMode,
@@ -221,7 +221,7 @@ async fn find_owner(ctx: &AdoptionContext, name: &str) -> Result<UserId, Error> 
     })
 }
 
-/// The bucket that a request changes. None: it asks for a new one.
+/// The existing bucket that a request changes. None: the request adopts a new bucket.
 async fn former(
     ctx: &AdoptionContext,
     name: &BucketName,
@@ -328,7 +328,7 @@ async fn unadopt(
     });
     let left = left.collect();
     let row = settle_bucket(ctx.proposer.catalog(), adopted.row.clone()).await?;
-    // An earlier attempt may have been cut off.
+    // An earlier attempt may have been interrupted after it deleted the bucket.
     if row.phase != BucketPhase::Deleted {
         commit(ctx, &row.name, Operation::ForgetSource { bucket: row.id }).await?;
     }

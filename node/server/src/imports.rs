@@ -1,5 +1,5 @@
-//! The calls of `vaultaire migrate`, which directs adoption and moves for all buckets of a server.
-//! The command keeps no state of its own: it derives each next step from `GetMigration`.
+//! The admin calls behind `vaultaire migrate`, which adopts and migrates all buckets of another S3 server. The
+//! command keeps no state of its own: it derives each next step from `GetMigration`.
 
 mod lifecycle;
 mod settings;
@@ -173,7 +173,7 @@ async fn import(
         || request.check.is_some()
         || differences::changes_access(&extras, &settings);
     if is_due {
-        // Without a new check, the bucket keeps whichever it has when the command applies.
+        // Without a new check, the bucket keeps the check that it has recorded when the command is applied.
         record.compared = request.check.map(|check| TimeMs(check.compared_ms));
         record.has_searched_drives = request.check.is_some_and(|check| check.has_searched_drives);
         buckets::change(&ctx.control, &row, BucketChange::Import { record, settings }).await?;
@@ -181,7 +181,7 @@ async fn import(
     Ok(response)
 }
 
-/// `adopt --endpoint` can change the address, but a complete bucket is recognized only by its record.
+/// `adopt --endpoint` can change the address, but a fully migrated bucket is recognized only by its import record.
 fn check_same_source(name: &BucketName, record: &ImportRecord, source: &str) -> Result<(), Error> {
     if record.source == source {
         return Ok(());
@@ -204,8 +204,8 @@ fn setting_names(settings: &ImportedSettings) -> Vec<String> {
     names.into_iter().filter(|(_, is_empty)| !is_empty).map(|(name, _)| name.to_owned()).collect()
 }
 
-/// Also for a validation, so that a dry run names an unfinished upgrade. If all nodes are upgraded,
-/// this records their command level, as the leader does by itself within seconds.
+/// A dry run calls this too, so that it reports an unfinished upgrade. If all nodes are upgraded, this records
+/// their command level, as the leader does by itself within seconds.
 async fn ensure_supported(ctx: &AdoptionContext) -> Result<(), Error> {
     let change = BucketChange::Import {
         record: ImportRecord::default(),

@@ -1,5 +1,5 @@
-//! Logs and health, for those who watch a node. This module belongs to the top layer, because it
-//! reports on every feature.
+//! Logs, health checks and status reports of a node. This module belongs to the top layer, because it reports on
+//! every feature.
 
 pub mod telemetry;
 pub mod readiness;

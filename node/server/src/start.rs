@@ -1,6 +1,6 @@
-//! From settings to a running node, and back down. `node` has the order of all steps; its first
-//! half is `engine`, or `gateway` for a node without rows. `contexts` assembles the admin API, and
-//! `workers` lists the background work. The other modules are single steps.
+//! Starts a node from its settings, and stops it. `node` defines the order of all steps. The first half of start-up
+//! is in `engine`, or in `gateway` for a node that stores no metadata. `contexts` assembles the admin API, and
+//! `workers` lists the background tasks. The other modules are single steps.
 
 pub mod node;
 pub mod engine;

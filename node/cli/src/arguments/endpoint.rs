@@ -48,13 +48,13 @@ pub async fn ensure_understood(client: &Client, has_options: bool) -> Result<(),
     Ok(())
 }
 
-/// Makes these flags depend on the one that names the service, where that is optional.
+/// Makes these flags require the flag that names the service, where that one is optional.
 pub fn requiring(service: &'static str) -> ArgGroup {
     let flags = ["pinned_certificate", "proxy", "allow_http"];
     ArgGroup::new("connection_flags").args(flags).multiple(true).requires(service)
 }
 
-/// The admin API would take an empty file for no pin, and trust every public CA.
+/// Reads a pinned certificate. The admin API would treat an empty file as no pin, and trust every public CA.
 pub fn read_pin(path: &Path) -> Result<String, Error> {
     let text = Some(read_text(path)?).filter(|text| !text.is_empty());
     text.ok_or_else(|| Error::Usage(format!("{} is empty", path.display())))

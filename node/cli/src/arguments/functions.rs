@@ -18,7 +18,7 @@ pub fn rule_request(bucket: &str, module: &Path) -> Result<admin::PutFunctionReq
     put_request(bucket, limited(PLACEMENT, Limits::DEFAULT), module)
 }
 
-/// A rule that runs here. It is tried at once, since a log may take long to read.
+/// Loads a tiering rule to run locally. It is tested at once, since the access log may take long to read.
 pub fn local_rule(path: &Path) -> Result<Arc<dyn RuleProgram>, Error> {
     let module = read_module(path)?;
     let call = Call::new(sha256(&module), Some(Vec::new()), Limits::DEFAULT);

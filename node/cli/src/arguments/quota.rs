@@ -1,4 +1,4 @@
-//! `vaultaire bucket quota` and `vaultaire user quota`.
+//! The options and implementation that `vaultaire bucket quota` and `vaultaire user quota` share.
 
 use bytesize::ByteSize;
 use serde_json::json;

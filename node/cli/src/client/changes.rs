@@ -1,4 +1,4 @@
-//! Which admin calls change something, and how the report of a failed command names them.
+//! Decides which admin calls change something, and describes those changes for the report of a failed command.
 //!
 //! A method counts as a change unless it is known to be a query, so a new one is never left out.
 //! The client decides this itself, and therefore also for nodes of earlier releases.

@@ -1,4 +1,4 @@
-//! The space and money that compression saves.
+//! Queries the space and money that compression saves.
 
 use serde::Serialize;
 use vaultaire_cluster::error::Error;
@@ -7,7 +7,7 @@ use vaultaire_runtime::admin;
 use crate::client::Client;
 use crate::output::{bytes, dollars};
 
-/// Of the buckets that have compressed objects.
+/// The totals of the buckets that have compressed objects.
 #[derive(Debug, Serialize)]
 pub struct CompressionSaving {
     size_bytes: u64,
@@ -19,7 +19,7 @@ pub struct CompressionSaving {
 }
 
 impl CompressionSaving {
-    /// Of one bucket, or of all. `None`: nothing is compressed.
+    /// Measures one bucket, or all. `None`: nothing is compressed.
     pub async fn measure(client: &Client, bucket: Option<&str>) -> Result<Option<Self>, Error> {
         let request = admin::MeasureCostsRequest { only_compressed: true, ..Default::default() };
         let mut costs = client.call(request).await?.costs;

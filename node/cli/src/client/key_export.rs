@@ -39,7 +39,7 @@ const FORMAT: u32 = 1;
 pub struct Export {
     format: u32,
     pub cluster_id: String,
-    /// The content of secrets.key, which opens the other keys.
+    /// The content of secrets.key, which decrypts the other keys.
     pub secrets_key: String,
     ring: Vec<ExportedKey>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -115,7 +115,7 @@ pub async fn write_export(client: &Client, path: &Path) -> Result<usize, Error> 
     };
     let text = serde_json::to_string_pretty(&exported)
         .map_err(|error| Error::file("write", path, std::io::Error::other(error)))?;
-    // Noted only once the file is there for good: from then on, objects depend on it.
+    // The export is recorded only once the file is durable, because objects depend on it from then on.
     write_new(path, format!("{text}\n").as_bytes())?;
     applied::record(format!("write the keys to {}", path.display()));
 
@@ -127,7 +127,7 @@ pub async fn write_export(client: &Client, path: &Path) -> Result<usize, Error> 
     Ok(exported.ring.len() + exported.named.len())
 }
 
-/// The node's key file, if it opens every key of the ring.
+/// The node's key file, if it decrypts every key of the key ring.
 pub fn checked_cipher(ring: &admin::GetKeyRingResponse) -> Result<SecretCipher, Error> {
     let cipher = open_cipher(ring)?;
     for key in &ring.keys {
@@ -155,7 +155,7 @@ pub fn opened(
     Ok(MasterKey::new(number, bytes))
 }
 
-/// Reads an export, with the cipher that opens its keys.
+/// Reads an export, with the cipher that decrypts its keys.
 pub fn read(path: &Path) -> Result<(Export, SecretCipher), Error> {
     let fail = |why: String| Error::Usage(format!("{}: {why}", path.display()));
     let exported: Option<Export> = files::read_json(path)

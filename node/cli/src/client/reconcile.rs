@@ -1,4 +1,5 @@
-//! Compares the metadata with the backends, for `cluster reconcile` and `cluster restore`.
+//! Asks a node to compare the metadata with the backends, and counts the differences, for `cluster reconcile` and
+//! `cluster restore`. An *unknown* blob is one that a backend stores but the metadata does not refer to.
 
 pub mod archived;
 
@@ -33,10 +34,10 @@ pub struct Args {
     pub accept_loss: Option<u64>,
 }
 
-/// What an operator has to do after the list.
+/// The operator's next step after the differences are listed.
 #[derive(Clone, Copy, Debug)]
 pub enum Next {
-    /// Nothing was unknown to a recovery.
+    /// No recovery has left unknown blobs.
     Nothing,
     Examine,
     Decide,
@@ -45,13 +46,13 @@ pub enum Next {
     Done,
 }
 
-/// Where rows and backends differ.
+/// Counts of the differences between the metadata and the backends.
 #[derive(Debug, Default)]
 pub struct Found {
     pub unknown: u64,
-    /// Those of the unknown blobs that may be the only copies of objects.
+    /// The unknown blobs that were not examined, and may be the only copies of objects.
     pub unexamined: u64,
-    /// Those that hold the newest content of their key, or a lost version.
+    /// The unknown blobs that hold the newest content of their key, or a lost version.
     pub unrecovered: u64,
     /// When the last unknown blob was written.
     pub newest_unknown_ms: u64,
@@ -59,13 +60,13 @@ pub struct Found {
     pub archived: ArchivedBlobs,
     pub missing: u64,
     pub unreadable: u64,
-    /// Backends that could not be listed, and may have anything.
+    /// Backends that could not be listed, so that their contents are unknown.
     pub unlisted: u64,
     /// The copies that had moved, and were relinked.
     pub again: u64,
-    /// What would have to be read in clouds to find out whether it is missing.
+    /// The bytes that would have to be read from cloud backends to search for missing blobs.
     pub unread_bytes: u64,
-    /// The first of them, for programs.
+    /// The first findings, for the JSON output.
     pub listed: Vec<Value>,
 }
 
@@ -109,7 +110,7 @@ impl Found {
         Err(Error::interrupted("the listing was interrupted; run the command again"))
     }
 
-    /// Returns whether such a finding belongs here.
+    /// Counts a finding. Returns false if its kind is irrelevant to reconciliation.
     fn count(&mut self, finding: &admin::VerifyFinding) -> bool {
         self.unexamined += u64::from(!finding.unexamined_reason.is_empty());
         self.unrecovered += u64::from(finding.is_unrecovered);
@@ -132,7 +133,7 @@ impl Found {
         true
     }
 
-    /// The server of an earlier release checks nothing itself.
+    /// Checked in the client too, because the server of an earlier release does not check it.
     pub fn ensure_listed(&self, unknown_max: u64) -> Result<(), Error> {
         let is_unread = self.unread_bytes > 0 && self.missing > 0 && self.unexamined == 0;
         if is_unread {

@@ -1,4 +1,4 @@
-//! Prints the result of a revocation, with the sites that have not confirmed it.
+//! Prints the result of revoking access, and names the other sites (replicated clusters) that have not confirmed it.
 
 use std::time::Duration;
 

@@ -9,7 +9,7 @@ use vaultaire_runtime::admin;
 use crate::client::Target;
 use crate::output::{self, Output};
 
-/// Gives a newcomer a link. The node is of use without one, so nothing fails here.
+/// Prints a sign-in link for a new user. The node works without one, so errors are ignored.
 pub async fn welcome(data_dir: &Path, output: Output) {
     if let Output::People = output
         && let Ok(made) = create(&Target::local(data_dir), String::new(), CODE_VALID_MS_MAX).await

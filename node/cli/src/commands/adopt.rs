@@ -1,4 +1,4 @@
-//! `vaultaire adopt` and `unadopt`: buckets that are served here and stay at their store.
+//! `vaultaire adopt` and `unadopt`: start and stop serving an existing bucket whose objects stay at another provider.
 
 mod source;
 mod planning;
@@ -170,7 +170,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     })
 }
 
-/// It is JSON with or without `--json`, and the rest goes where no file gets it.
+/// Prints JSON with or without `--json`. Advice goes to stderr, so that stdout can be redirected to a file.
 fn print_rules(name: &str, rules: &admin::GetAdoptionRulesResponse) -> Result<(), Error> {
     line(&rules.input_json)?;
     print_note(&match rules.are_set {

@@ -80,7 +80,7 @@ fn to_json(record: &admin::AuditRecord) -> serde_json::Value {
 
 fn row(record: &admin::AuditRecord) -> Vec<String> {
     let admin::AuditRecord { at_ms, user, via, address, action, subject, .. } = record.clone();
-    // A key must not forge a line, or command the terminal.
+    // An object key must not be able to forge a line, or send escape sequences to the terminal.
     vec![
         time(at_ms),
         bare(&user).to_owned(),

@@ -1,4 +1,4 @@
-//! `vaultaire backup`: writes the rows of all groups and the keys into a file, while the cluster serves.
+//! `vaultaire backup`: writes the metadata of all Raft groups and the keys to a file, while the cluster serves.
 
 pub mod secret;
 
@@ -158,15 +158,15 @@ async fn create(
     })
 }
 
-/// What a backup is, once it is written.
+/// The summary of a completed backup.
 #[derive(Clone, Copy, Debug, Default)]
 struct Written {
     size_bytes: u64,
-    /// How long bytes are kept that it refers to and nothing else does.
+    /// How long the cluster retains deleted data that this backup refers to.
     kept_ms: u64,
 }
 
-/// Writes a backup as it comes.
+/// Writes a backup as it is received.
 async fn receive(
     mut pieces: Answers<admin::CreateBackupResponse>,
     to: &mut dyn Write,

@@ -1,4 +1,4 @@
-//! `vaultaire bucket`: buckets as an operator sees them. The same buckets are on the S3 port.
+//! `vaultaire bucket`: creates, lists and configures buckets through the admin API. S3 clients see the same buckets.
 
 pub mod compression;
 pub mod packing;
@@ -293,7 +293,7 @@ async fn copies(
             ),
         };
 
-        // A cloud keeps its single copy safe by itself.
+        // A cloud provider makes its single copy durable by itself.
         if set.disks > 0 {
             text += &format!(
                 "\nin tier {tier}, new objects are on {} disk(s) of {} node(s)",
@@ -330,7 +330,7 @@ async fn delete(client: Client, output: Output, name: &str) -> Result<(), Error>
     output.print(&json!({ "deleted": name }), || format!("deleted bucket {name}"))
 }
 
-/// Versioning, objects and size. Those of an adopted bucket are known only to its store, until it is owned.
+/// Versioning, objects and size. For an adopted bucket, only its provider knows them until it is migrated.
 fn contents(bucket: &admin::Bucket) -> [String; 3] {
     let kind = match (bucket.is_adopted, bucket.is_owned) {
         (true, false) => return ["adopted", "-", "-"].map(str::to_owned),

@@ -73,7 +73,7 @@ fn missing_folder(named: &NamedBackend, data_dir: &Path) -> Option<String> {
     let path = disk.path.as_path();
     let above = path.parent().filter(|above| !above.as_os_str().is_empty());
     let above = above.unwrap_or(Path::new("."));
-    // What another user keeps to himself counts as being there.
+    // A folder that this user may not inspect counts as present.
     let is_absent =
         |path: &Path| path.metadata().is_err_and(|why| why.kind() == ErrorKind::NotFound);
     let (shown, above_shown) = (path.display(), above.display());

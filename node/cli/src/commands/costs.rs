@@ -1,4 +1,4 @@
-//! `vaultaire costs`: what costs most to keep.
+//! `vaultaire costs`: lists the buckets or prefixes with the highest storage cost.
 
 pub mod savings;
 pub mod prices;

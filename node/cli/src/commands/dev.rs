@@ -110,7 +110,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let mut signals = Signals::listen()?;
     let path = match &args.data_dir {
         Some(path) => files::absolute(path)?,
-        // Most people have tried a single node before, which cannot become a region.
+        // Most users have tried a single node before, whose directory cannot be reused for a region.
         None if args.regions.is_some() => {
             discovery::default_data_dir()?.with_file_name(regions::FOLDER)
         }
@@ -192,7 +192,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     stopped
 }
 
-/// A directory has a single node, a cluster or regions, and stays with that.
+/// A directory holds a single node, a cluster or regions, and cannot change to another kind.
 fn refuse_other_kind(path: &Path, data_dir: &DataDir, args: &Args) -> Result<(), Error> {
     let has_regions = args.regions.is_some();
     let why = if (has_regions || args.is_cluster()) && data_dir.identity()?.is_some() {

@@ -1,5 +1,5 @@
-//! `vaultaire encryption`: the keys that objects are encrypted with. An export holds all that is needed to
-//! read every encrypted byte, so it is written for its owner alone and belongs somewhere else.
+//! `vaultaire encryption`: manages the keys with which objects are encrypted. An export can decrypt all encrypted
+//! data, so only its owner may read the file, and it should be stored outside the cluster.
 
 mod named;
 
@@ -121,7 +121,7 @@ async fn import(target: &Target, path: &Path, output: Output) -> Result<(), Erro
         }
     }
 
-    // The server keeps its own ciphertext of a known key, as long as that opens.
+    // The server keeps its own ciphertext of a known key, as long as it can decrypt that.
     let imported = client.call(admin::GetKeyRingRequest {}).await?.named;
     added.extend(imported.into_iter().filter(is_new).map(|key| key.number));
 
@@ -181,7 +181,7 @@ fn ensure_same_cluster(exported: &Export, found: &str) -> Result<(), Error> {
     }
 }
 
-/// Puts secrets.key back where no node runs, since none starts without it.
+/// Restores secrets.key while no node runs, since a node cannot start without it.
 fn restore(target: &Target, exported: &Export, output: Output) -> Result<(), Error> {
     let data_dir = target.data_dir()?;
     if !data_dir.is_dir() {

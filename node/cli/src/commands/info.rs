@@ -114,7 +114,7 @@ fn text(nodes: &[admin::NodeInfo]) -> String {
     table(&header, rows)
 }
 
-/// The problems that are no warnings.
+/// The problems that are more severe than warnings.
 fn errors(info: &admin::GetInfoResponse) -> Vec<Problem> {
     // A node of an earlier release has no list.
     if info.problems.is_empty() {

@@ -1,8 +1,8 @@
 //! `vaultaire migrate`: moves all buckets of an S3 server into the cluster, by adoption.
 //!
-//! Every run first makes a `plan`, which only reads. It then serves the buckets (`serving`), and with
-//! `--cut-over` moves their objects (`cutover`). The command stores nothing: each step follows from
-//! what the cluster says about a bucket, so any run can be repeated.
+//! Every run first makes a `plan`, which changes nothing. It then serves the buckets from the source (`serving`),
+//! and with `--cut-over` moves their objects (`cutover`). The command stores nothing: each step follows from the
+//! state that the cluster reports for a bucket, so any run can be repeated.
 
 mod source;
 mod session;
@@ -89,7 +89,7 @@ pub struct Args {
 }
 
 impl Args {
-    /// They show that the source is MinIO, even if a proxy replaces its `Server` header.
+    /// MinIO's files show that the source is MinIO, even if a proxy replaces its `Server` header.
     fn has_minio_files(&self) -> bool {
         self.identities.has_export()
             || self.bucket_export.is_some()

@@ -1,4 +1,5 @@
-//! `vaultaire replication`: how far buckets have got in other regions.
+//! `vaultaire replication`: shows, and waits for, the progress of cross-region replication. A *link* is one bucket
+//! with one replication destination.
 
 mod switchover;
 mod failed;
@@ -263,7 +264,7 @@ async fn links(
     }
 }
 
-/// Returns the time until which everything has arrived.
+/// Returns the recovery point: the time up to which all writes have been replicated.
 async fn wait(
     client: &Client,
     bucket: &str,

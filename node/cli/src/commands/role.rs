@@ -1,5 +1,4 @@
-//! `vaultaire role` and `vaultaire role session`: rights that clients take on for a while through STS, and the
-//! temporary keys that they get.
+//! `vaultaire role`: manages roles, which clients assume through STS to get temporary credentials.
 
 pub mod session;
 
@@ -137,7 +136,7 @@ fn role_of(args: SetArgs) -> Result<admin::AccessRole, Error> {
     })
 }
 
-/// The admin API would take an empty file for an absent option.
+/// The admin API would treat an empty file as an absent option.
 fn read_optional(path: Option<PathBuf>) -> Result<String, Error> {
     let Some(path) = path else { return Ok(String::new()) };
     let text = Some(read_text(&path)?).filter(|text| !text.is_empty());

@@ -65,7 +65,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))
             .map_err(|error| Error::engine("signals", error))?;
     }
-    // No signal comes of a parent that had ended before it was asked for.
+    // No death signal arrives if the parent exited before the signal was requested.
     if args.parent.is_some_and(|parent| parent != std::os::unix::process::parent_id()) {
         return Err(Error::Found("the process that started this node has ended".to_owned()));
     }

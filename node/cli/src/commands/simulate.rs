@@ -1,5 +1,5 @@
-//! `vaultaire simulate`: what an owner can do about a bill, and what an access log would have cost
-//! under each policy. It needs no cluster, but can fetch the log of one.
+//! `vaultaire simulate`: recommends how to lower a storage bill, and computes what an access log would have cost
+//! under each tiering policy. It needs no cluster, but can fetch the log of one.
 
 mod advice;
 pub mod args;
@@ -99,7 +99,7 @@ fn simulate(args: &Args, invocation: Invocation, output: Output) -> Result<(), E
     // The servers of a running cluster are paid for in any case.
     let cluster_month_nanousd = if args.cluster { 0 } else { assumptions.cluster_month_nanousd() };
 
-    // Policies need every object by its name, and rules do not.
+    // Tiering policies need the name of every object, while lifecycle rules do not.
     let limits = ReadLimits { spills_unlogged: !args.compares(), ..ReadLimits::default() };
     let log = input.map(|input| input.read(&book, limits, output)).transpose()?;
     let advice = match &log {
@@ -111,7 +111,7 @@ fn simulate(args: &Args, invocation: Invocation, output: Output) -> Result<(), E
     advice.drop_unprofitable_actions(cluster_month_nanousd);
     outputs.write_advice(&advice)?;
     print_warnings(advice.warnings());
-    // Policies take a hundred times as long, so people get the advice before them.
+    // Comparing policies takes a hundred times as long, so the text output shows the advice first.
     if output == Output::People {
         line(&advice::text(&advice))?;
     }
@@ -146,7 +146,7 @@ fn simulate(args: &Args, invocation: Invocation, output: Output) -> Result<(), E
     print_findings(findings, output)
 }
 
-/// People have seen the advice already.
+/// The text output has shown the advice already.
 fn print_findings(findings: Findings<'_>, output: Output) -> Result<(), Error> {
     if output == Output::Programs {
         return output.print(&findings, String::new);
@@ -158,7 +158,7 @@ fn print_findings(findings: Findings<'_>, output: Output) -> Result<(), Error> {
     findings.hosting.map_or(Ok(()), |comparison| line(&hosting::text::text(comparison)))
 }
 
-/// The book that was asked for, or the cluster's own.
+/// The requested price book, or the cluster's own.
 fn book(args: &Args, input: Option<&LogInput>) -> Result<Book, Error> {
     let book = match (&args.prices, input.and_then(LogInput::cluster_book)) {
         (None, Some(own)) => own,

@@ -1,4 +1,4 @@
-//! `vaultaire user` and `vaultaire user group`: what users may do beside the rules of buckets.
+//! `vaultaire user`: manages users, with their policies, quotas and groups.
 
 mod lifecycle;
 mod transfer;

@@ -1,5 +1,5 @@
-//! `vaultaire verify`: whether the catalog agrees with the bytes. It shows progress,
-//! then the findings and a summary, and ends with exit code 1 if anything is wrong.
+//! `vaultaire verify`: checks that the metadata agrees with the blobs in the backends. It shows progress, then the
+//! findings and a summary, and exits with code 1 if anything is wrong.
 
 mod answers;
 mod price;

@@ -1,4 +1,4 @@
-//! The last run of an inventory or of an export to PostgreSQL.
+//! Formats the last run of an inventory or of an export to PostgreSQL.
 
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;

@@ -1,4 +1,4 @@
-//! The words for the state of members and of garbage collection.
+//! Formats the state of cluster members and of garbage collection.
 
 use vaultaire_runtime::admin;
 
@@ -24,7 +24,7 @@ pub fn phase_name(phase: admin::MemberPhase) -> &'static str {
     }
 }
 
-/// Shown instead after a recovery.
+/// Shown instead of `paused_text` after a recovery.
 pub const UNKNOWN_KEPT: &str = "garbage collection is paused because the cluster was recovered or restored: review the unknown blobs with `vaultaire cluster reconcile`";
 
 /// `info` shows this too, since a forgotten pause costs storage.

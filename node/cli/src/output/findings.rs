@@ -1,4 +1,5 @@
-//! The progress and the findings of a check, for `verify` and `catalog`.
+//! Prints the progress and findings of a comparison of metadata and backends, for `verify`, `cluster reconcile` and
+//! `cluster salvage`.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,7 @@ const BAR: &str = "{msg} {wide_bar} {pos}/{len} blobs, {per_sec}, {eta} left";
 /// A bar on a terminal, and a line now and then in a log.
 pub struct Progress {
     bar: ProgressBar,
-    /// None: programs read the output, or the bar is seen.
+    /// None: the output is JSON, or the bar is visible.
     line_at: Option<Instant>,
     phase: admin::VerifyPhase,
 }
@@ -58,7 +59,7 @@ impl Progress {
     }
 }
 
-/// The backend, and the key there unless all of it is meant.
+/// The backend, and the blob's key unless the finding concerns the whole backend.
 pub fn place(finding: &admin::VerifyFinding) -> String {
     let backend = bare(&finding.backend);
     match finding.backend_key.as_str() {
@@ -97,5 +98,5 @@ pub fn kind(finding: &admin::VerifyFinding) -> &'static str {
     }
 }
 
-/// How many differences programs get; all are counted.
+/// The most differences in the JSON output. All are counted.
 pub const FINDINGS_MAX: usize = 1000;

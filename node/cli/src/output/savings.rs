@@ -1,4 +1,4 @@
-//! What tiers have saved, for `savings` and `tier plan`.
+//! Formats the savings from tiering, for `costs savings` and `tier plan`.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Answers `/livez` for a server that does not serve yet, so that nobody restarts it meanwhile.
+//! Answers `/livez` for a server that does not serve yet, so that an orchestrator does not restart it meanwhile.
 
 use std::sync::Arc;
 

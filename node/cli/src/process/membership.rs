@@ -61,7 +61,7 @@ pub async fn join_cluster(
     if gateway {
         roster::save(data_dir.path(), &admission.members)?;
     }
-    // Written last, as it says that everything else is there.
+    // Written last, because it shows that all other files exist.
     data_dir.join(admission.cluster, admission.node, gateway, admission.generation)?;
     Ok((admission.node, admission.cluster))
 }

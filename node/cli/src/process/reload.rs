@@ -1,5 +1,4 @@
-//! Follows the configuration file and the certificate of a running server: when they change, and at
-//! once on SIGHUP.
+//! Reloads the configuration file and the TLS certificates of a running server when they change, and on SIGHUP.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -61,13 +60,13 @@ pub fn read_config(file: Option<&Path>, data_dir: Option<&Path>) -> Result<Confi
     Ok(config)
 }
 
-/// The SIGHUP of operators and service managers, which would end the process otherwise. `vaultaire
-/// dev` does without it: it ends with its terminal.
+/// Listens for SIGHUP, which would otherwise end the process. `vaultaire dev` does not listen, so that it ends with
+/// its terminal.
 pub fn hangups() -> Result<Signal, Error> {
     signal(SignalKind::hangup()).map_err(|error| Error::engine("signals", error))
 }
 
-/// Follows the files until this is dropped. `text` is the file as the server has started with it.
+/// Watches the files until the future is dropped. `text` is the configuration with which the server started.
 pub async fn follow(
     source: SettingsSource,
     mut text: Option<Vec<u8>>,
@@ -81,7 +80,7 @@ pub async fn follow(
             () = tokio::time::sleep(PAUSE) => false,
         };
         let (source, live) = (Arc::clone(&source), Arc::clone(&live));
-        // A file system may take its time.
+        // Reading the files can block.
         let step = tokio::task::spawn_blocking(move || step(&source, text, &live, is_asked));
         match step.await {
             Ok(read) => text = read,

@@ -115,7 +115,7 @@ pub async fn start(
     settings: Settings,
     signals: &mut Signals,
 ) -> Result<Node, Error> {
-    // Threads of an attempt that was given up still write, and the next start must not meet them.
+    // Threads of an abandoned attempt may still write, so the directory stays locked until the process exits.
     data_dir.hold_until_exit()?;
     tokio::select! {
         started = Node::start(data_dir, settings, vaultaire_console::start) => started,

@@ -1,4 +1,5 @@
-//! What buckets and folders cost to keep, from their rows and the price book. Requests are not in it.
+//! Computes the monthly storage cost of buckets and prefixes from the catalog and the price book. Request costs are
+//! not included.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -58,7 +59,7 @@ async fn measure(
         }
     };
     answer.costs.sort_by_key(|cost| Reverse((cost.month_nano_usd, cost.size_bytes)));
-    // Those with compressed objects are added up, so none may be missing.
+    // The caller sums the costs of compressed objects, so that list must not be truncated.
     if !request.only_compressed {
         answer.costs.truncate(COSTS_MAX);
     }
@@ -89,7 +90,7 @@ async fn of_buckets(
     Ok(costs)
 }
 
-/// Exact if the bucket's versions fit into so many pages. Otherwise the last plan tells its tiers.
+/// Exact if the bucket's versions fit into `pages` pages. Otherwise estimated from the last tiering plan.
 pub async fn of_bucket(
     ctx: &Arc<AnalyticsContext>,
     bucket: &Bucket,
@@ -131,7 +132,8 @@ pub async fn of_bucket(
     })
 }
 
-/// What all spared bytes of a bucket would cost: as much as those that were read, or else as new objects.
+/// The monthly value of the bytes that compression saves: extrapolated from the scanned objects, or else at the hot
+/// tier's price.
 fn price_spared(book: &Book, read: &[admin::StorageCost], compression_saved_bytes: u64) -> i64 {
     let read_bytes: u64 = read.iter().map(|cost| cost.compression_saved_bytes).sum();
     let month: i64 = read.iter().filter_map(|cost| cost.spared_month_nano_usd).sum();
@@ -189,7 +191,7 @@ async fn of_folder(
     Ok(admin::MeasureCostsResponse { costs: costs.collect(), stopped_at: list.key_marker })
 }
 
-/// A tier without a price counts as the one of new objects.
+/// Adds the cost of one version. A tier without a price is priced as the hot tier.
 fn add(
     sum: &mut admin::StorageCost,
     version: &Version,
@@ -208,7 +210,7 @@ fn add(
         tier.and_then(|tier| Some(quotes(book, bytes, None, 0).get(tier)?.month)).unwrap_or(0)
     };
     let month = price(version.billed_bytes());
-    // A tier's minimum size may take back what compression spares.
+    // A tier's minimum billable size may cancel out the saving from compression.
     let spared =
         if version.compression_saved_bytes > 0 { price(version.size_bytes) - month } else { 0 };
     let month = match pack.zip(tier) {
@@ -219,7 +221,7 @@ fn add(
     sum.spared_month_nano_usd = Some(sum.spared_month_nano_usd().saturating_add(spared));
 }
 
-/// The members that are left pay for the whole pack, each by its size.
+/// The cost of a whole pack is divided among its live members, by their size.
 fn share_of_pack(book: &Book, tier: usize, pack: &admin::Pack, size_bytes: u64) -> i64 {
     let single = packs::book_as_stored(book, Some(tier), None);
     let whole = quotes(&single, pack.size_bytes, None, 0).get(tier).map_or(0, |quote| quote.month);
@@ -251,7 +253,7 @@ async fn locate(
         .map(|key| queries::version_without_parts(catalog, Consistency::Stale, bucket, key, None));
     let entries = try_join_all(reads).await?;
     let mut answer = admin::LocateObjectsResponse::default();
-    // The tiers are worth an answer without them.
+    // The tiers are reported even if the read statistics are unavailable.
     let mut published = PublishedReads::open(&ctx.history.objects, bucket).await.ok().flatten();
     for (key, entry) in keys.iter().zip(entries) {
         let (key, Some(VersionEntry::Object(version))) = (key.as_str(), entry) else { continue };

@@ -1,5 +1,5 @@
-//! Writes inventories and loads databases: when they are set up, and then soon after midnight (UTC). The node
-//! that plans does it, since it has the digest of the access log.
+//! Schedules inventories and PostgreSQL loads: when they are configured, and then soon after midnight (UTC). They
+//! run on the node that makes tiering plans, since it has the digest (the per-key summary) of the access log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ pub const PAUSE: Duration = Duration::from_secs(2);
 
 const RETRY_AFTER_S: u64 = 15 * 60;
 
-/// The leader does what the Raft learner has left undone for so long.
+/// The control group's leader takes over work that the non-voting member has left undone for this long.
 const TAKEOVER_AFTER_S: u64 = 6 * 60 * 60;
 
 /// The first Sunday of 1970. AWS writes weekly inventories on Sundays too.
@@ -29,7 +29,7 @@ const SUNDAY_S: u64 = 3 * DAY_S;
 pub struct NightShift {
     pub ctx: Arc<AnalyticsContext>,
     pub leads: Leads,
-    /// The day on which old lists of reads were removed last.
+    /// The day on which outdated read statistics were last removed.
     pub tidied_day: u64,
 }
 
@@ -53,7 +53,7 @@ impl NightShift {
         let now_s = ctx.proposer.clock().now().0 / 1000;
         let is_due = |run: &NightlyRun, days| due_s(run, days, now_s) + delay_s <= now_s;
         for row in queries::inventories(catalog, Consistency::Stale, None).await? {
-            // It may have been ended or written while the ones before it ran.
+            // The inventory may have been removed or written while the preceding ones ran.
             if row.is_enabled
                 && is_due(&row.run, if row.is_weekly { 7 } else { 1 })
                 && queries::inventories(catalog, Consistency::Linearizable, row.bucket)
@@ -77,11 +77,11 @@ impl NightShift {
     }
 }
 
-/// Since when work is due that is done every so many days.
+/// The time at which work with an interval of `days` is due.
 fn due_s(run: &NightlyRun, days: u64, now_s: u64) -> u64 {
     let (last, period_s) = (run.tried.unwrap_or(run.configured), days * DAY_S);
     match run.completed {
-        // It was noted with a wrong clock.
+        // The last run was recorded with a wrong clock.
         _ if last.0 / 1000 > now_s + DAY_S => 0,
         _ if !run.problem.is_empty() => last.0 / 1000 + RETRY_AFTER_S,
         Some(completed) => {

@@ -1,11 +1,12 @@
-//! Inventories: all objects as a table in a bucket, laid out as AWS does, with their last reads and costs.
+//! Admin calls for inventories: tables of all objects, with their last reads and costs, which are written to a
+//! bucket in the layout of S3 Inventory.
 //!
 //! ```text
-//! context   what analytics needs           run          one inventory, from the rows to the manifest
-//! facts     what is known of a version     reads        when keys were read, also for other nodes
+//! context   dependencies of analytics      run          one inventory, from the catalog to the manifest
+//! facts     tier and cost of a version     reads        read statistics by key, also for other nodes
 //! columns   facts -> cells                 accesses     the access log -> cells
-//! file      cells -> Parquet or CSV        destination  files -> a bucket, and old ones out
-//! search    the same facts for one question, without files
+//! file      cells -> Parquet or CSV        destination  uploads files, and deletes old runs
+//! search    filters objects by the same facts, without files
 //! ```
 
 pub mod run;
@@ -97,7 +98,7 @@ async fn of_cluster(
     };
     let Bucket { name: bucket, owner, .. } =
         names::find_bucket_with_rows(&ctx.proposer, &format!("{BUCKETS}{bucket}")).await?;
-    // Each would remove the files of the other.
+    // Two inventories in one folder would remove each other's files.
     let others = list(ctx, admin::ListInventoriesRequest::default()).await?.inventories;
     let is_other = |other: &&admin::Inventory| other.id != id || !other.bucket.is_empty();
     if let Some(other) = others
@@ -154,7 +155,7 @@ async fn write(
         for mut row in rows {
             row.run.note(&run::attempt(&ctx, &row).await?);
             let inventory = Some(to_proto(&ctx, row).await?);
-            // The others are written also if the caller has left.
+            // The remaining inventories are written even if the caller has disconnected.
             let _ = answers.send(Ok(admin::WriteInventoriesResponse { inventory })).await;
         }
         Ok(())
@@ -170,7 +171,7 @@ pub async fn named(ctx: &AnalyticsContext, bucket: &str) -> Result<Option<Bucket
     }
 }
 
-/// One bucket, or all whose objects the cluster knows.
+/// One bucket, or all buckets whose objects the catalog lists.
 pub async fn covered(
     ctx: &AnalyticsContext,
     bucket: Option<BucketId>,
@@ -216,7 +217,7 @@ pub fn run_to_proto(NightlyRun { completed, rows, problem, .. }: NightlyRun) -> 
     admin::NightlyRun { completed_ms: completed.map(|time| time.0), rows, problem }
 }
 
-/// Does blocking work with a value off the runtime, and hands the value back.
+/// Runs blocking work on a value outside the async runtime, and returns the value with the result.
 pub async fn off_runtime<S: Send + 'static, T: Send + 'static>(
     mut state: S,
     work: impl FnOnce(&mut S) -> Result<T, Error> + Send + 'static,

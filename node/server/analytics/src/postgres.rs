@@ -1,9 +1,9 @@
-//! Copies of what the cluster knows, in PostgreSQL. Nothing here depends on a database. It is a kind of
-//! webhook, so its changes wait in the same outboxes.
+//! Admin calls for PostgreSQL databases that receive a copy of the cluster's metadata, for analytics. The cluster
+//! never depends on such a database. It is stored as a kind of webhook, so its events wait in the same outboxes.
 //!
 //! ```text
 //! connection  address, TLS, time limits      objects  the table of objects, and why it is exact
-//! changes     what happens, within seconds   load     everything, each night
+//! changes     events, within seconds         load     the full nightly load
 //! ```
 
 pub mod connection;
@@ -64,7 +64,7 @@ async fn list(
         let Some(Database { authority, load, problem }) = database else { continue };
         let ((outbox, _), buckets) =
             (outbox::backlog(&ctx.proposer, &name).await?, followed(ctx, &name).await?);
-        // The node that has noted it may be gone.
+        // The node that recorded the problem may be gone, so it is shown only while events are waiting.
         let problem = if outbox.waiting > 0 { problem } else { String::new() };
         databases.push(admin::Database {
             name,
@@ -168,7 +168,7 @@ async fn load_now(
                 run => return Err(Error::Unmet(run.problem)),
             },
         };
-        // The caller may have left.
+        // The caller may have disconnected.
         let _ = answers.send(Ok(admin::LoadDatabaseResponse { objects })).await;
         Ok(())
     }))

@@ -1,4 +1,5 @@
-//! The token in `admin.token`. Every check reads the file, so a replacement takes effect at once.
+//! The admin token, a secret in the file `admin.token` that authorizes admin calls on this node. Every check reads
+//! the file, so a replacement takes effect at once.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -20,7 +21,7 @@ const TOKEN_LEN_MIN: usize = 16;
 pub struct AdminToken {
     /// Locked during a read, so that a hanging disk occupies only one thread.
     path: Arc<tokio::sync::Mutex<PathBuf>>,
-    /// It stays valid while the disk fails or hangs, since operators need the node's reports then.
+    /// The last token stays valid while the disk fails or hangs, since operators need the node's reports then.
     last_read: Arc<Mutex<Option<Secret>>>,
 }
 

@@ -1,4 +1,4 @@
-//! Who has changed what: the records of all groups as one list. `apply` writes them.
+//! Lists the audit log by merging the records of all Raft groups. The state machine's `apply` writes the records.
 
 use std::cmp::Reverse;
 
@@ -63,7 +63,7 @@ async fn list(
     Ok(admin::ListAuditRecordsResponse { records, next_page_token })
 }
 
-/// For each group, the number before which the list goes on.
+/// Parses a page token: for each group, the record number before which the listing continues.
 fn positions(token: &str, groups: usize) -> Result<Vec<u64>, Error> {
     if token.is_empty() {
         return Ok(vec![u64::MAX; groups]);

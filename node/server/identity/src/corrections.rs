@@ -1,5 +1,6 @@
-//! Names the policies from before command level 23 whose decisions may have changed. Setting a policy
-//! again confirms it, and ends its warning.
+//! Warns about stored policies whose decisions may have changed in an upgrade. Command level 23 corrected several
+//! rules of policy evaluation, so policies from before that level are checked against each correction. Setting a
+//! policy again confirms it, and ends its warning.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +24,7 @@ const STALE: Consistency = Consistency::Stale;
 const STS_ACTIONS: [&str; 3] =
     ["sts:AssumeRole", "sts:AssumeRoleWithWebIdentity", "sts:GetSessionToken"];
 
-/// The actions of a copy on the tags, each with the action that it has always needed for the data.
+/// The tagging actions that a copy needs, each with the action that it has always needed for the data.
 const COPY_ACTIONS: [(&str, &str); 3] = [
     ("s3:GetObjectTagging", "s3:GetObject"),
     ("s3:GetObjectVersionTagging", "s3:GetObjectVersion"),

@@ -1,5 +1,5 @@
-//! Quotas of buckets and users: what is stored, and what may be. The shards enforce them
-//! (`vaultaire_proto::quota`), and the worker in `warnings` tells when they are nearly used.
+//! Reads and sets the quotas of buckets and users, and reports their usage. The shards enforce quotas
+//! (`vaultaire_proto::quota`), and the worker in `warnings` reports those that are nearly used up.
 
 pub mod warnings;
 
@@ -62,7 +62,7 @@ async fn to_proto(
     })
 }
 
-/// Who has a quota.
+/// The bucket or user that a quota applies to.
 #[derive(Clone, Debug)]
 pub enum QuotaOwner {
     Bucket(Bucket),
@@ -70,7 +70,7 @@ pub enum QuotaOwner {
     User(UserId),
 }
 
-/// What is stored.
+/// The stored bytes and objects that count towards a quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     pub size_bytes: u64,
@@ -95,7 +95,7 @@ impl Usage {
     }
 }
 
-/// What all shards together have of a bucket.
+/// The usage of a bucket, summed over all shards.
 pub async fn usage(catalog: &dyn Catalog, bucket: &Bucket) -> Result<Usage, Error> {
     let mut sum = Usage::default();
     for shard in vaultaire_proto::shard_commands::shards(catalog) {
@@ -155,7 +155,7 @@ pub async fn replace(ctx: &ControlPlane, owner: &QuotaOwner, quota: Quota) -> Re
         QuotaOwner::User(user) => {
             let change = UserRulesChange::UserQuota { user: *user, quota };
             ctx.propose("the user's quota", Operation::ChangeUserRules(change)).await?;
-            // One round is for all buckets of the user.
+            // One redistribution among the shards covers all buckets of the user.
             if let Some(bucket) = buckets_of(catalog, *user).await?.first() {
                 share_out(catalog, bucket.id).await?;
             }

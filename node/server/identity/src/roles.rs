@@ -1,5 +1,5 @@
-//! Roles, and the sessions that STS gives out. `providers` checks the tokens of OpenID Connect, with
-//! `signatures`.
+//! Admin calls for roles, and for the temporary sessions that STS issues. `providers` and `signatures` verify the
+//! OpenID Connect tokens with which clients assume roles.
 
 pub mod providers;
 mod inheritance;
@@ -225,7 +225,7 @@ async fn revoke_sessions(
     Ok(admin::RevokeSessionsResponse {})
 }
 
-/// Below level 23, a revocation spares the role sessions that an earlier release has issued to a key.
+/// Below command level 23, a revocation misses the role sessions that an earlier release has issued to a key.
 async fn delete_assumed_sessions(ctx: &IdentityContext, user: UserId) -> Result<(), Error> {
     let catalog = ctx.proposer.catalog();
     let keys = directory::keys(catalog, Some(user)).await?;

@@ -1,5 +1,5 @@
-//! Share links: creating, listing, restoring and revoking them. The router decides whether a link may be
-//! used, and the console answers its visitors.
+//! Admin calls that create, list, restore and revoke share links, which give read access without credentials. The
+//! router decides whether a link may be used, and the console serves its visitors.
 
 pub mod settings;
 
@@ -30,7 +30,7 @@ use vaultaire_runtime::{admin, handlers};
 
 use crate::users::{IdentityContext, directory, revisions};
 
-/// What links begin with on the S3 port. No bucket can have a name of one letter.
+/// The path prefix of share links on the S3 port. No bucket can have a name of one letter.
 pub const PATH: &str = "/s/";
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -222,7 +222,7 @@ async fn delete(
     Ok(admin::DeleteShareResponse {})
 }
 
-/// What the end of a link opens.
+/// Finds the share, and its bucket, for the token at the end of a link.
 pub async fn find(
     ctx: &IdentityContext,
     token: &str,

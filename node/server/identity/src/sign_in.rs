@@ -1,5 +1,5 @@
-//! The sessions of the console, which are temporary keys. A code to sign in is a short session without
-//! permissions: only one request can delete it, so it works once in the whole cluster.
+//! Console sign-in. A console session is a temporary access key. A sign-in code is a short session without
+//! permissions: only one request can delete it, so the code works once in the whole cluster.
 
 pub mod token_sessions;
 
@@ -33,7 +33,7 @@ pub const WRONG_SECRET_PAUSE: Duration = Duration::from_secs(1);
 
 const ACCESS_KEY_LEN_MAX: usize = 1024;
 
-/// What a code is encrypted for.
+/// The purpose under which a sign-in code is encrypted.
 const CODE: &str = "code";
 
 const CODE_NAME: &str = "code to sign in";
@@ -42,7 +42,7 @@ const CODE_NAME: &str = "code to sign in";
 #[derive(Debug)]
 pub struct RedeemedCode {
     pub user: UserId,
-    /// The end of the new session's name, by which it ends with the admin token.
+    /// The suffix of the new session's name, which ends the session when the admin token changes.
     pub token_label: String,
 }
 
@@ -92,8 +92,8 @@ async fn first_user(ctx: &IdentityContext) -> Result<UserId, Error> {
     Ok(accounts::ensure_user(&ctx.proposer, "admin").await?.id)
 }
 
-/// The row of a long-term key that is usable now, if `secret` is its secret. A temporary key signs
-/// nobody in: the sign-in would outlast it, and lose its policy.
+/// The row of a long-term key that is usable now, if `secret` is its secret. A temporary key cannot sign in: the
+/// session would outlast the key, and lose its policy.
 pub async fn verify_key(
     ctx: &IdentityContext,
     access_key: &str,
@@ -117,7 +117,7 @@ pub async fn verify_key(
     Ok(Some(row))
 }
 
-/// Uses a code up. None: it is wrong, used or too old.
+/// Redeems a sign-in code. None: it is wrong, already used or expired.
 pub async fn redeem(ctx: &IdentityContext, code: &str) -> Result<Option<RedeemedCode>, Error> {
     let opened =
         BASE64.decode(code).ok().and_then(|encrypted| ctx.cipher.decrypt_ticket(CODE, &encrypted));

@@ -1,6 +1,6 @@
-//! Finding and listing users. `lifecycle` creates, disables and deletes them, `keys` gives them access
-//! keys and `rules` limits them. `export` encrypts all of that for another cluster, where `import` carries
-//! out a `plan`. `migration` takes over the identities of another kind of server.
+//! Admin calls that find and list users. `lifecycle` creates, disables and deletes users, `keys` manages their
+//! access keys, and `rules` their policies and groups. `export` writes all of that to an encrypted file, which
+//! `import` applies to another cluster by a `plan`. `migration` imports the identities of another kind of server.
 
 pub mod lifecycle;
 pub mod keys;

@@ -1,6 +1,6 @@
-//! The keys that objects are encrypted with. The cluster makes the first one itself, as soon as
-//! every node can read what is encrypted; operators add others, and `named` ones that
-//! a `manager` may keep.
+//! Manages the key ring, the numbered keys with which objects are encrypted. The cluster creates the first key
+//! itself, as soon as every node can read encrypted objects. Operators add further keys, and `named` keys, which an
+//! external key `manager` may protect.
 
 pub mod named;
 pub mod manager;
@@ -28,7 +28,7 @@ use crate::encryption::health::KeyHealth;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// How often a leader looks whether there is a key.
+/// How often the leader checks whether the first key exists.
 pub const PAUSE: Duration = Duration::from_secs(30);
 
 /// What the calls about encryption keys need.
@@ -47,11 +47,11 @@ handlers! {
     NoteKeyExportRequest => note_export, |_| Effect::on("the ring");
 }
 
-/// What the rows say of the keys.
+/// The state of the key ring, as the catalog records it.
 #[derive(Clone, Debug)]
 pub struct KeyRing {
     pub keys: Vec<RingKey>,
-    /// The newest one that somebody has exported. 0: none was.
+    /// The number of the newest key that was exported. 0: none was.
     pub exported: u32,
 }
 
@@ -112,7 +112,7 @@ async fn add_ring_key(
     let probe = Operation::AddRingKey { number, encrypted_key: Vec::new() };
     ctx.control.ensure_supported(&probe).await?;
     if number > 0 {
-        // A key that this node cannot open would make every object unreadable that it encrypts.
+        // Objects would be unreadable if they were encrypted with a key that this node cannot decrypt.
         ctx.cipher.decrypt_ring_key(number, &encrypted_key).ok_or_else(|| {
             Error::Usage(format!("key {number} is not encrypted with this cluster's secrets.key"))
         })?;
@@ -141,7 +141,7 @@ pub async fn read(proposer: &Proposer, consistency: Consistency) -> Result<KeyRi
     Ok(KeyRing { keys, exported })
 }
 
-/// Makes the first key, unless there is one or some node could not read what it encrypts.
+/// Creates the first key, unless one exists or some node could not read encrypted objects.
 async fn make_first(
     proposer: &Proposer,
     support: &CommandLevelCheck,
@@ -158,7 +158,7 @@ async fn make_first(
     }
 }
 
-/// Makes the first key of a cluster: of a new one at once, and of one that was upgraded by and by.
+/// Creates a cluster's first key: at once in a new cluster, and otherwise once all nodes are upgraded.
 pub async fn step(proposer: &Proposer, support: &CommandLevelCheck, cipher: &SecretCipher) {
     if let Err(error) = make_first(proposer, support, cipher).await {
         tracing::debug!(%error, "objects are not encrypted until every node can read them");

@@ -1,4 +1,5 @@
-//! Webhooks: the addresses that are told of changes of objects. The `sender` posts a `message` to them.
+//! Admin calls for webhooks, the URLs that receive S3 event notifications. The worker in `sender` posts the events,
+//! in the format of `message`.
 
 pub mod sender;
 pub mod message;

@@ -1,6 +1,6 @@
-//! The lines of the access log that are not stored yet. A request appends a line to one of a few
-//! buffers. If that is full, the line is dropped and counted. All lines about one object go to the
-//! same buffer, so they stay in order.
+//! Buffers lines of the access log, the input of tiering decisions, until they are stored. A request appends a line
+//! to one of a few buffers. If that buffer is full, the line is dropped and counted. All lines about one object go
+//! to the same buffer, so they stay in order.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::Write;
@@ -35,12 +35,12 @@ impl AccessLogBuffer {
         Self { clock, moves, buffers, dropped: AtomicUsize::new(0) }
     }
 
-    /// Records that an object has moved to another tier, which the learner's ledger prices.
+    /// Records that an object has moved to another tier, so that the savings ledger can price the move.
     pub fn moved(&self, at: TimeMs, bucket: &str, key: &str, tier: &str) {
         self.add_move(&serde_json::json!([self.clock.of(at).0 / 1000, bucket, key, tier]));
     }
 
-    /// Records a move whose own note a plan has found missing. `at_s` is in the time of the log.
+    /// Records a move that the tiering planner found missing from the log. `at_s` is on the access log's clock.
     pub fn inferred(&self, at_s: u64, bucket: &str, key: &str, tier: &str) {
         self.add_move(&serde_json::json!([at_s, bucket, key, tier, true]));
     }

@@ -18,7 +18,7 @@ pub async fn ensure_user(proposer: &Proposer, name: &str) -> Result<User, Error>
         return Err(rejected(&resource, Rejection::NoSuchUser));
     }
 
-    // The record of the running call belongs to its own change, which may still be refused.
+    // The running call's audit record belongs to its main change, which may still be refused.
     let record = attribution::for_step("CreateUser", &resource).filter(|_| existing.is_none());
     let operation = Operation::CreateUser { name: name.to_owned() };
     let commit = Box::pin(proposer.commit(GroupId::CONTROL, operation));

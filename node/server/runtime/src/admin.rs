@@ -11,7 +11,7 @@
 include!(concat!(env!("OUT_DIR"), "/vaultaire.admin.v1.rs"));
 include!(concat!(env!("OUT_DIR"), "/details.rs"));
 
-// The manual's words for types whose names are released. `build.rs` does the same for fields.
+// Aliases in the manual's terms, for types whose released names cannot change. `build.rs` does the same for fields.
 pub type BlockBucketWritesRequest = HandOverBucketRequest;
 pub type BlockBucketWritesResponse = HandOverBucketResponse;
 pub type FailureDomain = Spread;

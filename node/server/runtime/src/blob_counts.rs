@@ -1,4 +1,4 @@
-//! How many blobs have which redundancy, as the scans of repair have counted them.
+//! Counts of blobs by their redundancy (disks, nodes and regions with a reachable copy), from the repair scans.
 
 use std::collections::BTreeSet;
 use std::iter::Sum;
@@ -8,7 +8,7 @@ use vaultaire_proto::row::CopyPolicy;
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_router::place::Redundancy;
 
-/// From no disk to one for each copy that a bucket can have.
+/// One class for each number of disks, from zero to the largest replication factor.
 const CLASSES: usize = CopyPolicy::COUNT_MAX as usize + 1;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

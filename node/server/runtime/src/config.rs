@@ -1,6 +1,6 @@
-//! Configuration. `file` is the TOML file, with sections in `access_log`, `gc`, `repair`,
-//! `replication` and `tiering`; `settings` is the complete result, and `tls` makes the S3 port's TLS of
-//! it, with the operator's `certificate` or the node's own.
+//! The configuration of a node. `file` parses the TOML file, whose sections have modules of their own. `settings`
+//! is the validated result with all defaults. `tls` builds the TLS configuration of the ports, from the operator's
+//! `certificate` or a self-signed one.
 
 pub mod access_log;
 pub mod backup;

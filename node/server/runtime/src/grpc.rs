@@ -1,6 +1,6 @@
-//! The building blocks of admin calls: how a module declares its handlers (`handler`), resource
-//! `names`, `pages`, `streams`, and the `control` plane that commits an operator's changes. The
-//! handlers lie with their subjects, and `admin_port` serves them.
+//! The building blocks of admin calls: how a module declares its handlers (`handler`), resource `names`, `pages`,
+//! `streams`, and the `control` plane that commits an operator's changes. Each handler is defined in the module of
+//! its feature, and `admin_port` serves them all.
 
 pub mod method;
 pub mod handler;

@@ -18,7 +18,7 @@ use vaultaire_proto::wire::v1 as wire;
 use self::code::{Code, Severity};
 use crate::admin;
 
-/// The subject of a problem that no single node, backend or other resource has.
+/// The subject of a problem that concerns no single node, backend or other resource.
 pub const CLUSTER: &str = "cluster";
 
 const PROBLEMS_PER_CODE_MAX: usize = 50;

@@ -1,5 +1,6 @@
-//! The time in the access log. It is the cluster's time, except in a demonstration that shows sixty
-//! days in two minutes. There the log, the learner and its ledger share a faster clock.
+//! The clock of the access log. It shows the cluster's time, except in a demonstration (`vaultaire dev --demo`)
+//! that simulates sixty days in two minutes. There the log, the tiering planner and its savings ledger share a
+//! faster clock.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -19,7 +20,7 @@ pub struct TimeLapse {
     pub since: TimeMs,
     pub speed: u64,
     pub lasts: Duration,
-    /// Its objects are tiny, so pages say that they show sizes and amounts enlarged.
+    /// The demonstration's objects are tiny, so pages say that they show sizes and costs scaled up.
     pub is_enlarged: bool,
 }
 
@@ -40,7 +41,7 @@ impl LogClock {
         TimeMs(time.0.saturating_add(hasty_ms.saturating_mul(speed.saturating_sub(1))))
     }
 
-    /// A restored copy lasts for days of the log, also where those pass faster.
+    /// The lifetime of a restored copy is counted in days of the access log, even while those pass faster.
     pub fn renewal(self, time: Range<TimeMs>) -> Renewal {
         let at_s = self.of(time.start).0 / 1000;
         Renewal { at_s, until_s: at_s + time.end.0.saturating_sub(time.start.0).div_ceil(1000) }
@@ -54,7 +55,7 @@ impl LogClock {
         Some(Demonstration { day: (past + 1).min(days), days })
     }
 
-    /// Likewise, as long as its figures still change.
+    /// Like `demonstration`, but only while the demonstration's figures can still change.
     pub fn running_demonstration(self, time: TimeMs) -> Option<Demonstration> {
         let TimeLapse { since, lasts, .. } = self.haste?;
         let elapsed = Duration::from_millis(time.0.saturating_sub(since.0));

@@ -15,7 +15,7 @@ const FRESH: Consistency = Consistency::Linearizable;
 /// The longest name of a destination, in bytes.
 const NAME_LEN_MAX: usize = 64;
 
-/// What waits in all shards, and since when.
+/// The total backlog of one destination in all shards, and the time of its oldest event.
 pub async fn backlog(
     proposer: &Proposer,
     webhook: &str,
@@ -34,7 +34,7 @@ pub async fn backlog(
     Ok((sum, since))
 }
 
-/// Removes the reports up to a number.
+/// Removes delivered events from a shard's outbox, up to the sequence number `until`.
 pub async fn remove(
     context: &WorkerContext,
     shard: GroupId,

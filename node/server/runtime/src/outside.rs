@@ -1,4 +1,5 @@
-//! Asks services outside the cluster that an operator has named, and that decide who reads what.
+//! Sends JSON requests to the external services that an operator has configured for access control and encryption:
+//! identity providers and key managers.
 
 pub mod options;
 pub mod request;
@@ -18,14 +19,14 @@ use vaultaire_storage::outbound::redaction::redact_url;
 
 use self::request::Request;
 
-/// A client of S3 waits for the answer.
+/// The timeout is short, because an S3 client is waiting for the answer.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 const REASON_CHARS_MAX: usize = 400;
 const URL_BYTES_MAX: usize = 2048;
 
-/// Why a service gave no answer that is of use.
+/// The reason why a service returned no usable response.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Failure {
     /// With the service's own reason, if it gave one.

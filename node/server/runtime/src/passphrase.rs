@@ -1,5 +1,5 @@
-//! Secrets that leave a cluster in a file, encrypted with a passphrase: those of backups, and of exported
-//! users. Encryption and opening take a while, on purpose: call them where blocking is allowed.
+//! Encrypts secrets with a passphrase before they leave the cluster in a backup or an export of users. The key
+//! derivation is deliberately slow, so encrypt and decrypt only where blocking is allowed.
 
 use std::num::NonZeroU32;
 use std::path::Path;
@@ -19,7 +19,7 @@ const ITERATIONS_MAX: u32 = 100 * ITERATIONS;
 
 const PASSPHRASE_CHARS_MIN: usize = 12;
 
-/// An encrypted value, as a file has it.
+/// An encrypted value, as it is stored in a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Encrypted {
     salt: String,
@@ -28,16 +28,16 @@ pub struct Encrypted {
     encrypted: String,
 }
 
-/// Why an encrypted value was not opened.
+/// The reason why a value could not be decrypted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unopened {
     Damaged,
-    /// Or a digit was replaced by another, which cannot be told apart from that.
+    /// The passphrase is wrong, or a digit of the file is corrupt. The two cases cannot be distinguished.
     OtherPassphrase,
 }
 
 impl Encrypted {
-    /// Encrypts a value for a subject: for another one it does not open.
+    /// Encrypts a value. It can be decrypted only with the same `subject`.
     pub fn new(subject: &str, value: &impl Serialize, passphrase: &Secret) -> Result<Self, Error> {
         let salt: [u8; 16] = rand::rng().random();
         let text = serde_json::to_string(value).map_err(|error| Error::engine("sealing", error))?;
@@ -70,7 +70,7 @@ fn cipher(passphrase: &Secret, salt: &[u8], iterations: u32) -> Result<SecretCip
     SecretCipher::of_text(Path::new("the passphrase"), &hex::encode(key))
 }
 
-/// Refuses a passphrase that can be guessed. `at_stake` says what the file has.
+/// Refuses a passphrase that can be guessed. `at_stake` describes the file's contents, for the error message.
 pub fn check(passphrase: &Secret, at_stake: &str) -> Result<(), Error> {
     match passphrase.expose().chars().count() {
         PASSPHRASE_CHARS_MIN.. => Ok(()),

@@ -1,4 +1,5 @@
-//! Describes an outside store to operators. `vaultaire_storage::provider` finds out what it does.
+//! Describes the capabilities of an external object store in admin messages. `vaultaire_storage::provider` detects
+//! them.
 
 use vaultaire_proto::row::replication::Remote;
 use vaultaire_storage::provider::{Capabilities, LifecycleDialect, Support};

@@ -1,4 +1,5 @@
-//! Interprets the admin messages about replication, so that a switchover and the command line agree.
+//! Interprets the admin messages about cross-region replication. Both switchovers and the command line use this
+//! code, so that they reach the same conclusions.
 
 pub mod backlog;
 pub mod comparison;

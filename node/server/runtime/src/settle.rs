@@ -1,5 +1,6 @@
-//! Finishes changes of buckets and backends that must reach every shard before they count, if the
-//! node that pushed them crashed. Such a change is an unsettled row. Pushing it twice is harmless.
+//! Completes interrupted changes of buckets and backends. Such a change takes effect only once it is *settled*,
+//! that is, propagated from the control group to every shard. If the propagating node crashes, the row stays
+//! unsettled, and this worker propagates it again, which is idempotent.
 
 use std::time::Duration;
 
@@ -19,15 +20,15 @@ pub async fn step(proposer: &Proposer) {
 }
 
 pub async fn settle_all(proposer: &Proposer) -> Result<(), Error> {
-    // A row that is settled meanwhile costs a push that changes nothing.
+    // A stale read is enough: propagating a row that was settled meanwhile changes nothing.
     let (catalog, stale) = (proposer.catalog(), Consistency::Stale);
     for bucket in queries::unsettled_buckets(catalog, stale).await? {
         tracing::info!(bucket = %bucket.name, generation = bucket.generation, "resuming an interrupted bucket change");
         settle_bucket(catalog, bucket).await?;
     }
     for backend in queries::backends(catalog, stale).await? {
-        // A new backend is settled by its own node once it is open: from then on an empty disk is a
-        // lost one.
+        // A new backend is left to its own node, which settles it once it is open. After that, an empty disk counts
+        // as lost.
         if !backend.settled && backend.generation > 1 {
             settle_backend(catalog, backend).await?;
         }

@@ -1,5 +1,6 @@
-//! Confirms the time after a start at which the clock was far ahead of the last change. A node does so
-//! by itself where NTP keeps the clock. Elsewhere an operator does, with `vaultaire cluster confirm-time`.
+//! If a node starts with a clock far ahead of the last change, the cluster *holds* its time at that change until
+//! the new time is confirmed. A node confirms it automatically if NTP synchronizes its clock. Otherwise an operator
+//! does, with `vaultaire cluster confirm-time`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use crate::{admin, handlers};
 
 pub const PAUSE: Duration = Duration::from_secs(5);
 
-/// How long a start waits for NTP, so that few objects are dated by a time that is held.
+/// How long start-up waits for NTP, so that few objects get the held time as their timestamp.
 const START_WAIT_MAX: Duration = Duration::from_secs(30);
 
 const START_PAUSE: Duration = Duration::from_secs(1);
@@ -36,7 +37,7 @@ handlers! {
     ConfirmTimeRequest => confirm_date, |request| Effect::on(&request.date);
 }
 
-/// Lets the cluster go by this machine's clock, if it has the date that the operator knows.
+/// Makes the cluster use this machine's clock, if its date matches the one that the operator has given.
 async fn confirm_date(
     ctx: &TimeContext,
     request: admin::ConfirmTimeRequest,
@@ -53,7 +54,7 @@ async fn confirm_date(
     };
     let wall = i64::try_from(held.wall.0).ok().and_then(DateTime::from_timestamp_millis);
     let wall = wall.unwrap_or(DateTime::<chrono::Utc>::MAX_UTC).date_naive();
-    // Somewhere on earth, it is the day before or after.
+    // The operator's time zone may be a day ahead of UTC, or behind it.
     if wall.signed_duration_since(today).num_days().abs() > 1 {
         return Err(Error::Unmet(format!(
             "this machine's clock says {wall}: correct it, and the cluster uses the new time immediately"
@@ -80,7 +81,7 @@ pub async fn step(clock: &NodeClock, proposer: &Proposer, support: &CommandLevel
     }
 }
 
-/// Lets the whole cluster go by what this machine's clock says.
+/// Makes the whole cluster use the time of this machine's clock.
 pub async fn confirm(
     held: HeldTime,
     proposer: &Proposer,

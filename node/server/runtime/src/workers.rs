@@ -1,6 +1,6 @@
-//! Background work. Each worker carries out what the replicated rows ask for, such as deleting garbage
-//! or repairing copies. All work to do is in the rows, so a restarted worker loses nothing. The workers
-//! lie with their subjects, and `start::workers` lists them.
+//! The runtime of workers, the named background tasks of a node. A worker carries out pending work, such as
+//! deleting garbage or repairing copies. All such work is recorded in the catalog, so a restarted worker loses
+//! nothing. Each worker is defined in the module of its feature, and `start::workers` lists them.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -39,9 +39,9 @@ pub struct WorkerContext {
 }
 
 impl WorkerContext {
-    /// Fails while deletions are paused, or wait for unknown bytes. Call it right before each batch
-    /// of deletions: the read is linearizable, so a pause takes effect on every node once it is
-    /// committed.
+    /// Fails while deletions are paused, by an operator or until unknown blobs are reviewed after a recovery. Call
+    /// it right before each batch of deletions: the read is linearizable, so a pause takes effect on every node
+    /// once it is committed.
     pub async fn may_delete(&self) -> Result<(), Error> {
         let fresh = Consistency::Linearizable;
         let status = queries::cluster_status(self.proposer.catalog(), fresh).await?;
@@ -53,8 +53,7 @@ impl WorkerContext {
         }
     }
 
-    /// The time from which on garbage is old enough to be deleted, though backups may refer to newer
-    /// garbage.
+    /// The cutoff for garbage collection: older garbage may be deleted, while backups may refer to newer garbage.
     pub async fn collected_until(&self) -> Result<TimeMs, Error> {
         let catalog = self.proposer.catalog();
         let status = queries::cluster_status(catalog, Consistency::Stale).await?;
@@ -70,14 +69,14 @@ impl WorkerContext {
 /// A step over some state, repeated with a pause after each run. A stop drops the running step at its
 /// next await, so every step must be safe to start over.
 pub struct Worker<S> {
-    /// What `vaultaire node workers` calls it.
+    /// The name that `vaultaire node workers` shows.
     pub name: &'static str,
     pub pause: Duration,
     pub state: S,
     pub step: for<'a> fn(&'a mut S) -> BoxFuture<'a, ()>,
 }
 
-/// How a worker is doing.
+/// The progress of a worker.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct WorkerStatus {
     pub name: &'static str,
@@ -136,7 +135,7 @@ impl Workers {
         Some(before)
     }
 
-    /// How every worker is doing, by name.
+    /// The status of every worker, by name.
     pub fn statuses(&self) -> Vec<WorkerStatus> {
         let mut all: Vec<_> = self.handles.lock().iter().map(|one| *one.status.lock()).collect();
         all.sort_by_key(|status| status.name);

@@ -1,4 +1,4 @@
-//! Who calls the admin port, and whether that caller may use a method. Nothing is cached, so a
+//! Authenticates the callers of the admin port, and checks their permission for a method. Nothing is cached, so a
 //! revocation applies to the next check on every node.
 
 use std::net::IpAddr;
@@ -20,14 +20,14 @@ use vaultaire_router::local::LocalClient;
 use vaultaire_router::service::S3Service;
 use vaultaire_runtime::grpc::permissions::Permission;
 
-/// What checks the credentials of calls.
+/// Checks the credentials of admin calls.
 pub struct Authorizer {
     pub identity: Arc<IdentityContext>,
     /// Evaluates policies.
     pub service: S3Service,
 }
 
-/// What a caller has sent. It is kept for the duration of the call, to check it again.
+/// The credentials that a caller has sent. They are kept for the duration of the call, to be checked again.
 pub(super) struct AccessRequest {
     pub authorizer: Arc<Authorizer>,
     pub method: &'static str,

@@ -1,5 +1,5 @@
-//! The calls about a bucket that the cluster owns, and what it checks before it does. `vaultaire_migration` does
-//! the work.
+//! Admin calls for an adopted bucket in the mode `own`, which migrates its objects from the source bucket into the
+//! cluster: the preconditions, changes of mode, and status. `vaultaire_migration` moves the objects.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_data::backends;
@@ -34,7 +34,7 @@ const LOOKUPS_MAX: usize = 1000;
 const UNENCRYPTED: &str = "the source bucket encrypts new objects, but the cluster encrypts \
     nothing until you run `vaultaire encryption export`";
 
-/// Fails if rows could not stay true to the source bucket, or would protect its objects less.
+/// Fails if the catalog could diverge from the source bucket, or if migrated objects would lose their encryption.
 pub async fn check_fit(
     ctx: &AdoptionContext,
     source_bucket: &SourceBucket,
@@ -72,7 +72,7 @@ fn is_encrypted(survey: &Survey) -> bool {
     survey.encryption.as_ref().is_some_and(|algorithm| !algorithm.is_empty())
 }
 
-/// Why a store that says who owns it does not fit a bucket here, which may be a new one.
+/// Returns an error message if the source bucket's ownership marker is not that of this bucket, which may be new.
 pub fn foreign_ownership_marker(
     ctx: &AdoptionContext,
     row: Option<&Bucket>,
@@ -93,7 +93,7 @@ pub fn foreign_ownership_marker(
     })
 }
 
-/// Sets a bucket on its way to the mode that was asked for.
+/// Starts the migration or the rollback that leads to the requested mode.
 pub async fn steer(
     ctx: &AdoptionContext,
     adopted: &Adopted,
@@ -102,7 +102,7 @@ pub async fn steer(
 ) -> Result<(), Error> {
     let migration = MigrationState::read(&ctx.proposer, &ctx.migrator, adopted.row.id).await?;
     if mode == admin::AdoptionMode::Own {
-        // The tags of plans would move with their objects.
+        // The tags that tiering plans have set would otherwise be migrated with their objects.
         if !migration.mode.has_rows() {
             tiering::stop(&ctx.planning, &adopted.row).await?;
             tiering::remove_tags(&ctx.planning, adopted).await?;
@@ -118,7 +118,7 @@ pub async fn steer(
     if mode == admin::AdoptionMode::Shared { roll_back(ctx, migration).await } else { Ok(()) }
 }
 
-/// A rollback that is already running changes the bucket too, so a conflict only calls for a new look.
+/// A rollback that is already running changes the bucket too, so a conflict is retried with the current state.
 async fn roll_back(ctx: &AdoptionContext, migration: MigrationState<'_>) -> Result<(), Error> {
     let mut outcome = migration.roll_back().await;
 
@@ -234,7 +234,7 @@ pub async fn remaining(
     })
 }
 
-/// Also returns what is wrong.
+/// Returns the status of the migration, and its problems.
 pub async fn status(
     ctx: &AdoptionContext,
     Adopted { row, source_bucket }: &Adopted,
@@ -279,7 +279,7 @@ pub async fn status(
                 .then(|| source_buckets::with_out_of_band_writes(row, totals.out_of_band_writes)),
         );
 
-        // The store's settings may have changed since the bucket was owned.
+        // The source bucket's settings may have changed since the migration began.
         if survey.is_some_and(is_encrypted) && queries::key_ring(catalog, FRESH).await?.1 == 0 {
             problems.push(UNENCRYPTED.to_owned());
         }
@@ -328,7 +328,7 @@ pub async fn status(
     Ok((Some(migration), problems))
 }
 
-/// When the oldest stale object has drained.
+/// The earliest time at which a stale source object is due for deletion.
 async fn first_due(ctx: &AdoptionContext, bucket: BucketId) -> Result<Option<TimeMs>, Error> {
     let mut oldest = Vec::new();
     for shard in ctx.proposer.shards() {

@@ -1,4 +1,5 @@
-//! The way to a source bucket: what an operator has said of it is checked, and tried.
+//! Validates the connection settings of a source bucket (the bucket at another provider behind an adopted bucket),
+//! and tests them against the provider.
 
 use std::time::Duration;
 
@@ -20,13 +21,13 @@ use vaultaire_storage::source_bucket::survey::{self, Survey};
 
 use crate::adoption::AdoptionContext;
 
-/// AWS answers there for buckets of all regions, if only with the name of the right one.
+/// This AWS region answers for buckets of all regions, if only with the name of the right region.
 const FIRST_REGION: &str = "us-east-1";
 const NAME_LEN_MAX: usize = 255;
 const REGION_LEN_MAX: usize = 64;
 const SURVEY_MAX: Duration = Duration::from_secs(12);
 
-/// The former way with the changes that a request asks for, or a new one.
+/// The connection settings that result from applying a request to the former settings, if there are any.
 pub fn asked(
     ctx: &AdoptionContext,
     former: Option<&SourceBucket>,
@@ -124,7 +125,7 @@ fn with_planning(
     Ok(source_bucket)
 }
 
-/// `bucket/prefix`, or nothing.
+/// Validates the location of access logs or inventories. Returns `bucket/prefix`, or an empty string.
 fn checked_place(url: &str) -> Result<String, Error> {
     if url.is_empty() {
         return Ok(String::new());
@@ -138,7 +139,7 @@ fn checked_place(url: &str) -> Result<String, Error> {
     check_name(place.split('/').next().unwrap_or_default()).map(|()| place.to_owned())
 }
 
-/// Fails if the key may not list where the log or the inventories are.
+/// Fails if the access key may not list the location of the source's access log or inventories.
 pub async fn check_places(
     ctx: &AdoptionContext,
     source_bucket: &SourceBucket,
@@ -208,7 +209,7 @@ fn checked_url(text: &str, allow_http: bool) -> Result<String, Error> {
     Ok(url.origin().ascii_serialization())
 }
 
-/// Looks at a source bucket, in the region that its store names. The error is for the operator.
+/// Surveys a source bucket, switching to the region that the provider names. The error is a message for the operator.
 pub async fn find(
     ctx: &AdoptionContext,
     source_bucket: SourceBucket,

@@ -1,5 +1,6 @@
-//! Compares the settings of a bucket with those of its source, which may have changed since the import.
-//! A policy that cannot follow the source is a conflict. Any other difference is a note.
+//! Compares the settings of a migrated bucket with those of its source bucket, which may have changed since they
+//! were imported. A policy that cannot be updated from the source is a conflict. Other differences are only
+//! reported.
 
 use std::collections::BTreeSet;
 
@@ -64,7 +65,7 @@ pub fn notes(here: &BucketExtras, source: &ImportedSettings) -> Vec<String> {
     // A run without MinIO's bucket export does not know the quota.
     let has_same_quota = source.quota == Quota::default() || here.quota == source.quota;
 
-    // The setting, whether the cluster's stays, and whether it equals the source's.
+    // Each entry: the setting, whether the cluster keeps its own value, and whether that equals the source's.
     let settings = [
         ("tags", is_imported || !here.tags.is_empty(), has_same_tags),
         ("CORS rules", !replaces_cors, marked_cors(&here.cors) == source.cors),

@@ -1,5 +1,5 @@
-//! Leaves the lifecycle rules that the cluster does not support out of a source's document, so that
-//! the others can be imported. MinIO has several extensions of S3's format.
+//! Removes unsupported rules from the lifecycle configuration of a source bucket, so that `vaultaire migrate` can
+//! import the others. MinIO has several extensions of S3's format.
 
 use quick_xml::Reader;
 use quick_xml::events::Event;

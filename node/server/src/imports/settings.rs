@@ -1,5 +1,6 @@
-//! Translates the settings of a source bucket, with the parsers of the S3 API. An unsupported policy
-//! is an error, because it decides access. Any other unsupported setting is left out, with a note.
+//! Translates the settings of a source bucket for `vaultaire migrate`, with the parsers of the S3 API. An
+//! unsupported policy is an error, because it decides access. Any other unsupported setting is skipped and
+//! reported.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::BucketName;
@@ -18,7 +19,7 @@ use super::lifecycle;
 pub struct Translation {
     pub settings: ImportedSettings,
     pub notes: Vec<String>,
-    /// The IDs of the rules that delete at the source now.
+    /// The IDs of the lifecycle rules that currently delete objects at the source.
     pub expiring_rules: Vec<String>,
 }
 
@@ -57,7 +58,7 @@ impl Translation {
         policy.check_new(true).map_err(|error| unsupported(&error.to_string()))?;
         self.notes.extend(policy.warnings().iter().map(|warning| format!("its policy, {warning}")));
 
-        // The mark makes it longer, which can exceed the limit.
+        // Marking the policy as imported makes it longer, so it can now exceed the size limit.
         let marked = marked_policy(&source.policy).ok_or_else(|| unsupported("invalid JSON"))?;
         Policy::parse(&marked, name.as_str()).map_err(|error| unsupported(&error.to_string()))?;
 

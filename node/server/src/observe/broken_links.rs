@@ -1,5 +1,5 @@
-//! Two nodes may not reach each other although a third reaches both. Each node therefore reports the nodes
-//! that it cannot reach, and `vaultaire info` shows these reports on every node.
+//! Detects partial network partitions, in which two nodes cannot reach each other although a third reaches both.
+//! Each node reports the nodes that it cannot reach, and `vaultaire info` shows these reports on every node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,7 +41,7 @@ fn report_about(node: NodeId) -> Problem {
     Problem::new(Code::NodeUnreachable, &node_subject(node), message)
 }
 
-/// Removes the reports that add nothing to the answers that `own` has just received, or that may be outdated.
+/// Removes the reports of unreachable nodes that duplicate the check by the node `own`, or that may be outdated.
 pub fn drop_known(reported: &mut Vec<Problem>, nodes: &[NodeInfo], own: NodeId) {
     let has_been_up = |subject: &str| {
         let is_subject =

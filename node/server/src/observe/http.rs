@@ -1,4 +1,4 @@
-//! The HTTP port: metrics, health and the page of savings. All other paths are the console's.
+//! The HTTP port: serves metrics, health checks and the savings page. All other paths go to the console.
 
 pub mod page_guard;
 
@@ -41,7 +41,7 @@ const METRICS_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset
 /// However few files the process may open, browsers must leave room for health checks.
 const CONNECTIONS_MIN: usize = 64;
 
-/// A page reads the whole last plan from a backend. So few are made at once, and none for long.
+/// Rendering the savings page reads the whole last tiering plan from a backend, so concurrency and time are limited.
 const PAGES_MAX: usize = 8;
 const PAGE_WAIT_MAX: Duration = Duration::from_secs(30);
 
@@ -59,12 +59,12 @@ pub struct HttpState {
     pub console: Arc<OnceLock<Arc<dyn Responder>>>,
     /// Empty while the node starts, and if the cache is disabled.
     pub cache: Arc<OnceLock<Arc<ReadCache>>>,
-    /// Of pages that name buckets. `None` if this process has no buckets.
+    /// Protects the pages that show bucket names. `None` if this process has no buckets.
     pub guard: Option<PageGuard>,
 }
 
 impl HttpState {
-    /// The groups of the node that starts will appear in `directory`.
+    /// The node's Raft groups appear in `directory` while the node starts.
     pub fn new(directory: &Arc<Directory>, guard: Option<PageGuard>) -> Self {
         let mut registry = Registry::default();
         let metrics = Arc::new(Metrics::register(&mut registry));
@@ -123,7 +123,7 @@ async fn console(State(state): State<HttpState>, request: Request<Body>) -> Resp
         return console.respond(request.map(Payload::http_body_unsync)).await.map(Body::new);
     }
     let starting = try_later(state.ready.ready().err().unwrap_or_default());
-    // Some load balancers ask for the first page to learn whether the process lives.
+    // Some load balancers request `/` as a liveness check.
     if request.uri().path() == "/" { (StatusCode::OK, starting).into_response() } else { starting }
 }
 
@@ -136,13 +136,13 @@ fn bounded<S: Clone + Send + Sync + 'static>(page: MethodRouter<S>) -> MethodRou
     page.layer(layers)
 }
 
-/// A page that reloads by itself must not come to a halt at an error that passes.
+/// A page that reloads automatically must keep reloading after a transient error.
 fn try_later(why: String) -> Response {
     ([(header::REFRESH, savings::RELOAD_S.to_string())], health_response(Err(why))).into_response()
 }
 
-/// The page on what tiers have saved, which names buckets and keys. Browsers ask for the token as a
-/// password, and any user name will do.
+/// The page of tiering savings, which shows bucket names and keys. Browsers ask for the admin token as a password,
+/// and any user name is accepted.
 async fn savings(State(state): State<HttpState>, version: Version, headers: HeaderMap) -> Response {
     if let Some(guard) = &state.guard
         && !guard.admits(version, &headers).await
@@ -176,7 +176,7 @@ pub async fn savings_page(
     }))
 }
 
-/// A node that can store nothing new stays ready for reads, since the others may be no better off.
+/// A node that cannot store new objects stays ready for reads, since the other nodes may have the same problem.
 async fn readyz(State(state): State<HttpState>) -> Response {
     match (state.ready.ready(), state.ready.check_writable()) {
         (Ok(()), Err(why)) => format!("ok, but only for reads: {why}\n").into_response(),
@@ -184,14 +184,14 @@ async fn readyz(State(state): State<HttpState>) -> Response {
     }
 }
 
-/// Whether writes can be committed: every group has a leader, and new objects have a place.
+/// Whether writes can be committed: every Raft group has a leader, and some backend accepts new objects.
 async fn readyz_write(State(state): State<HttpState>) -> Response {
     let groups = state.groups.get().map(|groups| groups.metrics()).unwrap_or_default();
     let ready = state.ready.ready().and(check_leaders(&groups));
     health_response(ready.and(state.ready.check_writable()))
 }
 
-/// Whether clients may return here from other regions.
+/// Whether clients that have failed over to another region may fail back to this one.
 async fn readyz_home(State(state): State<HttpState>) -> Response {
     health_response(state.ready.home().await)
 }

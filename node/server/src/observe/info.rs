@@ -145,7 +145,7 @@ async fn check_metadata(
     };
     problems.extend(backend_health::of_bucket_policies(registry, targets, &in_use));
 
-    // The scans learn of a failure a few seconds later, and never give up on a cloud.
+    // Repair scans notice a failure a few seconds late, and always count a cloud backend as reachable.
     let has_failed = |row: &BackendRow| {
         let is_its_node =
             |node: &&admin::NodeInfo| row.node.is_some_and(|id| node.name == node_name(id));
@@ -224,7 +224,7 @@ async fn policy_warnings(ctx: &StatusContext) -> Result<Vec<String>, Error> {
     Ok(warnings)
 }
 
-/// Where objects have less redundancy than the configuration suggests.
+/// Warns where objects have less redundancy than the configuration suggests.
 async fn disk_warnings(ctx: &StatusContext) -> Result<Vec<String>, Error> {
     let rows = queries::backends(ctx.proposer.catalog(), Consistency::Stale).await?;
     let mut warnings = redundancy::shared_devices(&rows);

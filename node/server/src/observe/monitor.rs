@@ -1,4 +1,4 @@
-//! The results of the last health checks, which are too slow to run whenever metrics are read.
+//! Caches the results of the last health checks, which are too slow to run whenever metrics are read.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Whether this node serves, and what is wrong with it. Load balancers, `vaultaire info` and metrics
-//! tell it.
+//! Tracks whether this node can serve requests, and which problems it has. The readiness checks of load balancers,
+//! `vaultaire info` and the metrics all read this state.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -46,10 +46,10 @@ const SIGNED_WITHIN_MS: u64 = limits::CLOCK_SKEW_SECONDS_MAX as u64 * 1000;
 /// How often the node makes sure that it reaches the cluster.
 pub const CONTACT_PAUSE: Duration = Duration::from_secs(2);
 
-/// A node that finds no leader for so long is cut off. An election takes less.
+/// A node that finds no leader for this long counts as cut off from the cluster. An election takes less time.
 const CONTACT_MAX: Duration = Duration::from_secs(4);
 
-/// What readiness depends on once the node runs.
+/// The parts of a running node that its readiness depends on.
 #[derive(Debug)]
 pub struct Watched {
     pub node: NodeId,
@@ -64,7 +64,7 @@ pub struct Watched {
     /// `None` on a gateway.
     pub journal: Option<PathBuf>,
     pub metrics: Arc<Metrics>,
-    /// `None` unless an operator named the files.
+    /// `None` unless an operator has configured certificate files.
     pub certificate: Option<Arc<RenewedCertificate>>,
     pub http_certificate: Option<Arc<RenewedCertificate>>,
 }
@@ -85,7 +85,7 @@ impl Watched {
 
 #[cfg(test)]
 impl Watched {
-    /// Those of a node without backends.
+    /// The parts of a test node without backends.
     pub fn of_test(clock: Arc<NodeClock>) -> Self {
         let data_dir = std::env::temp_dir();
         Self {
@@ -104,7 +104,7 @@ impl Watched {
     }
 }
 
-/// Whether the node takes requests, and if not why.
+/// Whether the node accepts requests and, if not, why.
 #[derive(Debug)]
 pub struct NodeReadiness {
     pub key_health: Arc<KeyHealth>,
@@ -114,11 +114,11 @@ pub struct NodeReadiness {
     watched: OnceLock<Watched>,
     failback: OnceLock<Arc<Failback>>,
     source_buckets: OnceLock<Arc<SourceConnections>>,
-    /// Weak, because the keeper holds the reporter that holds this.
+    /// Weak, because the backup keeper holds the reporter that holds this value.
     backups: OnceLock<Weak<BackupKeeper>>,
     maintenance: OnceLock<MaintenanceCheck>,
     is_cut_off: AtomicBool,
-    /// How far this machine's clock is from those of most voters, if it refuses signed requests for that.
+    /// The offset of this machine's clock from most voters, if it is large enough to make signed requests fail.
     wrong_clock: RwLock<Option<Difference>>,
 }
 
@@ -173,7 +173,7 @@ impl NodeReadiness {
         let _ = self.maintenance.set(check);
     }
 
-    /// Finds out whether clients may return from other regions.
+    /// Checks whether clients may fail back from other regions.
     pub async fn check_failback(&self) {
         match (self.failback.get(), self.ready()) {
             (Some(failback), Ok(())) => failback.step().await,
@@ -182,7 +182,7 @@ impl NodeReadiness {
         }
     }
 
-    /// Finds out whether requests can be answered: each needs a leader that a majority confirms.
+    /// Checks that a leader with a quorum is reachable, which every request needs.
     pub async fn keep_contact(&self, catalog: &dyn Catalog) {
         let asked = queries::cluster_status(catalog, Consistency::Linearizable);
         let is_cut_off = !matches!(timeout(CONTACT_MAX, asked).await, Ok(Ok(_)));
@@ -194,8 +194,8 @@ impl NodeReadiness {
         }
     }
 
-    /// Finds out whether this machine's clock is wrong. The voters are only asked for theirs while there is a
-    /// doubt: it has jumped, or the time that they go by is another.
+    /// Checks whether this machine's clock is wrong. The voters' clocks are queried only while this clock is
+    /// suspect: it has jumped, or differs from the cluster's time.
     pub async fn check_clock(&self, offset: impl Future<Output = Option<Difference>>) {
         let Some(Watched { clock, .. }) = self.watched.get() else { return };
         let is_refusing = |difference: &Difference| difference.ms() > SIGNED_WITHIN_MS;
@@ -234,17 +234,17 @@ impl NodeReadiness {
         Some(certificate.expires())
     }
 
-    /// The room on the file system of the log and the metadata.
+    /// The space on the file system of the journal and the metadata.
     pub fn data_space(&self) -> Option<Space> {
         statvfs(&self.watched.get()?.data_dir).map(Space::from).ok()
     }
 
-    /// Whether the cluster goes by the time of the last change, since this machine's clock is far ahead.
+    /// Whether the cluster's time is held at that of the last change, because this machine's clock is far ahead.
     pub fn holds_time(&self) -> bool {
         self.watched.get().is_some_and(|watched| watched.clock.held().is_some())
     }
 
-    /// The backends that this node has or reaches, by the names that they have on every node.
+    /// The backends that this node has or reaches, by their cluster-wide names.
     pub fn backends(&self) -> Vec<(String, Condition)> {
         let Some(watched) = self.watched.get() else { return Vec::new() };
         let open = watched.registry.all().into_iter();
@@ -390,7 +390,7 @@ impl SelfDiagnosis for NodeReadiness {
     }
 }
 
-/// How far the start is. One that waits for a leader may be waiting for other nodes.
+/// Describes the progress of start-up. A node that waits for a leader may be waiting for other nodes.
 fn start_progress(directory: &Directory) -> String {
     let groups: Vec<GroupMetrics> =
         directory.all().iter().map(|replica| replica.metrics()).collect();

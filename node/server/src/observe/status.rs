@@ -1,5 +1,5 @@
-//! `vaultaire node status` and `workers`: how this node and its groups are doing. They need no quorum, and
-//! show what this node has applied.
+//! The admin calls behind `vaultaire node status` and `vaultaire node workers`: the state of this node and its Raft
+//! groups. They need no quorum, and show what this node has applied.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use vaultaire_runtime::{admin, handlers};
 
 use crate::observe::monitor::HealthMonitor;
 
-/// How many pages are counted before a number means "at least".
+/// Counting stops after this many pages, and the count is then a lower bound.
 const PAGES_MAX: usize = 100;
 
 /// What the reports about this node and the cluster need.
@@ -39,7 +39,7 @@ pub struct StatusContext {
     pub node: NodeId,
     pub node_name: String,
     pub data_dir: PathBuf,
-    /// The torn tail that the start cut from the journal.
+    /// The incomplete tail that start-up truncated from the journal.
     pub cut: Option<TornTail>,
     pub started: Instant,
     pub backends: Arc<BackendsContext>,
@@ -64,7 +64,7 @@ async fn status(
     let tables = ctx.data_dir.join("tables");
     let tables_bytes = tokio::task::spawn_blocking(move || folder_bytes(&tables)).await;
     let uptime = ctx.started.elapsed().as_millis();
-    // A gateway may ask an older node, which does not know these two.
+    // A gateway may ask an older node, which does not support these two queries.
     let ring = encryption::read(&ctx.proposer, Consistency::Stale).await.ok();
     let outbox = outbox(ctx).await.unwrap_or_default();
     Ok(admin::GetStatusResponse {
@@ -123,7 +123,7 @@ async fn run_worker(
     })
 }
 
-/// What waits for all webhooks together.
+/// The total backlog of events for all webhooks.
 async fn outbox(ctx: &StatusContext) -> Result<Outbox, Error> {
     let mut sum = Outbox::default();
     for shard in ctx.proposer.shards() {

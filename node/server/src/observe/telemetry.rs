@@ -16,7 +16,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 /// Which lines are shown; the syntax is tracing's (`info`, `vaultaire=debug,openraft=warn`).
 const FILTER_VARIABLE: &str = "VAULTAIRE_LOG";
 
-/// The other lines of openraft only help its authors.
+/// Below the level `error`, openraft's output is useful only to its authors.
 const FILTER_DEFAULT: &str = "info,openraft=error";
 
 const SERVER: &str = "vaultaire_server";
@@ -79,7 +79,7 @@ fn filtered_registry(filter: EnvFilter) -> impl Subscriber + for<'a> LookupSpan<
 /// A library is silent unless it is listed here, with the reason why it cannot log a secret.
 fn is_permitted(metadata: &Metadata<'_>) -> bool {
     match metadata.target().split("::").next().unwrap_or_default() {
-        // It has commands only as a `Proposal`, which prints nothing but its length.
+        // openraft sees commands only as a `Proposal`, which prints nothing but its length.
         "openraft" => true,
         // Their warnings and errors are about files. Other levels print the keys of rows.
         "fjall" | "lsm_tree" => *metadata.level() <= Level::WARN,

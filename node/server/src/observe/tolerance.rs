@@ -1,4 +1,5 @@
-//! Decides which failures the data would survive now. It is pure, and says yes only with evidence.
+//! Decides which hardware failures the cluster's data would survive now. It performs no IO, and reports a failure
+//! as survivable only with evidence.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +14,9 @@ use vaultaire_runtime::health::code::Code;
 pub struct Evidence<'check> {
     pub blobs: BlobCounts,
     pub shards: u32,
-    /// Stands for the objects that are newer than the scan. `None`: none can be stored.
+    /// The redundancy of objects that are newer than the last repair scan. `None`: no object can be stored.
     pub new_objects: Option<Redundancy>,
-    /// Where the metadata is. A copy in a cloud is a backup.
+    /// The redundancy of the metadata. A backup counts as a copy in a cloud.
     pub metadata: Redundancy,
     /// Whether a backend that has failed still counts as reachable.
     pub has_doubtful_backend: bool,
@@ -25,8 +26,8 @@ pub struct Evidence<'check> {
     pub problems: &'check [Problem],
 }
 
-/// Where every acknowledged change is, without backups and the log mirror. Commits wait only for a majority
-/// of the voters.
+/// The redundancy of every acknowledged change, without backups and the log mirror. Commits wait only for a
+/// majority of the voters.
 pub fn of_voters(nodes: &[NodeInfo]) -> Redundancy {
     let voters = Vec::from_iter(nodes.iter().filter(|node| is_voter(node)));
 

@@ -1,5 +1,5 @@
-//! What must be true before a node serves: its row, its backends, the settings that `apply` uses,
-//! and, if configured, the first user and bucket. Every step can be repeated.
+//! The catalog changes that a node commits at start-up, before it serves: it registers itself, its backends and the
+//! settings of the state machine, and creates the first user and bucket if configured. Every step is idempotent.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ const FRESH: Consistency = Consistency::Linearizable;
 /// `*` does not include the actions of the console.
 const ROOT_POLICY: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["*","vaultaire:Operate"],"Resource":"*"}]}"#;
 
-/// Records this start. Returns its incarnation, which is higher than that of any earlier start.
+/// Records this start. Returns the node's incarnation, a counter that increases with each start.
 pub async fn register(
     proposer: &Proposer,
     node: NodeId,
@@ -61,8 +61,8 @@ pub async fn register(
     Ok(incarnation)
 }
 
-/// Closes the write epochs that earlier incarnations of this node left open: nobody writes in them
-/// any more, and only closed epochs are swept.
+/// Closes the write epochs that earlier runs of this node left open. No upload uses them any more, and only closed
+/// epochs are swept for uncommitted blobs.
 pub async fn close_former_epochs(
     proposer: &Proposer,
     node: NodeId,
@@ -99,17 +99,16 @@ pub async fn share_settings(proposer: &Proposer, garbage: &GcSettings) -> Result
 #[derive(Debug)]
 pub struct OpenedBackends {
     pub registry: Arc<Registry>,
-    /// Those that cannot be reached.
+    /// The backends that cannot be reached.
     pub absent: Arc<MissingBackends>,
     pub write_names: Vec<String>,
     /// The configured disks, by the names of their backends.
     pub disks: BTreeMap<String, DiskConfig>,
 }
 
-/// Creates a row for every configured backend, opens it, and announces it to all shards. A backend
-/// that was in use and cannot be reached now fails the start only if no other is open and no other
-/// node or region could have copies: the cluster needs this one's vote, and only a node that runs can give
-/// a disk up.
+/// Creates a row for every configured backend, opens it, and announces it to all shards. If a backend that was in
+/// use is unreachable, start-up fails only if no other backend is open and no other node or region could have
+/// copies: the cluster needs this node's vote, and only a running node can declare a disk lost.
 pub async fn open_backends(
     proposer: &Proposer,
     support: &CommandLevelCheck,
@@ -122,7 +121,7 @@ pub async fn open_backends(
         OpenedBackends { registry, absent, write_names: Vec::new(), disks: BTreeMap::new() };
     let backends = disk_list::resolve(proposer.catalog(), node, settings, &opened.absent).await?;
 
-    // At the first start, a refusal stops no service, and shows the mistake best.
+    // At the first start, failing interrupts no service, and is the clearest way to report a mistake.
     let rows = queries::backends(proposer.catalog(), FRESH).await?;
     let has_served = rows.iter().filter(|row| row.settled).any(|row| match row.node {
         Some(owner) => owner == node,
@@ -193,7 +192,7 @@ async fn open_backend(
     }
     let known = match here().find(|row| row.name == named.name && row.node == owner) {
         Some(row) => Some(row.clone()),
-        // Its record registers it, together with its tier.
+        // A recovered disk is registered from its record, together with its tier.
         None if record.as_ref().is_some_and(|record| record.recovered.is_some()) => None,
         None => existing::take(proposer, support, node, named, taken_over).await?,
     };
@@ -221,8 +220,8 @@ async fn open_backend(
         cluster: catalog.cluster().cluster.to_string(),
         generation: catalog.cluster().generation,
         recovered_node: catalog.cluster().recovered_node,
-        // A row is settled only after its backend was opened once. From then on, an empty folder
-        // means a lost disk.
+        // A row is settled (propagated to all shards) only after its backend was opened once. From then on, an
+        // empty folder means a lost disk.
         expect: if row.settled { ExpectedIdentity::Ours } else { ExpectedIdentity::FreshOrOurs },
     };
 
@@ -242,7 +241,7 @@ async fn open_backend(
     Ok(())
 }
 
-/// An earlier release would take each disk of a list for a tier of its own, so all nodes must be upgraded.
+/// An earlier release would treat each disk of a list as a separate tier, so all nodes must be upgraded.
 async fn record_disk(
     proposer: &Proposer,
     support: &CommandLevelCheck,

@@ -1,5 +1,5 @@
-//! Where the console is plugged into a node. It is a client of S3 and of the admin API, so its crate
-//! lies above this one.
+//! The interface through which start-up attaches the web console to a node. The console is a client of S3 and of
+//! the admin API, so its crate depends on this one.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
-//! The first half of a start: journal, Raft groups, rows and backends, but no servers or workers.
-//! The exception is the peer port, without which the groups cannot elect leaders. `start::gateway`
-//! does the same for a gateway.
+//! The first half of a node's start-up: opens the journal, Raft groups, catalog and backends, but starts no servers
+//! or workers. The exception is the peer port, without which the groups cannot elect leaders. `start::gateway` does
+//! the same for a gateway.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
@@ -62,15 +62,15 @@ pub struct PeerPort {
     pub servers: TaskTracker,
 }
 
-/// What must exist before the groups start.
+/// The state that must exist before the Raft groups start.
 #[derive(Debug)]
 pub struct StartInputs {
     pub port: Option<PeerPort>,
-    /// Groups are added while they open, so that `/readyz` can tell how far the start is.
+    /// Groups are added as they open, so that `/readyz` can report the progress of start-up.
     pub directory: Arc<Directory>,
 }
 
-/// What the first half of a start hands to the second.
+/// The result of the first half of start-up, which the second half builds on.
 #[derive(Debug)]
 pub struct Engine {
     pub groups: Arc<Groups>,
@@ -87,7 +87,7 @@ pub struct Engine {
     pub incarnation: u64,
     pub deletion_guard: Arc<DeletionGuard>,
     pub cut: Option<TornTail>,
-    /// How a gateway, which has no groups, asks other nodes. `None` on those.
+    /// The client through which a gateway, which has no Raft groups, queries other nodes. `None` on other nodes.
     pub gateway: Option<Arc<MemberClient>>,
 }
 
@@ -99,12 +99,12 @@ pub struct LocalIdentity {
     pub authority: Option<Authority>,
     credentials: Option<Credentials>,
     gateway: bool,
-    /// The generation of the cluster that the data directory knows of.
+    /// The cluster's generation (a counter of recoveries), as the data directory records it.
     generation: u32,
 }
 
 impl Engine {
-    /// Finds out which commands all nodes know.
+    /// Returns the check of which commands all nodes support.
     pub fn support(&self) -> CommandLevelCheck {
         CommandLevelCheck::new(
             &self.proposer,
@@ -204,7 +204,7 @@ impl Engine {
         let watch = backend_watch(&pool, &backends, settings);
         watch.follow(proposer.catalog()).await?;
         if identity.is_none() {
-            // The only node there is can read what it encrypts.
+            // A new cluster has only this node, so no older release could fail to read encrypted objects.
             encryption::step(&proposer, &support, &cipher).await;
         }
         if !first_made {
@@ -276,7 +276,7 @@ impl PeerState {
         }
     }
 
-    /// Looks for nodes that have moved, until the token of `port` is cancelled.
+    /// Searches for nodes whose addresses have changed, until the token of `port` is cancelled.
     pub fn look_for_nodes(&self, port: &PeerPort, settings: &Settings) {
         let seeds = settings.peer.as_ref().map(|peer| peer.seeds.clone()).unwrap_or_default();
         if seeds.is_empty() {

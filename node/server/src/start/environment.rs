@@ -1,5 +1,5 @@
-//! Checks of a start that environment variables configure. Variables change more easily than a file,
-//! so two files in the data directory record how the server was started before.
+//! Start-up checks for a server that is configured by environment variables. Variables change more easily than a
+//! file, so two files in the data directory record how the server was started before.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -113,8 +113,8 @@ pub(super) fn record_root_key(data_dir: &Path, access_key: &str) -> Result<(), E
     files::write(&path, access_key.as_bytes(), Readers::Owner)
 }
 
-/// Tells a changed variable from a deleted key, for a root access key that the cluster lacks. An
-/// operator who changes the variable would otherwise believe that the former key is revoked.
+/// For a root access key that the cluster lacks, distinguishes a changed variable from a deleted key. An operator
+/// who changes the variable would otherwise believe that the former key is revoked.
 pub(super) fn ensure_root_key_is_unchanged(data_dir: &Path, access_key: &str) -> Result<(), Error> {
     let Some(recorded) = files::read(&data_dir.join(ROOT_ACCESS_KEY))? else { return Ok(()) };
     if recorded == access_key.as_bytes() {

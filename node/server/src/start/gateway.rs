@@ -1,5 +1,5 @@
-//! The first half of a gateway's start. A gateway has no journal, groups or disks: it asks the
-//! other nodes for the cluster's founding data, and opens only backends that all nodes can reach.
+//! The first half of start-up for a gateway, a node that serves S3 but has no journal, Raft groups or disks. It
+//! asks the other nodes for the cluster's founding data, and opens only backends that all nodes can reach.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,5 +1,4 @@
-//! The settings that a running node follows when its configuration changes. All others count from
-//! the next start.
+//! Applies the settings that can change while a node runs. All others take effect at the next start.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,9 +17,9 @@ use vaultaire_runtime::config::settings::Settings;
 
 #[derive(Debug)]
 pub struct LiveSettings {
-    /// Those of the start, which count where no field below replaces them.
+    /// The settings at start-up, which apply wherever no field below replaces them.
     started: Settings,
-    /// Those whose files an operator has named.
+    /// The certificates whose files an operator has configured.
     pub certificates: Vec<Arc<RenewedCertificate>>,
     pub defaults: Arc<SharedDefaults>,
     /// Limits the bytes that the repair worker copies.
@@ -50,14 +49,14 @@ impl LiveSettings {
     pub fn let_repair_yield(&self, s3: Arc<Metrics>, clock: Arc<dyn Clock>) {
         let yields = Arc::clone(&self.repair_yields);
         let reads = Box::new(move || {
-            // Without reads, nothing limits the work.
+            // Reporting zero reads disables the slowdown.
             let (count, micros) = if yields.load(Ordering::Relaxed) { s3.reads() } else { (0, 0) };
             ReadTotals { count, micros }
         });
         self.repair.give_priority_to(ClientPriority::new(reads, clock));
     }
 
-    /// Follows changed settings. Returns the keys of those that need a restart.
+    /// Applies changed settings. Returns the keys of those that need a restart.
     pub fn follow(&self, settings: &Settings) -> Vec<&'static str> {
         self.defaults.set(defaults(settings));
         self.repair.set_per_second(settings.repair.bytes_per_second);

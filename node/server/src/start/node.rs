@@ -71,7 +71,7 @@ const SERVERS_STOP_MAX: Duration = Duration::from_secs(35);
 /// a cluster to stop have no quorum for that.
 const CLOSE_MAX: Duration = Duration::from_secs(5);
 
-/// How many more connections the S3 port takes than the HTTP port.
+/// The ratio of the S3 port's connection limit to the HTTP port's.
 const S3_PER_HTTP_CONNECTION: usize = 32;
 
 /// What the S3 and admin servers need.
@@ -236,8 +236,8 @@ impl Node {
         Arc::clone(&self.live)
     }
 
-    /// Returns the error with which this node must end at once, if the cluster has gone on without it:
-    /// what it would still answer may be wrong.
+    /// Returns the error with which this node must exit at once if the cluster has continued without it, since its
+    /// answers may then be wrong.
     pub async fn superseded(&self) -> Error {
         objections::superseded(self.pool.superseded().await)
     }

@@ -22,7 +22,7 @@ const FILES_PER_CONNECTION: usize = 2;
 /// A node with fewer connections would be of no use.
 const CONNECTIONS_MIN: usize = 64;
 
-/// With this many connections the limit is no fault to warn of.
+/// A limit that allows this many connections causes no warning.
 const CONNECTIONS_AMPLE: usize = CONNECTIONS_MAX / 2;
 
 /// Raises the limit, and returns how many S3 connections it leaves room for.

@@ -1,4 +1,4 @@
-//! How long the steps of a start take.
+//! Measures the duration of each step of a node's start-up.
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,5 @@
-//! The table of a node's background work, of which `storage` has the part that handles blobs. Only the
-//! writer of the access log is elsewhere: a stop needs it too.
+//! Lists and spawns the background workers of a node. Those that handle blobs are in `storage`. Only the writer of
+//! the access log is started elsewhere, because shutdown needs it too.
 
 /// Spawns a worker for each line: its name, its pause, what it keeps between steps, and its step.
 macro_rules! spawn {
@@ -268,14 +268,14 @@ impl WorkerParts {
         }
     }
 
-    /// The leader of the control group raises the level of commands. A gateway has to ask for it.
+    /// The leader of the control group raises the command level. A gateway has to query it.
     async fn agree_on_level(&self) {
         if self.engine.gateway.is_some() {
             self.support.follow().await;
         } else if (self.context.leads)(GroupId::CONTROL) {
             self.support.step().await;
         }
-        // Once its own rows have this level, no release that knows no packs starts on this node.
+        // Once the local catalog has this command level, no release without support for packs can start on this node.
         let status =
             queries::cluster_status(self.engine.proposer.catalog(), Consistency::Stale).await;
         if status.is_ok_and(|status| status.command_level >= PACKS_LEVEL) {

@@ -1,9 +1,9 @@
-//! The form of named keys in an export.
+//! The format of named encryption keys in a key export file.
 
 use serde::{Deserialize, Serialize};
 use vaultaire_runtime::admin;
 
-/// A key as the cluster stores it, with its bytes in hexadecimal. One of a manager still needs that.
+/// A key as the cluster stores it, in hexadecimal. A key that a key manager protects still needs that manager.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ExportedKey {
     name: String,
@@ -56,7 +56,7 @@ impl From<admin::NamedKey> for ExportedKey {
     }
 }
 
-/// Damaged digits give no bytes, and those cannot be opened.
+/// Invalid hexadecimal digits yield an empty key, which fails to decrypt.
 impl From<ExportedKey> for admin::NamedKey {
     fn from(key: ExportedKey) -> Self {
         let ExportedKey { name, number, created_ms, is_deleted, encrypted_key, manager } = key;

@@ -1,4 +1,4 @@
-//! What `vaultaire adopt` advises about access, here and at the source. It changes nothing.
+//! The advice that `vaultaire adopt` prints about access control, in the cluster and at the source bucket.
 
 use serde_json::json;
 use vaultaire_runtime::admin::Adoption;
@@ -19,7 +19,7 @@ const WRITES: [&str; 9] = [
     "s3:PutObjectLegalHold",
 ];
 
-/// How an application keeps its key. Under the bucket's owner, a read-only key could delete.
+/// How an application can keep its key. It needs its own user: as the bucket's owner, a read-only key could delete.
 pub fn for_applications(adoption: &Adoption) -> Vec<Line> {
     let name = bare(&adoption.name);
     let policy = json!({
@@ -61,7 +61,8 @@ pub fn for_migration(adoption: &Adoption) -> Vec<Line> {
     lines
 }
 
-/// MinIO rejects the condition that AWS needs, and at SeaweedFS it can lock the cluster out too.
+/// Advice on blocking direct writes to the source bucket. MinIO rejects the policy condition that AWS needs, and at
+/// SeaweedFS it can lock the cluster out too.
 fn against_writers(adoption: &Adoption) -> Vec<Line> {
     let is_at = |provider: Provider| {
         adoption.store.as_ref().is_some_and(|store| store.provider == provider.to_string())

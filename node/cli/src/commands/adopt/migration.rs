@@ -1,4 +1,4 @@
-//! The commands for an adopted bucket that the cluster owns, and what `vaultaire adopt status` says of one.
+//! The `vaultaire adopt` subcommands and status lines for a bucket that is migrating into the cluster (mode `own`).
 
 use clap::{Subcommand, ValueEnum};
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ use crate::client::Target;
 use crate::output::adoption::Line;
 use crate::output::{Output, bare, bytes, dollars, table, time};
 
-/// More are counted, and decided.
+/// Further writes are not shown, but are still counted and resolved.
 const OUT_OF_BAND_WRITES_SHOWN_MAX: usize = 1000;
 
 #[derive(Debug, Subcommand)]

@@ -1,4 +1,5 @@
-//! The options of `vaultaire adopt` that tell plans about a store.
+//! The options of `vaultaire adopt` that describe the source bucket to the tiering planner: prices, access logs and
+//! inventories.
 
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
@@ -6,7 +7,7 @@ use vaultaire_runtime::admin::AdoptionPlanning;
 
 use crate::arguments::price_book::book_text;
 
-/// Takes back what an option has said.
+/// The value that clears an option.
 const NONE: &str = "none";
 
 #[derive(Debug, clap::Args)]

@@ -1,4 +1,4 @@
-//! A bucket of a store, in the ways in which people have it at hand.
+//! Parses the forms in which users can name a source bucket for `vaultaire adopt`, such as an ARN or a provider's URL.
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Source {
@@ -9,7 +9,7 @@ pub struct Source {
     pub is_azure: bool,
 }
 
-/// Google's store speaks S3 there, with an HMAC key.
+/// The S3-compatible endpoint of Google Cloud Storage, which takes an HMAC key.
 const GOOGLE: &str = "https://storage.googleapis.com";
 const AZURE: &str = ".blob.core.";
 
@@ -47,7 +47,7 @@ impl Source {
         source.map(Some)
     }
 
-    /// For a container, its account and its address: from the address that was named, or else from the account.
+    /// The account and endpoint of an Azure container: from the given endpoint, or else from the account.
     pub fn azure(
         endpoint: Option<String>,
         account: Option<&str>,
@@ -82,7 +82,7 @@ impl Source {
         let service = labels.iter().rposition(|label| *label == "s3" || label.starts_with("s3-"));
         let (bucket, service) =
             labels.split_at(service.ok_or("this is not an S3 URL; write s3://BUCKET")?);
-        // The store names the region where the address does not.
+        // If the address has no region, the provider reports it later.
         let region = service.last().copied().filter(|_| service.len() > 1);
         match bucket.is_empty() {
             true => Self::at(path, None, region),

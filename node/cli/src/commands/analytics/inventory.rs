@@ -1,5 +1,5 @@
-//! `vaultaire analytics inventory`: tables of objects and accesses in a bucket, for questions in SQL. Those of single buckets
-//! are set over S3.
+//! `vaultaire analytics inventory`: writes cluster-wide tables of objects and accesses to a bucket, for SQL
+//! queries. Inventories of single buckets are configured through the S3 API.
 
 use clap::Subcommand;
 use serde_json::json;

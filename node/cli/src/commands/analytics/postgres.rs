@@ -1,4 +1,4 @@
-//! `vaultaire analytics postgres`: databases that get a copy of what the cluster knows.
+//! `vaultaire analytics postgres`: manages PostgreSQL databases that receive a copy of the cluster's metadata.
 
 use std::path::PathBuf;
 
@@ -150,7 +150,7 @@ async fn load(client: &Client, output: Output, name: &str, bucket: String) -> Re
     Ok(answers.message().await.map_err(refused)?.ok_or_else(cut_short)?.objects)
 }
 
-/// Editors on Windows put a mark before the text.
+/// Editors on Windows put a byte order mark before the text.
 fn text_of(path: Option<PathBuf>) -> Result<String, Error> {
     let Some(path) = path else { return Ok(String::new()) };
     let text =

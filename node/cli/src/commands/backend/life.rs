@@ -1,4 +1,4 @@
-//! Changes of a backend's state.
+//! The `vaultaire backend` subcommands that change a backend's state, such as draining and removing it.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
@@ -46,7 +46,7 @@ pub async fn change(
     output.print(&to_json(&backend), || summary(&backend, to, options))
 }
 
-/// The section of a list has other disks too.
+/// A section with a list of paths has other disks too, so only this disk's path must be removed.
 fn removal_from_configuration(backend: &admin::Backend) -> String {
     if backend.path.is_empty() {
         return "delete its section from the configuration".to_owned();

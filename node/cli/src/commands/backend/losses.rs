@@ -1,4 +1,4 @@
-//! `backend losses` lists the objects that depend on one backend.
+//! `vaultaire backend losses`: lists the objects that have no other copy in the cluster than on one backend.
 
 use std::collections::BTreeMap;
 
@@ -20,16 +20,16 @@ struct Sum {
     size_bytes: u64,
 }
 
-/// What has no copy elsewhere in the cluster.
+/// The blobs that have no copy elsewhere in the cluster.
 #[derive(Default)]
 struct Losses {
-    /// The first of those that no region is known to have, and all of them.
+    /// The first blobs that no other region is known to have. `lost` counts all of them.
     listed: Vec<admin::Loss>,
     lost: Sum,
-    /// How many of these another region may have, and why that is not known of the first.
+    /// How many of these another region may have. `doubt` says why that is uncertain, for the first one.
     doubtful: u64,
     doubt: String,
-    /// The others, by remote.
+    /// The blobs that another region has, by remote.
     in_regions: BTreeMap<String, Sum>,
     /// None: the node's release checks no copies.
     summary: Option<admin::LossSummary>,

@@ -1,4 +1,4 @@
-//! `backend recover` copies the objects that have no intact copy from a lost disk.
+//! `vaultaire backend recover`: reads a lost disk, to recover the objects that have no intact copy in the cluster.
 
 use std::path::Path;
 

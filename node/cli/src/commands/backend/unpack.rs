@@ -1,4 +1,4 @@
-//! `vaultaire backend unpack`: takes the blobs out of a pack, without a cluster.
+//! `vaultaire backend unpack`: extracts the blobs from a pack (a file of many small blobs), without a cluster.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -65,7 +65,7 @@ fn write_members(folder: &Path, members: &[Member]) -> Result<(), Error> {
     Ok(())
 }
 
-/// The members that are whole, and how many are damaged.
+/// The intact blobs of the pack, and the number of damaged ones.
 fn members(file: &File) -> io::Result<(Vec<Member>, usize)> {
     let mut bytes = Vec::new();
     file.take(STORED_BYTES_MAX).read_to_end(&mut bytes)?;

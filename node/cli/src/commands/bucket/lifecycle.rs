@@ -1,4 +1,5 @@
-//! `vaultaire bucket lifecycle`: what the lifecycle rules of a bucket would remove, and the consent to it.
+//! `vaultaire bucket lifecycle`: previews what a bucket's lifecycle rules would remove, and confirms rules that are
+//! on hold because they would delete many objects.
 
 use clap::Subcommand;
 use serde_json::{Value, json};

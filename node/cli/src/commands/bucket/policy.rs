@@ -1,4 +1,4 @@
-//! `vaultaire bucket policy`: says what a bucket's policy decides, before it is sent to a cluster.
+//! `vaultaire bucket policy`: evaluates a bucket policy for a request locally, before it is sent to a cluster.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,5 @@
-//! `vaultaire bucket webhook`: addresses that are told of changes of objects. Buckets say over S3 what they
-//! report to which.
+//! `vaultaire bucket webhook`: manages the URLs that receive event notifications. Each bucket selects its events
+//! and webhooks through the S3 API.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `vaultaire cluster compare`: whether all nodes have the same rows.
+//! `vaultaire cluster compare`: checks that all nodes have the same metadata.
 
 use serde_json::{Value, json};
 use vaultaire_cluster::data_dir::recovery_hints::REJOIN;

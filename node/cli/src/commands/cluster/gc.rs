@@ -1,4 +1,4 @@
-//! `vaultaire cluster gc`: stops and resumes all deletions of bytes in the cluster.
+//! `vaultaire cluster gc`: pauses and resumes garbage collection in the whole cluster.
 
 use clap::Subcommand;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! `vaultaire cluster recover`: one node goes on when the majority is lost.
+//! `vaultaire cluster recover`: lets one node continue the cluster after the quorum is permanently lost.
 
 use std::path::PathBuf;
 
@@ -54,7 +54,7 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
     output.print(&value, || next_steps(plan, &node))
 }
 
-/// Nobody should give up nodes by repeating a command line from a page.
+/// Requires `--abandon` to name exactly the lost nodes, so that a copied command line cannot abandon any by accident.
 fn ensure_meant(plan: &RecoveryPlan, said: &[u64]) -> Result<(), Error> {
     let mut said: Vec<NodeId> = said.iter().copied().map(NodeId).collect();
     said.sort_unstable();

@@ -1,4 +1,4 @@
-//! `vaultaire cluster restore`: a backup becomes a cluster of one node.
+//! `vaultaire cluster restore`: restores a metadata backup as a cluster of one node.
 
 mod objects;
 mod report;
@@ -130,7 +130,7 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
     Ok(())
 }
 
-/// A node without peers cannot be asked whether it runs. The restored one would take its disks from it.
+/// A node without peers cannot be asked whether it runs, and the restored node would take over its disks.
 fn ensure_stopped(settings: &Settings) -> Result<(), Error> {
     match TcpListener::bind(settings.admin_addr) {
         Err(error) if error.kind() == ErrorKind::AddrInUse => Err(Error::Unmet(format!(

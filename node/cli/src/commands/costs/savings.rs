@@ -47,7 +47,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let request = admin::GetSavingsRequest {};
     let bucket = args.bucket.as_deref();
     let tiers = client.call(request).await.and_then(|found| read(&found.savings_json, bucket));
-    // An older node does not know the question.
+    // An older node does not support this call.
     let compression = CompressionSaving::measure(&client, bucket).await.unwrap_or_default();
     match (tiers, compression) {
         (Ok(tiers), compression) => {

@@ -1,5 +1,5 @@
-//! `vaultaire dev --demo-adopt`: a company's bucket at a simulated provider is adopted, watched, saves, and is
-//! given back, all within sixty days that pass in two minutes. The node does what it would do with AWS.
+//! `vaultaire dev --demo-adopt`: adopts a bucket at a simulated provider, observes it, tiers it to save money, and
+//! unadopts it, in sixty simulated days that pass in two minutes. The node behaves as it would with AWS.
 
 mod provider;
 mod requests;
@@ -26,7 +26,7 @@ use crate::output::adoption::{block, given_back, saving};
 use crate::output::{dollars, print_note, table};
 use crate::process::demo_clock::{REAL_DURATION, SIMULATED_DAYS};
 
-/// Until then the bucket is only watched.
+/// Until this day, the bucket is only observed, and no object moves.
 const LIVE_DAY: u64 = 3;
 
 #[derive(Debug)]
@@ -43,7 +43,8 @@ struct SharedProvider {
 }
 
 impl SharedProvider {
-    /// Its days end by the node's clock, however slow the machine is. A log that lacked one would mislead the plan.
+    /// Advances the provider to the node's clock, however slow the machine is. A log with a missing day would
+    /// mislead the tiering planner.
     fn lock(&self) -> MutexGuard<'_, Provider> {
         let mut provider = self.provider.lock().unwrap_or_else(PoisonError::into_inner);
         provider.advance_to(self.clock.of(SystemClock.now()).0 / 1000);
@@ -96,7 +97,7 @@ impl AdoptionDemo {
         Ok(())
     }
 
-    /// Until so many midnights of the log have passed.
+    /// Waits until `day` midnights have passed on the access log's clock.
     async fn wait_for(&self, day: u64) {
         let since_s = self.since.0 / 1000;
         let share =

@@ -151,7 +151,7 @@ pub async fn prepare(
     if args.demo && !is_new && !forming.exists() {
         return Err(demo::existing_node_error(path));
     }
-    // A node that goes on running was started by hand, and its second start says so.
+    // A node that keeps running was started by hand, and starting it again reports that.
     let deadline = Instant::now() + LEFTOVERS_MAX;
     while members.iter().any(|own| identity::is_held(&own.data_dir)) && Instant::now() < deadline {
         tokio::time::sleep(POLL).await;
@@ -167,7 +167,7 @@ pub async fn prepare(
     members.iter().try_for_each(|member| configure(path, member, members, args, credentials))
 }
 
-/// Listens for the signal that has ended nodes started again. Until then it would end this process.
+/// Listens for SIGUSR1, which restarts the nodes that have exited. Without a handler, it would end this process.
 pub fn restarts() -> Result<Signal, Error> {
     signal(SignalKind::user_defined1()).map_err(|error| Error::engine("signals", error))
 }
@@ -287,8 +287,8 @@ pub async fn client(node: &RunningNode) -> Result<Client, Error> {
     Target::local(&node.member.data_dir).connect().await
 }
 
-/// Removes a member of this name that has never run. It was let in, and the start was cut short before
-/// its keys were saved: the cluster would wait for it for ever.
+/// Removes a member of this name that has never run. It was admitted, but the start was interrupted before its keys
+/// were saved, so the cluster would wait for it for ever.
 async fn forget_unstarted(client: &Client, node_name: &str) -> Result<(), Error> {
     let request = admin::ListMembersRequest {};
     let members = client.call(request).await?.members;
@@ -370,7 +370,7 @@ impl Member {
             .arg("--json")
             .args(self.command())
             .args(["--ends-with-parent", &format!("--parent={}", std::process::id())])
-            // They were meant for `dev`, and would override the file of every node alike.
+            // These variables were meant for `dev`, and would override the file of every node alike.
             .env_remove("VAULTAIRE_DATA_DIR")
             .env_remove("VAULTAIRE_S3_ADDR")
             .env_remove("VAULTAIRE_ADMIN_ADDR")

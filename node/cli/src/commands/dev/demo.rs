@@ -1,6 +1,6 @@
-//! `vaultaire dev --demo`: simulates a company that uses the bucket for sixty days, in two minutes,
-//! over S3 like any client, on one node or a cluster. The objects and their moves are real; only
-//! the clock of the access log, the learner and the ledger runs faster.
+//! `vaultaire dev --demo`: simulates a company that uses the bucket over S3 for sixty days, in two minutes, on one
+//! node or a cluster. The objects and their moves are real. Only the clock of the access log, the tiering planner
+//! and its savings ledger runs faster.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -22,7 +22,7 @@ use crate::dev_directory::ARCHIVE;
 use crate::output::dollars;
 use crate::process::demo_clock::{REAL_DURATION, SIMULATED_DAYS};
 
-/// How often the terminal is told how far it has come. More lines would push the credentials out of sight.
+/// How often progress is printed. More lines would scroll the credentials out of sight.
 pub const REPORT_EVERY_DAYS: u64 = 10;
 
 /// How long a cluster may take to form, per node. The demonstration begins after that.
@@ -36,7 +36,7 @@ const PRICES: [(&str, &str); 3] =
 /// How long readers wait for an object that is in the archive.
 const RESTORE_WAIT_S: u32 = 30;
 
-/// The loss budget: more than a few hundred megabytes can lose.
+/// The loss budget of tiering, which is more than a few hundred megabytes of objects can lose.
 const RISK_NANO_USD: u64 = 1_000_000_000;
 
 /// Large objects, because fees are charged per object, and savings grow with the bytes.
@@ -221,7 +221,7 @@ impl Demo {
     }
 }
 
-/// Says what was saved so far. The demonstration goes on if that is not known.
+/// Prints the savings so far. The demonstration continues if they are not available.
 async fn report(client: &Client, day: u64) {
     let demonstration = Demonstration { day, days: SIMULATED_DAYS };
     let found = client.call(admin::GetSavingsRequest {}).await.ok();
@@ -313,7 +313,7 @@ impl Workload {
     }
 }
 
-/// The key, again and again.
+/// The content of an object: its key, repeated.
 fn content(key: &str) -> Bytes {
     let line = format!("{key}\n");
     Bytes::from(line.repeat(OBJECT_BYTES.div_ceil(line.len()))).slice(..OBJECT_BYTES)

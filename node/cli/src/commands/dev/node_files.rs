@@ -1,5 +1,4 @@
-//! The files of the nodes of `vaultaire dev --nodes N` and `--regions N`, of which this writes the
-//! configuration.
+//! Writes the configuration files, and chooses the ports, of the nodes of `vaultaire dev --nodes N` and `--regions N`.
 
 use std::net::{SocketAddr, TcpListener};
 use std::ops::Range;
@@ -94,11 +93,11 @@ pub fn configure(
             format!("[peer]\naddr = \"{}\"\n\n", peer_addr(member, s3, &configs)?),
             format!("bucket = \"{}\"\n", args.bucket),
         ),
-        // Its bucket is made later, with versions.
+        // A region's bucket is created later, with versioning.
         Some(region) => (format!("Region {region},"), String::new(), String::new()),
     };
     if member.region.is_some() && s3.port() == 0 {
-        // The other regions remember it.
+        // The other regions store this port, so it must be fixed.
         s3.set_port(free_port(FREE_PORTS, &configs)?.port());
     }
     let mut text = format!(

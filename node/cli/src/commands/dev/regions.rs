@@ -145,7 +145,7 @@ async fn create_bucket(region: &RunningNode, bucket: &str) -> Result<(), Error> 
     let found = client.try_call(&admin::GetBucketRequest { name: name.clone() }).await;
     match found.ok().and_then(|found| found.into_inner().bucket) {
         Some(found) if found.versioning() == admin::Versioning::Enabled => return Ok(()),
-        // A start was cut short between making it and versioning it. Only an empty one is deleted.
+        // A start was interrupted between creating the bucket and enabling versioning. Only an empty one is deleted.
         Some(_) => {
             let request = admin::DeleteBucketRequest { name: name.clone(), ..Default::default() };
             client.call(request).await?;
@@ -157,7 +157,7 @@ async fn create_bucket(region: &RunningNode, bucket: &str) -> Result<(), Error> 
     client.call(request).await.map(drop)
 }
 
-/// As `vaultaire replication remote token` there, and `vaultaire replication remote set` here.
+/// Does what `vaultaire replication remote token` on `to` and `replication remote set` on `from` would do.
 async fn set_remote(from: &RunningNode, to: &RunningNode) -> Result<(), Error> {
     let request = admin::CreateRemoteTokenRequest { name: from.member.name() };
     let admin::CreateRemoteTokenResponse { access_key, secret_key, authority } =
@@ -174,7 +174,7 @@ async fn set_remote(from: &RunningNode, to: &RunningNode) -> Result<(), Error> {
     client(from).await?.call(request).await.map(drop)
 }
 
-/// With existing objects, for a region that comes later than the others.
+/// Includes existing objects, for a region that is added after the others.
 async fn replicate(from: &RunningNode, to: &RunningNode, bucket: &str) -> Result<(), Error> {
     let (bucket, remote) = (format!("{BUCKETS}{bucket}"), to.member.name());
     let request =

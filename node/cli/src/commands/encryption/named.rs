@@ -1,4 +1,4 @@
-//! `vaultaire encryption key`: the keys that clients ask for by name, and their form in an export.
+//! `vaultaire encryption key`: manages the named keys that S3 clients select with `aws:kms`.
 
 use std::path::PathBuf;
 

@@ -1,8 +1,8 @@
-//! The last check of a complete bucket, and the list of all checks that it has passed.
+//! The last check of `vaultaire migrate` on a fully migrated (*complete*) bucket, and the list of checks it has passed.
 //!
-//! A bucket becomes complete only after the nodes have compared it with the source, since they know
-//! which differences clients have made. They no longer watch the source after that, so this module
-//! lists it once more for later writes.
+//! A bucket becomes complete only after the nodes have compared it with the source, since they know which
+//! differences clients have made. They no longer watch the source after that, so this module lists it once more for
+//! *late* versions, which were written there after the comparison.
 
 use serde::Serialize;
 use vaultaire_cluster::error::Error;
@@ -19,7 +19,7 @@ use super::source::failed;
 use crate::client::Client;
 use crate::output::time;
 
-/// Why the source has no object that its listings omit.
+/// The evidence that the source has no object that its listings omit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Completeness {
@@ -30,7 +30,7 @@ pub enum Completeness {
 }
 
 pub struct Comparison {
-    /// Of the source's listing.
+    /// The totals of the source's listing.
     pub totals: Totals,
     pub completeness: Completeness,
     /// The source's time before the nodes' comparison. None: `adopt finish` ended the migration.

@@ -1,4 +1,4 @@
-//! Whether a run covers all buckets of the source.
+//! Decides whether a run of `vaultaire migrate` covers all buckets of the source server.
 //!
 //! MinIO shows a key without `s3:ListAllMyBuckets` only the buckets that it may use, and the response
 //! does not say so. Only the drives or the bucket export can show that a bucket is missing.
@@ -11,7 +11,7 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Coverage {
-    /// By `--bucket`.
+    /// The operator has selected buckets with `--bucket`.
     Selected,
     #[default]
     ListedForKey,

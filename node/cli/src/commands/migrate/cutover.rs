@@ -1,5 +1,6 @@
-//! Takes each served bucket to the end: cutover, move, search for unlisted objects, final comparison
-//! and last settings. The nodes do the work, and go on with it if this command is interrupted.
+//! Completes the migration of each bucket for `vaultaire migrate --cut-over`: the cutover (after which the cluster
+//! owns the bucket), the move of its objects, a search for unlisted objects, the final comparison and the last
+//! settings. The nodes do the work, and continue it if this command is interrupted.
 
 use std::time::Duration;
 
@@ -23,14 +24,14 @@ use super::{Args, BUCKETS_AT_ONCE, policy};
 use crate::client::{Client, refused};
 use crate::output::{bytes, print_note};
 
-/// A bucket needs about eight, and more if it must return to moving.
+/// A bucket needs about eight steps, and more if it must return to moving objects.
 const STEPS_MAX: usize = 50;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The precision of the source's `Date` header.
 const SECOND: Duration = Duration::from_secs(1);
 
-/// How one bucket has ended.
+/// The outcome of one bucket's migration.
 pub struct BucketResult {
     pub stage: MigrationStage,
     pub notes: Vec<String>,
@@ -43,7 +44,7 @@ struct Cutover<'a> {
     args: &'a Args,
     plan: &'a Plan,
     bucket: &'a BucketPlan,
-    /// The last one that was seen.
+    /// The last stage that was observed.
     stage: MigrationStage,
     has_begun: bool,
     /// What the search of the drives could not migrate. None: there was no search yet.
@@ -128,7 +129,7 @@ impl<'a> Cutover<'a> {
             Err(error) => Err(error),
         };
 
-        // An incomplete bucket is served too, so it must also follow a revocation.
+        // An incomplete bucket is served too, so a revocation at the source must also be imported.
         let imported = self.import(None).await;
         let mut notes = self.notes;
         if let (Err(_), Err(why)) = (&outcome, &imported) {
@@ -444,12 +445,12 @@ impl<'a> Cutover<'a> {
     }
 }
 
-/// Saves the rest of a worker's pause for each bucket. If this fails, the worker only starts later.
+/// Wakes a worker, so that no bucket waits for the rest of its pause. If this fails, the worker only starts later.
 async fn wake(client: &Client, worker: &str) {
     let _woken = client.call(admin::RunWorkerRequest { name: worker.to_owned() }).await;
 }
 
-/// A precondition is for the operator. Any other failure is tried again.
+/// A failed precondition is reported to the operator. Any other failure is retried.
 fn refusal(status: Status) -> Result<Option<String>, Error> {
     if status.code() == Code::FailedPrecondition {
         return Ok(Some(status.message().to_owned()));
@@ -474,7 +475,7 @@ async fn exists(bucket: &BucketAtSource, key: &str) -> Result<bool, Error> {
     match bucket.client.send(request).await {
         Ok(_) => Ok(true),
         Err(error) if error.has_status(StatusCode::NOT_FOUND) => Ok(false),
-        // It uses SSE-C.
+        // The object uses SSE-C.
         Err(error) if error.has_status(StatusCode::BAD_REQUEST) => Ok(true),
         Err(error) => Err(Error::Unmet(format!("{key:?} cannot be read: the source {error}"))),
     }

@@ -53,7 +53,7 @@ pub struct Source<'a> {
     pub url: &'a str,
     /// The user that owns all of its buckets in the cluster.
     pub owner: &'a str,
-    /// Those that the cluster already has from it.
+    /// The buckets that the cluster has already adopted from this server.
     pub buckets: &'a [String],
     pub access_key: &'a str,
     pub secret_key: &'a str,
@@ -62,7 +62,7 @@ pub struct Source<'a> {
 /// An export that was read and translated.
 pub struct Import {
     request: admin::MigrateIdentitiesRequest,
-    /// What is known without the cluster.
+    /// The part of the report that is known without asking the cluster.
     report: Report,
 }
 

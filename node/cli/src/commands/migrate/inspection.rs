@@ -1,5 +1,5 @@
-//! The plan for one bucket: its settings and contents at the source, its state in the cluster, and what
-//! cannot be migrated. A *blocker* stops the whole run before any change. A *note* does not.
+//! Inspects one bucket for `vaultaire migrate`: its settings and contents at the source, its state in the cluster,
+//! and what cannot be migrated. A *blocker* stops the whole run before any change. A *note* is only reported.
 
 use reqwest::StatusCode;
 use tonic::Code;
@@ -16,7 +16,7 @@ use super::source::{BucketAtSource, failed, found, required};
 use super::{Args, policy};
 use crate::client::{Client, refused};
 
-/// The limits of the mode `own`, which would only show after the cutover has begun.
+/// Limits of migration (the mode `own`), which would otherwise be hit only after the cutover has begun.
 const KEY_VERSIONS_MAX: u64 = 10_000;
 const SEAWEEDFS_VERSIONS_MAX: u64 = 1000;
 
@@ -50,7 +50,7 @@ const NOT_COPIED: [(&str, &[&str], &str); 4] = [
 pub struct BucketPlan {
     pub source: BucketAtSource,
     pub state: admin::GetMigrationResponse,
-    /// As S3 has it. Empty: it was never enabled.
+    /// The versioning status, as S3 reports it. Empty: it was never enabled.
     pub versioning: String,
     pub has_object_lock: bool,
     pub settings: admin::SourceSettings,

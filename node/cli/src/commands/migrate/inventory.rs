@@ -1,5 +1,5 @@
-//! Counts what a source bucket lists, a page at a time. It can also send a HEAD for each version, since
-//! a standard listing does not show encryption.
+//! Counts the versions that a source bucket lists, page by page, for the plan of `vaultaire migrate`. It can also
+//! send a HEAD for each version, since a standard listing does not show encryption.
 
 use futures::{StreamExt, TryStreamExt, stream};
 use reqwest::{Method, StatusCode};
@@ -27,14 +27,14 @@ pub struct Totals {
 #[derive(Debug, Default)]
 pub struct Inventory {
     pub totals: Totals,
-    /// The longest history of one key.
+    /// The largest number of versions of one key.
     pub key_versions_max: u64,
     pub archived: Finding,
     /// The HEAD was refused, as it is for SSE-C.
     pub unreadable: Finding,
     /// The version ID of that example, in a versioned bucket.
     pub unreadable_id: Option<String>,
-    /// The source lists them under another key than they have.
+    /// Objects that the source lists under a different key than their own.
     pub mislisted: Finding,
     pub has_encrypted: bool,
     /// Current objects with data, by key and size, for the estimate.

@@ -1,4 +1,5 @@
-//! Everything that a run finds out before it changes anything. `inspection` does this for each bucket.
+//! The plan of `vaultaire migrate`: everything that a run checks before it changes anything. `inspection` makes the
+//! checks for each bucket.
 
 use std::path::Path;
 
@@ -369,8 +370,8 @@ pub fn not_proven(provider: Provider) -> String {
     format!("--cut-over cannot prove from listings that nothing is left behind: {advice}")
 }
 
-/// Those that the cluster has from this source. Another bucket can have the same name, and the
-/// imported users must not gain access to it.
+/// The buckets that the cluster has from this source. Another bucket can have the same name, and the imported users
+/// must not gain access to it.
 async fn migrated_names(session: &Session, names: &[String]) -> Result<Vec<String>, Error> {
     let mut migrated = Vec::new();
     for name in names.iter().filter(|name| BucketName::parse(name).is_ok()) {

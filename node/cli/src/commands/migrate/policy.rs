@@ -1,6 +1,6 @@
-//! Reads the policy of a source bucket. MinIO applies it to anonymous requests only, and other stores to
-//! all requests. Either reading of the other kind could grant more access, so the policy of a store
-//! that is not identified is refused.
+//! Reads the policy of a source bucket for `vaultaire migrate`. MinIO applies it to anonymous requests only, and
+//! other stores to all requests. The wrong interpretation could grant more access, so the policy of an unidentified
+//! store is refused.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin::SourceSettings;

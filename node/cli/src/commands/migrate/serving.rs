@@ -1,5 +1,5 @@
-//! Serves each bucket from the source, with its policy, tags and CORS rules. Applications can then use
-//! the cluster's endpoint.
+//! The first phase of `vaultaire migrate`: adopts each bucket, so that the cluster serves it from the source with
+//! its policy, tags and CORS rules. Applications can then use the cluster's endpoint.
 
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::error::Error;

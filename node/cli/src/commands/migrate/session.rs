@@ -1,5 +1,5 @@
-//! The connections of one run to a node and to the source, which outlast a restart of either, and
-//! the progress that the run shows on stderr.
+//! The connections of a `vaultaire migrate` run to a node and to the source server, which survive a restart of
+//! either, and the progress that the run shows on stderr.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -1,5 +1,5 @@
-//! The source server, as this command reaches it. The command only reads there. The nodes have their own
-//! connection, with the same options.
+//! The read-only client with which `vaultaire migrate` queries the source server. The nodes have their own
+//! connections, with the same options.
 
 use std::path::PathBuf;
 
@@ -22,7 +22,7 @@ use vaultaire_storage::source_bucket::{Payload, SourceClient, SourceRequest};
 use crate::arguments::endpoint::EndpointArgs;
 use crate::arguments::files::read_text;
 
-/// No cluster has this ID, so none takes a request of this command for its own.
+/// No cluster has this ID, so none mistakes a request of this command for its own.
 const NO_CLUSTER: ClusterId = ClusterId([0; 16]);
 
 #[derive(Debug, clap::Args)]
@@ -46,7 +46,7 @@ pub struct SourceArgs {
 }
 
 pub struct SourceServer {
-    /// Without the name of a bucket.
+    /// The connection settings, without a bucket name.
     pub source_bucket: SourceBucket,
     pub secret_key: String,
     options: admin::EndpointOptions,
@@ -107,7 +107,7 @@ impl SourceServer {
         Ok(zip)
     }
 
-    /// A refusal is an answer too.
+    /// A refusal also shows that the server is up.
     pub async fn is_up(&self) -> bool {
         !matches!(self.client.read("", &[]).await, Err(SourceError::Unreachable(_)))
     }

@@ -83,7 +83,7 @@ encryption  {keys}{events}
     )
 }
 
-/// Whether new objects are encrypted, and what to do if a lost cluster could not be read.
+/// Whether new objects are encrypted, and what to do if their keys would be lost with the cluster.
 fn encryption(status: &admin::GetStatusResponse) -> String {
     let export = "`vaultaire encryption export FILE`";
     match (status.ring_key, status.exported_ring_key) {

@@ -1,4 +1,5 @@
-//! `vaultaire replication remote`: other regions. One gives out a token, and the other one is set up with it.
+//! `vaultaire replication remote`: manages remotes, the clusters and S3 services that buckets replicate to. The
+//! destination cluster creates a token, with which the sending cluster is configured.
 
 use std::path::PathBuf;
 
@@ -16,7 +17,7 @@ use crate::arguments::files::read_text;
 use crate::client::{Client, NodeArgs};
 use crate::output::{Output, provider, table};
 
-/// Tells a token from other secrets, and says how the rest is read.
+/// Distinguishes a token from other secrets, and identifies its format.
 const TOKEN_PREFIX: &str = "vaultaire-remote-1.";
 
 pub type Args = NodeArgs<Command>;
@@ -238,7 +239,7 @@ async fn list(client: Client, output: Output) -> Result<(), Error> {
     })
 }
 
-/// Names what is sent from now on.
+/// Resumes replication to a remote, and prints the backlog that will now be sent.
 async fn resume(client: Client, name: String, output: Output) -> Result<(), Error> {
     let mut links = client.call(admin::GetReplicationStatusRequest::default()).await?.links;
     links.retain(|link| link.remote == name);

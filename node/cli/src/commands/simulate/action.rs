@@ -1,4 +1,4 @@
-//! The text of one recommended action.
+//! Formats one action that `vaultaire simulate` recommends.
 
 use vaultaire_learner::advice::actions::Action;
 

@@ -1,4 +1,5 @@
-//! `vaultaire simulate --adopted`: fetches the files that somebody else would have to bring.
+//! `vaultaire simulate --adopted`: fetches an adopted bucket's access log and inventory from the cluster, so that
+//! the user need not supply them as files.
 
 use std::fs;
 
@@ -15,7 +16,7 @@ use super::input;
 use crate::output::{print_note, time};
 use crate::runtime::run_command;
 
-/// Returns the same command with a log and an inventory, which are in the folder.
+/// Returns the same arguments with the fetched log and inventory, and the folder that holds those.
 pub fn fetch(args: &Args, name: &str) -> Result<(Args, TempDir), Error> {
     let (with_log, with_inventory) = (args.log.is_none(), args.inventory.is_empty());
     let ((folder, log), mut since) = (input::new_folder()?, String::new());
@@ -49,7 +50,7 @@ pub fn fetch(args: &Args, name: &str) -> Result<(Args, TempDir), Error> {
     Ok((args, folder))
 }
 
-/// A file of rules replaces all that a bucket has.
+/// Checks for existing lifecycle rules, since applying the generated file would replace them all.
 fn check_present_rules(args: &Args, adoption: &admin::Adoption) -> Result<(), Error> {
     let count = adoption.survey.as_ref().and_then(|survey| survey.lifecycle_rules);
     if args.lifecycle.is_some() || count == Some(0) {

@@ -1,4 +1,4 @@
-//! What people see first of a simulation: what is paid today, and what to do about it.
+//! The first part of the text output of `vaultaire simulate`: the current cost, and the recommended actions.
 
 use vaultaire_learner::advice::Advice;
 use vaultaire_learner::advice::actions::Action;
@@ -19,7 +19,7 @@ pub fn text(advice: &Advice) -> String {
     parts.map(printable).collect::<Vec<_>>().join("\n\n")
 }
 
-/// Names come from logs, and must not steer a terminal.
+/// Names come from logs, and must not send escape sequences to a terminal.
 pub fn printable(text: &str) -> String {
     text.replace(|letter: char| letter.is_control() && letter != '\n', "\u{fffd}")
 }
@@ -28,7 +28,7 @@ fn money(amount: i128) -> String {
     dollars(amount, places(amount.abs()))
 }
 
-/// The sum that all savings are against, and what is paid besides.
+/// The current cost, against which all savings are measured, and the other charges.
 fn paid(advice: &Advice) -> String {
     let (month, day) = (money(advice.paid.month_nanousd), |at_s: u64| Date::of_day(at_s / DAY_S));
     let mut text =
@@ -118,7 +118,7 @@ fn rules(advice: &Advice) -> String {
     text
 }
 
-/// What an inventory alone can tell.
+/// The estimate that needs only an inventory: the saving if all objects were moved and never read.
 fn unread(advice: &Advice) -> String {
     let rows = advice.unread.iter().map(|tier| {
         let (saving, fee) = (money(tier.saving_month_nanousd), money(tier.fee_nanousd));
@@ -136,7 +136,7 @@ fn unread(advice: &Advice) -> String {
     text
 }
 
-/// The real bill beside what was worked out, and why lines differ.
+/// The real bill beside the computed one, and why their lines differ.
 fn bill(advice: &Advice) -> String {
     let Some(bill) = &advice.bill else { return String::new() };
     let row = |what: &str, billed, computed| vec![what.to_owned(), money(billed), money(computed)];

@@ -20,7 +20,7 @@ use crate::commands::simulate::to_cli_error;
 const ADVICE: &str = "Recommendation options";
 const POLICIES: &str = "Policy comparison options";
 
-/// In place of all policies.
+/// The value that selects no policy.
 const NONE: &str = "none";
 
 const EXAMPLES: &str = "\
@@ -140,7 +140,7 @@ pub struct Args {
 }
 
 impl Args {
-    /// Whether policies are compared, which takes a log.
+    /// Whether policies are compared, which requires an access log.
     pub fn compares(&self) -> bool {
         (self.log.is_some() || self.cluster) && self.policies != [NONE]
     }
@@ -176,7 +176,7 @@ impl Args {
         Err(Error::Usage(why.to_owned()))
     }
 
-    /// The words of this command that a further one has to repeat.
+    /// The arguments that a suggested follow-up command has to repeat.
     pub fn invocation(&self) -> Invocation {
         let shown = |path: &Path| path.display().to_string();
         let option = |name: &str, value: Option<String>| {

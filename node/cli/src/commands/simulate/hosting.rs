@@ -13,7 +13,7 @@ use crate::commands::simulate::hosting::directory::SetupDirectory;
 use crate::commands::simulate::{print_warnings, to_cli_error};
 use crate::output::print_note;
 
-/// All that can be checked before the log is read.
+/// The inputs that can be validated before the access log is read.
 pub struct Request {
     pub providers: Vec<Book>,
     directory: Option<SetupDirectory>,

@@ -1,4 +1,4 @@
-//! The log that is simulated: given as files, or fetched from a running cluster first.
+//! The access log that `vaultaire simulate` reads: given as files, or fetched from a running cluster first.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::{self, File};
@@ -31,8 +31,7 @@ use crate::runtime::run_command;
 
 const READING: &str = "reading {wide_bar} {bytes}/{total_bytes}, {eta} left";
 
-/// The provider of a cluster's book. Whoever sells the storage, its lifecycle rules cannot move the
-/// objects of a cluster.
+/// The provider name in a cluster's price book. No real provider's lifecycle rules can move a cluster's objects.
 const PROVIDER: &str = "your cluster";
 
 /// It sorts after the parts of the log, so that its lines come last within their second.
@@ -42,7 +41,7 @@ const MISSING_DELETES: &str = "missing-deletes.csv";
 pub struct LogInput {
     log: PathBuf,
     inventories: Vec<PathBuf>,
-    /// None: the log is not of a cluster, or its node is of a release that tells no more.
+    /// None: the log is not from a cluster, or the node's release does not report prices.
     cluster: Option<ClusterPrices>,
     moves: RecordedMoves,
     fetched: Option<TempDir>,
@@ -118,7 +117,7 @@ impl LogInput {
         let classes: BTreeMap<&str, String> = classes.collect();
         let class = |tier| match classes.get(tier) {
             Some(class) => Some(class.as_str()),
-            // As in the cluster's ledger, an object is charged as where it was before.
+            // As in the cluster's savings ledger, an object in an unpriced tier is charged at its previous tier.
             None => (!is_own).then_some(tier),
         };
         let read = || {
@@ -144,9 +143,9 @@ impl LogInput {
         Ok(log)
     }
 
-    /// Lifecycle rules delete objects without a line in a cluster's log, and a crash loses lines. As
-    /// in the ledger, what the inventory lacks ends after its last access or move. Returns whether
-    /// the log has got such lines.
+    /// Lifecycle rules delete objects without a line in a cluster's log, and a crash loses lines. As in the savings
+    /// ledger, an object that the inventory lacks counts as deleted after its last access or move. Returns whether
+    /// such deletions were added.
     fn add_missing_deletes(&self, log: &Log) -> Result<bool, Error> {
         let Some(folder) = &self.fetched else { return Ok(false) };
         let inventory = read_if_sent(&folder.path().join(INVENTORY))?.unwrap_or_default();

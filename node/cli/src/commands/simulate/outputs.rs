@@ -1,4 +1,4 @@
-//! The files that a simulation writes. All of them can be written when the work begins.
+//! The files that `vaultaire simulate` writes. Each is checked for writability before the simulation begins.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Seek};
@@ -28,7 +28,7 @@ pub struct Outputs {
     folders: Option<OutputFile>,
     rules: Option<(OutputFile, Language, Provider)>,
     records: Option<OutputFile>,
-    /// What the planned decisions are written to during the simulation.
+    /// The temporary file that receives the planner's decisions during the simulation.
     pub draft: Option<File>,
 }
 
@@ -149,7 +149,7 @@ fn unwritten(file: &OutputFile, error: LearnerError) -> Error {
     }
 }
 
-/// The file for rules, their language by the ending of its name, and who carries them out.
+/// The file for lifecycle rules, their format (from its extension), and the provider that applies them.
 fn rules(path: &Path, book: &Book) -> Result<(OutputFile, Language, Provider), Error> {
     let Some(provider) = Provider::of(book) else {
         return Err(Error::Usage(format!(

@@ -1,4 +1,4 @@
-//! What people see of the policies: what each would have saved of what is paid today.
+//! The text table in which `vaultaire simulate` compares tiering policies: what each would have cost and saved.
 
 use vaultaire_learner::advice::Advice;
 use vaultaire_learner::advice::actions::ActionKind;
@@ -12,7 +12,7 @@ use crate::output::table;
 
 const DOLLAR: i128 = 1_000_000_000;
 
-/// The most buckets that are shown to people; programs get all.
+/// The most buckets in the text output. The JSON output has all.
 const BUCKETS_MAX: usize = 20;
 
 pub fn text(advice: &Advice, report: &Report) -> String {

@@ -1,4 +1,5 @@
-//! `vaultaire site token` and `vaultaire site join`.
+//! `vaultaire site token` and `vaultaire site join`: one cluster creates a token, with which another joins it for
+//! site replication of buckets and identities.
 
 use std::path::Path;
 
@@ -14,7 +15,7 @@ use crate::arguments::files::read_text;
 use crate::client::Client;
 use crate::output::{self, Output, table};
 
-/// Tells a site token from other secrets, and says how the rest is read.
+/// Distinguishes a site token from other secrets, and identifies its format.
 const TOKEN_PREFIX: &str = "vaultaire-site-1.";
 
 #[derive(Deserialize, Serialize)]

@@ -1,4 +1,4 @@
-//! `vaultaire site mirror`.
+//! `vaultaire site mirror`: makes all deletions in shared buckets replicate between sites, with optional exceptions.
 
 use serde_json::json;
 use vaultaire_cluster::error::Error;

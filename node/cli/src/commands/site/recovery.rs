@@ -1,4 +1,5 @@
-//! `vaultaire site deleted`, `recover` and `purge`.
+//! `vaultaire site deleted`, `recover` and `purge`: list, recover or destroy the deleted versions and buckets that
+//! a site still retains.
 
 use serde_json::json;
 use vaultaire_cluster::error::Error;

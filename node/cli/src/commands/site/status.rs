@@ -1,4 +1,4 @@
-//! `vaultaire site status`.
+//! `vaultaire site status`: shows the sites, and the replication lag in each direction between them.
 
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;

@@ -1,5 +1,5 @@
-//! `vaultaire tier bucket`: whether the objects of a bucket move between tiers by themselves,
-//! and how much that may lose.
+//! `vaultaire tier bucket`: configures automatic tiering for a bucket, and its loss budget: the most that moving
+//! objects may cost compared with not moving them. In shadow mode, savings are only estimated.
 
 mod rule;
 
@@ -61,7 +61,7 @@ fn risk(text: &str) -> Result<Risk, String> {
         // Thousandths of a month are exact enough for a forecast.
         let months = NanoUsd::from_dollars(months.trim()).ok_or_else(wrong)?;
         return match u32::try_from(months.0 / 1_000_000) {
-            // Zero millimonths would mean the former budget.
+            // The admin API reads zero millimonths as "keep the current budget".
             Ok(0) => Ok(Risk::NanoUsd(0)),
             months => months.map(Risk::Millimonths).map_err(|_| wrong()),
         };
@@ -78,7 +78,7 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
     let request = admin::GetTieringRequest { bucket: bucket.clone() };
     let former = client.call(request).await?.tiering.unwrap_or_default();
 
-    // Without options, show the tiering. A bucket without one enters shadow mode.
+    // Without options, show the tiering settings. A bucket that has none enters shadow mode.
     let has_options =
         args.live || args.shadow || args.off || !args.tiers.is_empty() || args.risk.is_some();
     let changes_settings = has_options || former.tiers.is_empty();

@@ -1,5 +1,6 @@
-//! `vaultaire tier evacuate`: moves everything from one tier to another, and keeps a record of it here.
-//! The cluster does the work as a `stored` operation. Until all nodes are upgraded, the command moves the `pages` itself.
+//! `vaultaire tier evacuate`: moves all objects from one tier to another, and lists them in a local manifest file.
+//! The cluster does the work as a long-running operation (`stored`). Until all nodes are upgraded, the command
+//! drives the moves itself, page by page (`pages`).
 
 pub mod check;
 pub mod manifest;
@@ -150,7 +151,7 @@ fn restored_days(plan: &admin::PlanEvacuationResponse) -> u32 {
     u32::try_from(days).unwrap_or(u32::MAX).saturating_add(RESTORED_DAYS)
 }
 
-/// How long it takes at most: archives first, then the bytes at the pace of one node.
+/// The longest expected duration: restores from archives first, then the copying at the rate of one node.
 fn duration(plan: &admin::PlanEvacuationResponse) -> Duration {
     let restores = u64::from(plan.restore_hours) * HOUR_S;
     Duration::from_secs(restores + plan.size_bytes / plan.bytes_per_second.max(1))

@@ -105,7 +105,7 @@ async fn explain_object(url: &str, target: &Target, output: Output) -> Result<()
             None => "no move is planned\n".to_owned(),
             Some(record) => {
                 let date = Date::of_day(record.timestamp / DAY_S);
-                // Nothing is sent from a bucket that is only watched.
+                // A bucket in shadow mode moves nothing.
                 let sends = found.moves_to.is_empty() && tiers != [record.to.as_str()];
                 let verb = if sends { "would move" } else { "moved" };
                 format!(

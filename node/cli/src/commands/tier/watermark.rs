@@ -1,4 +1,4 @@
-//! `vaultaire tier watermark`: the fill above which objects leave a tier.
+//! `vaultaire tier watermark`: the usage above which objects are moved out of a tier.
 
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;

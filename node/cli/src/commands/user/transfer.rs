@@ -1,5 +1,5 @@
-//! `vaultaire user export` and `import`: the same users, keys and policies in another cluster. The nodes
-//! encrypt and open the file, so no secret of a user passes through here in the clear.
+//! `vaultaire user export` and `import`: copy users, keys and policies to another cluster. The nodes encrypt and
+//! decrypt the file, so no user's secret passes through this command in plaintext.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -125,7 +125,7 @@ fn word(outcome: Outcome) -> &'static str {
 
 fn text(answer: &admin::ImportUsersResponse, args: &ImportArgs) -> String {
     let mut differences: Vec<&Difference> = answer.differences.iter().collect();
-    // What needs a decision comes last, where it is seen.
+    // Entries that need a decision are printed last, where they are most visible.
     differences
         .sort_by_key(|one| (one.outcome() != Outcome::Deleted, one.outcome, one.needs_action));
     let count = |outcome| differences.iter().filter(|one| one.outcome() == outcome).count();

@@ -1,4 +1,5 @@
-//! Reads the answers of a check. SIGINT and SIGTERM cancel a check that the cluster has stored.
+//! Reads the response stream of `vaultaire verify`. If the command has started a verification that the cluster runs
+//! as a stored operation, SIGINT and SIGTERM cancel it.
 
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ const CANCEL_MAX: Duration = Duration::from_secs(5);
 pub struct CheckResult {
     pub summary: admin::VerifySummary,
     pub findings: Vec<admin::VerifyFinding>,
-    /// Only of a check that another command has begun.
+    /// Set only for a verification that another command has started.
     pub began_ms: Option<u64>,
 }
 
@@ -62,7 +63,7 @@ pub async fn read(
     }
 }
 
-/// Returns the progress if it is that of a stored check.
+/// Returns the progress if it belongs to a stored operation.
 fn note_operation(
     target: &Target,
     progress: admin::VerifyProgress,

@@ -1,4 +1,4 @@
-//! What a check reads from stores in the cloud, and what their providers charge for that.
+//! Estimates how much `vaultaire verify` reads from cloud backends, and what their providers charge for that.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::prices::Book;
@@ -7,7 +7,7 @@ use vaultaire_runtime::admin;
 use crate::client::Target;
 use crate::output::{bare, bytes, dollars};
 
-/// The reading of everything in one store.
+/// The cost of reading all data in one cloud backend.
 #[derive(Debug, PartialEq, Eq, serde::Serialize)]
 pub struct StoreRead {
     backend: String,
@@ -15,7 +15,7 @@ pub struct StoreRead {
     size_bytes: u64,
     /// Requests and retrieval. `None`: its tier has no price.
     nano_usd: Option<i64>,
-    /// What comes on top at most if the node runs outside of that cloud.
+    /// The most that egress adds if the node runs outside that cloud.
     egress_nano_usd: Option<i64>,
 }
 

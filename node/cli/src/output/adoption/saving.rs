@@ -1,4 +1,4 @@
-//! What `vaultaire adopt status` and `unadopt` say about money.
+//! Formats the costs and savings that `vaultaire adopt status` and `unadopt` print.
 
 use serde_json::{Map, Value, json};
 use vaultaire_runtime::admin::{Adoption, AdoptionSaving, UnadoptBucketResponse};
@@ -141,7 +141,7 @@ fn promise(saving: &AdoptionSaving) -> String {
     )
 }
 
-/// What a bucket that was given back keeps of its time here.
+/// The changes that remain in a source bucket after `unadopt`, such as storage classes and lifecycle rules.
 pub fn left_behind(answer: &UnadoptBucketResponse) -> Vec<Line> {
     let classes = answer.left.iter().map(|left| {
         let price = dollars(left.read_gigabyte_nano_usd);

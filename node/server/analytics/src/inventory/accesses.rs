@@ -1,4 +1,5 @@
-//! The access log as a table, with a run for each day. Days stay, also after the log has dropped them.
+//! Exports the access log as an inventory table, with one run (set of files) for each day. Exported days are kept
+//! even after the access log has expired them.
 
 use std::io::Cursor;
 
@@ -29,7 +30,7 @@ const LINES_AT_ONCE: usize = 5000;
 
 type Lines = csv::Reader<MultiGzDecoder<Cursor<Bytes>>>;
 
-/// Writes the days that may have grown since the last run, and returns their rows.
+/// Writes the days that may have grown since the last run, and returns the number of rows.
 pub async fn write(
     ctx: &AnalyticsContext,
     destination: &Destination<'_>,
@@ -55,7 +56,7 @@ pub async fn write(
     Ok(rows)
 }
 
-/// The parts of a log in their order, each with its day. Those are left out whose day was long over at `since`.
+/// The parts of a log in order, each with its day. Days that ended well before `since` are omitted.
 pub async fn parts_since(
     objects: &InternalBucket,
     prefix: &str,
@@ -82,7 +83,7 @@ fn next_cells(lines: &mut Lines) -> Result<Cells, Error> {
         let line = line.map_err(|error| Error::engine("the access log", error))?;
         let text = |place| Some(Cell::Text(line.get(place).unwrap_or_default().to_owned()));
         let number = |place| line.get(place)?.parse::<u64>().ok();
-        // A day that was merged has the header of each part.
+        // A merged day repeats the header line of each part.
         let Some(at_s) = number(0) else { continue };
         cells.extend([
             Some(Cell::Time(TimeMs(at_s * 1000))),

@@ -1,4 +1,4 @@
-//! The columns of a table of objects: AWS's, by its names and in its order, and then the cluster's own.
+//! The columns of an object inventory: those of S3 Inventory, with its names and order, and then Vaultaire's own.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -12,7 +12,7 @@ use vaultaire_router::{acl, checksum, headers, object_lock, regions};
 use crate::inventory::facts::ObjectFacts;
 use crate::inventory::file::{Cell, Cells, Column, ColumnKind};
 
-/// These say the same of nearly every object, so only those get them who ask.
+/// These columns have the same value for nearly every object, so they are included only on request.
 pub const RARE: [&str; 3] =
     ["IntelligentTieringAccessTier", "BucketKeyStatus", "ObjectAccessControlList"];
 

@@ -1,4 +1,4 @@
-//! What analytics takes from the rest of the node.
+//! The parts of a node that inventories, PostgreSQL loads and cost reports depend on.
 
 use std::fmt::Debug;
 use std::sync::Arc;

@@ -1,5 +1,6 @@
-//! The folder of an inventory, in AWS's layout. Files go through S3, so policies, quotas, encryption and events
-//! hold. A run counts once its manifest is there.
+//! Writes inventory files to their destination folder, in AWS's layout, and deletes old runs. Files go through the
+//! S3 API, so policies, quotas, encryption and events apply. A *run* is one inventory report. It is complete once
+//! its manifest exists.
 //!
 //! ```text
 //! data/dt=2026-12-24-00-15/00000.parquet     2026-12-24T00-15Z/manifest.json
@@ -45,7 +46,7 @@ const SYMLINK: &str = "symlink.txt";
 const MINUTE_MS: u64 = 60_000;
 const DAY_MINUTES: u64 = 24 * 60;
 
-/// How many minutes a run tries that other nodes have just taken.
+/// How many minutes a run tries as its name, if other nodes have just taken them.
 const CLAIMS_MAX: usize = 10;
 const REFUSAL_BYTES_MAX: usize = 64 * 1024;
 
@@ -64,16 +65,16 @@ pub struct Delivery<'a> {
     format: TableFormat,
     began: TimeMs,
     minute: u64,
-    /// Otherwise its first file must be new, or the run takes the next minute.
+    /// If false, the run claims its minute by creating its first file, and takes the next minute if that file exists.
     owns_minute: bool,
-    /// What the names of its files begin with.
+    /// The prefix of the run's file names.
     stem: &'static str,
     open: Option<TableFile>,
     files: Vec<WrittenFile>,
     rows: u64,
 }
 
-/// As a manifest lists it.
+/// A data file, as the manifest lists it.
 #[derive(Serialize)]
 struct WrittenFile {
     key: String,
@@ -83,7 +84,7 @@ struct WrittenFile {
 }
 
 impl<'a> Destination<'a> {
-    /// The owner of the source writes, or for the whole cluster that of the destination.
+    /// Writes with the permissions of the source bucket's owner, or for a cluster-wide inventory the destination's.
     pub async fn open(
         ctx: &'a AnalyticsContext,
         inventory: &'a Inventory,
@@ -118,7 +119,7 @@ impl<'a> Destination<'a> {
         })
     }
 
-    /// Begins the run of this time, also if there is one. No inventory that gets the folder later removes it.
+    /// Begins the run for this time, replacing any existing one. A later inventory in the same folder never removes it.
     pub fn replace(&'a self, began: TimeMs, columns: Vec<Column>) -> Delivery<'a> {
         let format = TableFormat { columns, is_csv: self.inventory.destination.is_csv };
         Delivery {
@@ -141,7 +142,7 @@ impl<'a> Destination<'a> {
         Ok(())
     }
 
-    /// The files of all runs, with their minutes. Whatever else lies in the folder is left alone.
+    /// The files of all runs, with their minutes. Other objects in the folder are ignored.
     async fn files(&self) -> Result<Vec<(u64, String)>, Error> {
         let (mut pages, mut files) =
             (ObjectPages::new(self.bucket.id, self.folder.clone()), Vec::new());
@@ -220,7 +221,7 @@ impl Delivery<'_> {
         if is_full { self.end_file().await } else { Ok(()) }
     }
 
-    /// Even a run without rows has a file, so that questions find the columns.
+    /// Even a run without rows has a file, so that queries find the columns.
     async fn end_file(&mut self) -> Result<(), Error> {
         let file = match self.open.take() {
             Some(file) => file,
@@ -253,7 +254,7 @@ impl Delivery<'_> {
         Err(Error::Unmet("other nodes are writing this inventory".to_owned()))
     }
 
-    /// Returns the number of rows. As at AWS, the checksum's arrival says that all is there.
+    /// Returns the number of rows. As at AWS, the checksum file is written last, and shows that the run is complete.
     pub async fn finish(&mut self) -> Result<u64, Error> {
         self.end_file().await?;
         let Destination { ctx, source, bucket, .. } = self.to;
@@ -282,7 +283,7 @@ impl Delivery<'_> {
         Ok(self.rows)
     }
 
-    /// A destination that is full must not stay so. What cannot be deleted now goes with a later run.
+    /// Deletes the files of a failed run, so that a full destination does not stay full. A later run deletes any rest.
     pub async fn discard(self) {
         if !self.owns_minute {
             return;
@@ -318,8 +319,9 @@ fn minute_of(name: &str) -> Option<u64> {
     u64::try_from(NaiveDateTime::parse_from_str(folder, form).ok()?.and_utc().timestamp() / 60).ok()
 }
 
-/// The keys to delete, data last. A run without a manifest may still be under way for a day. One from the future had a
-/// wrong clock, and would be the newest for ever. Manifests without such data are another program's.
+/// The keys to delete, data files last. A run without a manifest may still be in progress for a day. A run dated in
+/// the future had a wrong clock, and would stay the newest for ever. Manifests without our data files belong to
+/// another program.
 fn outdated(mut files: Vec<(u64, String)>, now: u64) -> Vec<String> {
     let is_data = |key: &str| ![MANIFEST, CHECKSUM, SYMLINK].iter().any(|name| key.ends_with(name));
     let with = |is_it: &dyn Fn(&str) -> bool| {

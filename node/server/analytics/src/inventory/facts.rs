@@ -1,4 +1,5 @@
-//! What is known of a version besides its row: where it lies, what that costs, and when it was read.
+//! Scans a bucket's object versions, and derives the facts that inventories and searches report beyond the catalog
+//! row: each version's tier, storage cost and reads.
 
 use std::sync::Arc;
 
@@ -21,10 +22,10 @@ use vaultaire_proto::{Consistency, ObjectKey, TimeMs};
 use crate::inventory::context::AnalyticsContext;
 use crate::inventory::reads::{KeyReads, ReadCursor};
 
-/// What all objects of a bucket share.
+/// The facts that all objects of a bucket share.
 pub struct BucketFacts {
     pub row: Bucket,
-    /// With the bucket's copies. None: the cluster has no prices.
+    /// The price book, adjusted for the bucket's number of copies. None: the cluster has no prices.
     pub book: Option<Book>,
     backends: Vec<BackendRow>,
     hot_tier: Option<String>,
@@ -35,16 +36,16 @@ pub struct ObjectFacts {
     pub key: ObjectKey,
     pub entry: VersionEntry,
     pub is_latest: bool,
-    /// Where it is, or is on its way to. None: it has no bytes here.
+    /// The tier that the version is in, or is moving to. None: the cluster stores no data for it.
     pub tier: Option<String>,
-    /// Of one copy.
+    /// The size of one copy.
     pub stored_bytes: Option<u64>,
     pack: Option<Location>,
-    /// None: not known. The log names no versions, so reads count for the latest.
+    /// None: unknown. The access log has no version IDs, so reads are attributed to the latest version.
     pub reads: Option<KeyReads>,
 }
 
-/// The objects of a bucket in the order of their keys. Each page may come from newer views.
+/// Scans the objects of a bucket in key order. Each page may come from a newer snapshot of the shards (`ShardViews`).
 pub struct ObjectScan {
     bucket: Arc<BucketFacts>,
     reads: Option<ReadCursor>,
@@ -72,7 +73,7 @@ impl BucketFacts {
         sent.or_else(of_copy).or(self.hot_tier.as_deref()).filter(|_| !version.is_original())
     }
 
-    /// Without views, an object of very many parts is taken to be unencrypted.
+    /// Without `views`, an object with very many parts is assumed to be unencrypted.
     pub fn describe(
         self: &Arc<Self>,
         views: Option<&ShardViews>,
@@ -120,7 +121,7 @@ impl ObjectFacts {
         }
     }
 
-    /// For all its copies. None: its tier has no price.
+    /// The monthly cost of all copies. None: the version's tier has no price.
     pub fn month_usd(&self) -> Option<f64> {
         let book = self.bucket.book.as_ref()?;
         let tier = book.tier(self.tier.as_ref()?)?;
@@ -128,7 +129,7 @@ impl ObjectFacts {
         quotes(book, self.stored_bytes?, None, 0).get(tier).map(|quote| dollars(quote.month))
     }
 
-    /// What it would cost in each tier.
+    /// The cost that the version would have in each tier.
     pub fn quotes(&self, now: TimeMs) -> Option<Vec<(&str, Quote)>> {
         let (book, version) = (self.bucket.book.as_ref()?, self.version()?);
         let since = version.tiered.as_ref().map_or(version.modified, |sent| sent.since);
@@ -141,7 +142,7 @@ impl ObjectFacts {
 }
 
 impl ObjectScan {
-    /// All current objects.
+    /// Scans all current objects.
     pub fn new(bucket: Arc<BucketFacts>, reads: Option<ReadCursor>) -> Self {
         let next = Some(ListVersions {
             bucket: bucket.row.id,
@@ -195,7 +196,7 @@ impl ObjectScan {
     }
 }
 
-/// Tables show money as people add it up in SQL. The ledger never does.
+/// Converts to floating point, for SQL queries only. The savings ledger always uses integers.
 pub fn dollars(nano_usd: i64) -> f64 {
     nano_usd as f64 / 1e9
 }

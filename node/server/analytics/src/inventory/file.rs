@@ -1,4 +1,4 @@
-//! One file of a table, made in memory: Parquet with snappy, or CSV with gzip, as AWS writes them.
+//! Builds one inventory file in memory: Parquet with snappy, or CSV with gzip, as AWS writes them.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -24,7 +24,7 @@ const ROW_GROUP_BYTES: usize = 8 << 20;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Column {
-    /// In the manifest of CSV files.
+    /// The column's name in the manifest of CSV files.
     pub title: &'static str,
     pub name: &'static str,
     pub kind: ColumnKind,
@@ -43,7 +43,7 @@ pub enum ColumnKind {
 #[derive(Clone, Debug)]
 pub enum Cell {
     Text(String),
-    /// Files have them as a JSON object.
+    /// Written to files as a JSON object.
     Pairs(Vec<(String, String)>),
     Number(u64),
     Real(f64),
@@ -81,12 +81,12 @@ struct ColumnValues {
 }
 
 impl TableFormat {
-    /// Its name in a manifest, and the end of its files' names.
+    /// The format's name in a manifest, and its file extension.
     pub fn names(&self) -> (&'static str, &'static str) {
         if self.is_csv { ("CSV", "csv.gz") } else { ("Parquet", "parquet") }
     }
 
-    /// As a manifest tells it.
+    /// The schema, as a manifest states it.
     pub fn schema(&self) -> String {
         if self.is_csv {
             return Vec::from_iter(self.columns.iter().map(|column| column.title)).join(", ");
@@ -111,7 +111,7 @@ impl TableFormat {
             Encoder::Csv(Box::new(GzEncoder::new(room, flate2::Compression::fast())))
         } else {
             let schema = parse_message_type(&self.schema()).map_err(failed)?;
-            // A column whose values hardly repeat gives its dictionary up early.
+            // A column whose values rarely repeat abandons dictionary encoding early.
             let properties = WriterProperties::builder()
                 .set_compression(Compression::SNAPPY)
                 .set_dictionary_page_size_limit(64 << 10);

@@ -1,5 +1,6 @@
-//! When keys were read. The digest of the access log tells that, but only on one node and only from beginning to
-//! end. So each inventory leaves sorted pages of it in the internal bucket, where any node can look a key up.
+//! Read statistics by key. Their source is the digest (the per-key summary) of the access log, which exists on only
+//! one node and can only be read sequentially. Each inventory therefore publishes sorted pages of it in the
+//! cluster's internal bucket, where any node can look up a key.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -30,7 +31,7 @@ const KEPT_S: u64 = 10 * DAY_S;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyReads {
     pub last_s: Option<u64>,
-    /// Within 30 days.
+    /// The number of reads in the last 30 days.
     pub recent: u64,
 }
 
@@ -45,15 +46,15 @@ pub struct ReadLog {
 pub struct ReadCursor {
     entries: Records<Entry>,
     recent_since_s: u64,
-    /// The first key that is not before the one that was asked for last.
+    /// The first entry at or after the key that was last requested.
     ahead: Option<(Box<str>, KeyReads)>,
 }
 
-/// The reads of a bucket as its last inventory knew them.
+/// The read statistics of a bucket, as its last inventory published them.
 pub struct PublishedReads {
     pub until: TimeMs,
     bucket: BucketId,
-    /// Of each page.
+    /// The last key of each page.
     last_keys: Vec<Box<str>>,
     loaded: Option<(usize, Page)>,
 }
@@ -61,7 +62,7 @@ pub struct PublishedReads {
 type Page = Vec<(Box<str>, KeyReads)>;
 
 impl KeyReads {
-    /// Those before an object was written were of another one.
+    /// Drops reads from before the object was written, which were of an earlier object with this key.
     pub fn since(self, written: TimeMs) -> Self {
         if self.last_s >= Some(written.0 / 1000) { self } else { Self::default() }
     }
@@ -94,7 +95,7 @@ impl ReadLog {
         Some(ReadCursor { entries, recent_since_s, ahead: Some(Default::default()) })
     }
 
-    /// The index comes last, and then what it replaces goes.
+    /// Writes the pages, then their index, and then deletes the pages that they replace.
     pub async fn publish(&self, objects: &InternalBucket, buckets: &[Bucket]) -> Result<(), Error> {
         for bucket in buckets {
             let Some(mut cursor) = self.of(bucket) else { return Ok(()) };
@@ -164,7 +165,7 @@ impl ReadCursor {
 }
 
 impl PublishedReads {
-    /// None: no inventory has covered the bucket lately.
+    /// None: no recent inventory has covered the bucket.
     pub async fn open(objects: &InternalBucket, bucket: BucketId) -> Result<Option<Self>, Error> {
         let Some(internal) = objects.bucket().await? else { return Ok(None) };
         let indexes = objects.list(&internal, &format!("{}{INDEX}", folder(bucket)), "").await?;
@@ -180,7 +181,7 @@ impl PublishedReads {
         }))
     }
 
-    /// It is fastest for keys in their order.
+    /// Lookups are fastest in key order.
     pub async fn of(&mut self, objects: &InternalBucket, key: &str) -> Result<KeyReads, Error> {
         let number = self.last_keys.partition_point(|last| **last < *key);
         let page = match &mut self.loaded {
@@ -202,7 +203,7 @@ impl PublishedReads {
     }
 }
 
-/// Removes the reads of buckets that no inventory covers any more, and what a wrong clock has left.
+/// Removes the statistics of buckets that no inventory covers any more, and those dated by a wrong clock.
 pub async fn remove_outdated(objects: &InternalBucket, now_s: u64) -> Result<(), Error> {
     remove(objects, FOLDER, |until| {
         !(now_s.saturating_sub(KEPT_S)..now_s + DAY_S).contains(&(until.0 / 1000))
@@ -216,7 +217,7 @@ async fn remove(
     is_over: impl Fn(TimeMs) -> bool,
 ) -> Result<(), Error> {
     let Some(internal) = objects.bucket().await? else { return Ok(()) };
-    // Indexes sort before their pages, and so go first.
+    // Indexes sort before their pages, and so are deleted first.
     for file in objects.all(&internal, folder).await? {
         if time_of(&file).is_some_and(&is_over) {
             objects.delete(&internal, &file.key).await?;

@@ -1,4 +1,4 @@
-//! One run of an inventory. It shows all buckets as they were at one moment, however long it takes.
+//! Writes one run (report) of an inventory. It shows all buckets as of one moment, however long it takes.
 
 use futures::future::BoxFuture;
 use vaultaire_cluster::catalog::views::ShardViews;
@@ -14,7 +14,7 @@ use crate::inventory::facts::{BucketFacts, ObjectScan};
 use crate::inventory::reads::ReadLog;
 use crate::inventory::{ACCESSES, accesses, covered, off_runtime};
 
-/// Writes an inventory, and records how that went.
+/// Writes an inventory, and records the outcome.
 pub fn attempt<'a>(
     ctx: &'a AnalyticsContext,
     row: &'a Inventory,
@@ -86,7 +86,7 @@ async fn deliver(
 
 const PROBLEM_LEN_MAX: usize = 1000;
 
-/// Runs work that counts its rows, one at a time on this node, and tells how it went.
+/// Runs an export that counts its rows, one at a time on this node, and returns the outcome.
 pub async fn observed(
     ctx: &AnalyticsContext,
     (subject, configured): (&str, TimeMs),
@@ -108,7 +108,7 @@ pub async fn observed(
     }
 }
 
-/// As a row keeps it.
+/// The text of an error, as the catalog stores it.
 pub fn problem(error: &Error) -> String {
     error.to_string().chars().take(PROBLEM_LEN_MAX).collect()
 }

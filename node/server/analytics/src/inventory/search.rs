@@ -1,4 +1,5 @@
-//! Finds current objects by what an inventory would tell of them. Who may see them is the caller's matter.
+//! Searches current objects by the attributes that an inventory reports, such as tier, size and last read. The
+//! caller must check who may see the results.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use crate::inventory::context::AnalyticsContext;
 use crate::inventory::facts::{BucketFacts, ObjectFacts, current, entries};
 use crate::inventory::reads::PublishedReads;
 
-/// All that is given must hold.
+/// An object must match every field that is set.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ObjectFilter {
@@ -24,13 +25,13 @@ pub struct ObjectFilter {
     pub larger_than: Option<u64>,
     pub smaller_than: Option<u64>,
     pub older_than_days: Option<u32>,
-    /// Nor written. They count back from the last inventory.
+    /// Neither read nor written for this many days, counted back from the last inventory.
     pub not_read_for_days: Option<u32>,
     /// `name` or `name=value`.
     pub tag: Option<String>,
 }
 
-/// It blocks the thread that polls it while it reads rows, so it needs one of its own.
+/// A search blocks the thread that polls it while it reads the catalog, so it needs a thread of its own.
 pub struct ObjectSearch<'a> {
     ctx: &'a AnalyticsContext,
     bucket: Arc<BucketFacts>,
@@ -42,7 +43,7 @@ pub struct ObjectSearch<'a> {
 }
 
 pub struct SearchedPage {
-    /// Each with the number of rows up to it.
+    /// Each match, with the number of rows scanned up to it.
     pub found: Vec<(usize, ObjectFacts)>,
     pub scanned: usize,
     /// None: these were the last rows.
@@ -141,7 +142,7 @@ impl<'a> ObjectSearch<'a> {
             && tag.as_ref().is_none_or(has_tag)
     }
 
-    /// None: it was used too recently.
+    /// None: the object was used too recently to match the filter.
     async fn with_reads(&mut self, object: ListedObject) -> Result<Option<ObjectFacts>, Error> {
         let mut known = None;
         if let Some(published) = &mut self.reads {

@@ -1,5 +1,6 @@
-//! Sends changes to databases, from the shards that this node leads. Reports leave the outbox after their
-//! transaction, so a crash repeats some, which changes nothing, and loses none.
+//! Sends object events to PostgreSQL databases, from the shards that this node leads. Events leave a shard's outbox
+//! (its queue of undelivered events) only after their transaction commits. A crash therefore loses none, and those
+//! that it repeats have no effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,24 +27,24 @@ use crate::postgres::objects::{ObjectWriter, sequencer};
 
 pub const PAUSE: Duration = Duration::from_secs(1);
 
-/// Between two transactions. It doubles with each failure.
+/// The pause between two transactions. It doubles with each failure.
 const REST_MIN: Duration = Duration::from_millis(200);
 const BACKOFF: Backoff = Backoff::new(REST_MIN, Duration::from_secs(10));
 
-/// In one transaction, from all shards together.
+/// The most events in one transaction, from all shards together.
 const REPORTS_MAX: usize = 4000;
 
 const TABLE: (&str, &str) =
     ("changes", "at, event, bucket, key, version, size, who, address, shard, sequencer");
 
-/// Adds a row for the reports that a shard has dropped since the last such row. Its parameters are the shard, what the
-/// names of these rows begin with, and how many were dropped in all.
+/// Adds a row for the events that a shard has dropped since the last such row. Its parameters are the shard, the
+/// prefix of these rows' names, and the total number of dropped events.
 const NOTE_GAP: &str = "INSERT INTO vaultaire.changes (at, event, size, shard, sequencer) \
     SELECT now(), 'ChangesLost', $3::int8 - told, $1::int4, $2 || $3 \
     FROM (SELECT coalesce(sum(size), 0) AS told FROM vaultaire.changes WHERE shard = $1::int4 AND sequencer BETWEEN $2 AND $2 || ':') AS gaps \
     WHERE told < $3::int8 ON CONFLICT DO NOTHING";
 
-/// A task for each database, so that one that hangs delays no other. New settings get a new one.
+/// One task for each database, so that one that hangs delays no other. A change of settings starts a new task.
 #[derive(Default)]
 pub struct ChangeSenders(BTreeMap<(String, TimeMs), AbortOnDropHandle<()>>);
 
@@ -213,7 +214,7 @@ impl ChangeSender {
         database.commit().await
     }
 
-    /// Tells the other nodes, unless they know it.
+    /// Records the database's current problem in the catalog, unless it is recorded already.
     async fn note(&self, problem: String) {
         let name = self.row.name.clone();
         let rows = queries::webhooks(self.ctx.proposer.catalog(), Consistency::Stale)

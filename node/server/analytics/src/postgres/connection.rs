@@ -1,5 +1,5 @@
-//! The way to a database. Nothing is kept in its session, so a pool such as PgBouncer may stand between. After
-//! an error the connection must be dropped, which ends its transaction.
+//! A connection to a PostgreSQL database for analytics. It keeps no session state, so it works through a pooler
+//! such as PgBouncer. After an error the connection must be dropped, which ends its transaction.
 
 use std::time::Duration;
 
@@ -22,11 +22,11 @@ use crate::inventory::context::AnalyticsContext;
 
 const CONNECT_MAX: Duration = Duration::from_secs(10);
 
-/// A statement writes some thousand rows. Only the nightly sums read all.
+/// A statement writes a few thousand rows. Only the nightly sums read all rows.
 const STATEMENT_MAX: Duration = Duration::from_secs(60);
 pub const SUMS_MAX: Duration = Duration::from_secs(3600);
 
-/// A node that hangs loses its lock. Reports leave the outbox after a commit, so that must be on disk.
+/// A node that hangs loses its lock. Events leave the outbox after a commit, so the commit must be durable.
 const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = '30s'; \
     SET LOCAL lock_timeout = '45s'; SET LOCAL jit = off; \
     SELECT set_config('synchronous_commit', 'local', true) WHERE current_setting('synchronous_commit') = 'off'";
@@ -66,7 +66,7 @@ impl Connection {
         self.client.is_closed()
     }
 
-    /// Makes those that are missing and checks the others, or changes nothing.
+    /// Creates the missing tables and checks the existing ones. On failure, it changes nothing.
     pub async fn make_tables(&self) -> Result<(), Error> {
         self.run(BEGIN).await?;
         self.run(include_str!("tables.sql")).await?;
@@ -123,7 +123,7 @@ impl Connection {
         within(STATEMENT_MAX, self.client.batch_execute(statements)).await
     }
 
-    /// Two clusters would remove each other's rows.
+    /// Takes the database's lock. Two clusters must not share a database, since they would remove each other's rows.
     async fn lock(&self) -> Result<(), Error> {
         match self.ask("SELECT cluster FROM vaultaire.source FOR UPDATE", &[]).await?
             == [self.cluster.as_str()]
@@ -143,7 +143,7 @@ pub fn rows_of(table: &str) -> String {
     format!("json_populate_recordset(NULL::vaultaire.{table}, $1::json)")
 }
 
-/// PostgreSQL's texts cannot hold the character zero.
+/// PostgreSQL's `text` cannot hold the NUL character.
 pub fn storable(text: &str) -> String {
     text.replace('\0', "\u{fffd}")
 }
@@ -202,7 +202,7 @@ async fn within<T>(
     tokio::time::timeout(wait, work).await.map_err(late)?.map_err(told)
 }
 
-/// What has gone wrong, and the next step.
+/// Converts an error into a message with the cause and the next step.
 fn told(error: tokio_postgres::Error) -> Error {
     if let Some(advice) = tls_advice(&error) {
         return Error::Unmet(format!("PostgreSQL: {advice}"));

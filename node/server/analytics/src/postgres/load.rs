@@ -1,5 +1,5 @@
-//! The nightly load of a database: it adds what is missing and removes what is gone. It can stop anywhere, and
-//! begin again.
+//! The nightly load of a PostgreSQL database: it adds the rows that are missing and removes those that are
+//! outdated. It can be interrupted at any point, and repeated.
 
 use futures::future::BoxFuture;
 use serde_json::json;
@@ -28,7 +28,7 @@ const SUM_UP: &str = "WITH sums AS (INSERT INTO vaultaire.buckets (day, bucket, 
     ON CONFLICT (day, bucket, tier) DO UPDATE SET objects = excluded.objects, size = excluded.size, month_usd = excluded.month_usd RETURNING bucket, tier) \
     DELETE FROM vaultaire.buckets WHERE day = $1::date AND (bucket, tier) NOT IN (TABLE sums)";
 
-/// Loads a database, and records how that went.
+/// Loads a database, and records the outcome.
 pub fn attempt<'a>(
     ctx: &'a AnalyticsContext,
     row: &'a Webhook,
@@ -103,14 +103,14 @@ async fn remove_former_buckets(ctx: &AnalyticsContext, database: &Connection) ->
     Ok(())
 }
 
-/// The table knows buckets by name, and another may have taken that.
+/// The table identifies buckets by name, and another bucket may have taken that name.
 async fn bucket_named(ctx: &AnalyticsContext, name: &str) -> Result<Option<BucketId>, Error> {
     let Ok(name) = BucketName::parse(name) else { return Ok(None) };
     let found = queries::bucket(ctx.proposer.catalog(), Consistency::Linearizable, name).await?;
     Ok(found.filter(|row| !row.rules.is_forwarded()).map(|row| row.id))
 }
 
-/// A new price book changes all days of the ledger.
+/// Loads the savings ledger. A new price book changes all of its days.
 async fn savings(ctx: &AnalyticsContext, database: &Connection) -> Result<(), Error> {
     let days = ctx.ledger.savings().await?.unwrap_or_default().days;
     let Some(first) = days.first() else { return Ok(()) };
@@ -190,7 +190,7 @@ async fn audit_records(
     }
 }
 
-/// The time of the newest of some rows, but for those that a wrong clock has put into the future.
+/// The time of the newest of some rows, ignoring those that a wrong clock has dated in the future.
 async fn latest(
     ctx: &AnalyticsContext,
     database: &Connection,

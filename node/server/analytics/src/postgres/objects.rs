@@ -1,6 +1,6 @@
-//! The table `objects`. An event only says which key to look at: what is written comes from views that were taken
-//! while the database's lock is held. So each write is at least as new as all before it, whichever node makes it,
-//! however often, and whether it is a change or a part of the nightly load.
+//! Keeps the PostgreSQL table `objects` equal to the catalog. An event only names the key to refresh: the values
+//! come from a snapshot of the shards that is taken while the database's lock is held. Each write is therefore at
+//! least as new as all earlier ones, on any node, whether it is a repeat, an event or part of the nightly load.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::inventory::file::Cell;
 use crate::inventory::off_runtime;
 use crate::postgres::connection::{Connection, rows_of, storable};
 
-/// Only the nightly load knows these. A change keeps them unless it has replaced the object.
+/// Only the nightly load computes these columns. An event keeps them unless the object was replaced.
 const OF_READS: [&str; 2] = ["last_read_date", "reads_30d"];
 
 /// How many rows one statement removes at most, so that it ends in time.
@@ -45,7 +45,7 @@ impl<'a> ObjectWriter<'a> {
         Ok(Self { ctx, database, views: ShardViews::take(&ctx.groups).await? })
     }
 
-    /// Makes the rows of these keys as the objects are now.
+    /// Updates the rows of these keys to the current state of their objects.
     pub async fn refresh(&self, name: &BucketName, keys: BTreeSet<ObjectKey>) -> Result<(), Error> {
         let bucket = match queries::bucket(
             self.ctx.proposer.catalog(),
@@ -114,17 +114,17 @@ impl<'a> ObjectWriter<'a> {
     }
 }
 
-/// It sorts after every key.
+/// A string that sorts after every key.
 pub fn end_of_keys() -> String {
     char::MAX.to_string().repeat(ObjectKey::LEN_MAX / char::MAX.len_utf8() + 1)
 }
 
-/// No key of the table lies between one with the character zero and its beginning.
+/// The scan's position, cut at any NUL character. No key of the table lies between the cut key and the whole one.
 fn bound(scan: &ObjectScan) -> String {
     scan.position().and_then(|key| key.split('\0').next()).map_or_else(end_of_keys, str::to_owned)
 }
 
-/// With another character for zero, it could be the key of another object.
+/// A key with a NUL character is not stored: with a replacement character, it could equal another object's key.
 fn fits(key: &ObjectKey) -> bool {
     !key.as_str().contains('\0')
 }
@@ -179,7 +179,7 @@ fn encode(views: &ShardViews, generation: u32, mut objects: Vec<ObjectFacts>) ->
     }
 }
 
-/// As the messages of webhooks have it.
+/// The `sequencer` of an event, in the format of webhook messages.
 pub fn sequencer(position: VersionId) -> String {
     position.to_string().to_ascii_uppercase()
 }

@@ -1,4 +1,4 @@
-//! Warns before quotas are used up, where this node leads the control group.
+//! A worker that warns before quotas are used up. It runs on the leader of the control group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,12 +14,12 @@ use crate::quotas::{self, Usage};
 
 pub const PAUSE: Duration = Duration::from_secs(60);
 
-/// From this part of a quota on, the log has a warning.
+/// A warning is logged from this percentage of a quota.
 const WARN_PERCENT: u64 = 80;
 
 #[derive(Debug, Default)]
 pub struct QuotaWatch {
-    /// What has been warned of, and is still so full.
+    /// The buckets and users that were warned about, and are still above the threshold.
     full: BTreeSet<String>,
 }
 

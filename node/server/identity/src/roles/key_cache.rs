@@ -1,4 +1,5 @@
-//! The public keys of one provider. Only a successful fetch replaces them, so they outlast an outage.
+//! Caches the public keys of one OpenID Connect provider. Only a successful fetch replaces them, so they stay
+//! usable during an outage of the provider.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use vaultaire_runtime::outside::Failure;
 
 use crate::roles::signatures::PublicKey;
 
-/// How long a key counts after its provider has withdrawn it, and while the provider is down.
+/// How long a cached key is accepted after its provider has withdrawn it, and while the provider is down.
 const FRESH_FOR: Duration = Duration::from_secs(5 * 60);
 const OUTAGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -21,7 +22,7 @@ type Keys = Result<Vec<PublicKey>, Failure>;
 #[derive(Debug, Default)]
 pub struct KeyCache {
     state: Mutex<State>,
-    /// One request fetches for all.
+    /// Lets one request fetch the keys on behalf of all concurrent ones.
     fetching: tokio::sync::Mutex<()>,
 }
 

@@ -1,5 +1,5 @@
-//! Checks the tokens of OpenID Connect providers against the keys that they publish. Only issuers that an
-//! operator has named are ever asked, and seldom, whatever tokens clients bring.
+//! Verifies the tokens of OpenID Connect providers against their published keys. Only issuers that an operator has
+//! configured are contacted, and at a limited rate, whatever tokens clients present.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ type Source = (String, Endpoint, Vec<u8>);
 pub struct Discovery {
     issuer: String,
     jwks_uri: String,
-    /// Providers of tokens for machines have none of these.
+    /// Providers that issue tokens only to machines have none of these endpoints.
     pub authorization_endpoint: Option<String>,
     pub token_endpoint: Option<String>,
     pub userinfo_endpoint: Option<String>,

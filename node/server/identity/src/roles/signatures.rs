@@ -1,5 +1,5 @@
-//! Verifies the signatures of tokens. Only public keys count: whoever can read a shared secret could
-//! sign with it.
+//! Verifies the signatures of JSON Web Tokens. Only public keys are accepted, because anybody who can read a shared
+//! secret could sign with it.
 
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{AlgorithmFamily, DecodingKey, DecodingKeyKind};
@@ -37,7 +37,7 @@ impl PublicKey {
                     "PS512" => &schemes::RSA_PSS_2048_8192_SHA512,
                     _ => return false,
                 };
-                // Providers that are written in Java put a sign in front.
+                // Providers that are written in Java prepend a zero sign byte.
                 let n = n.strip_prefix(&[0]).unwrap_or(n);
                 RsaPublicKeyComponents { n, e }.verify(scheme, message, signature).is_ok()
             }

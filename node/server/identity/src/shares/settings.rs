@@ -25,7 +25,7 @@ handlers! {
     };
 }
 
-/// The stricter of the bucket's and the cluster's.
+/// The stricter of the bucket's and the cluster's settings.
 pub async fn effective(ctx: &IdentityContext, bucket: BucketId) -> Result<ShareSettings, Error> {
     let catalog = ctx.proposer.catalog();
     let (status, extras) = futures::try_join!(

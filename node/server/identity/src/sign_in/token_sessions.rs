@@ -1,4 +1,4 @@
-//! Ends the sign-in codes and console sessions of a token that was replaced or deleted.
+//! Ends the sign-in codes and console sessions of an admin token that was replaced or deleted.
 //!
 //! They are valid on every node, but only one node knows their token. Their names therefore end with a
 //! *label* of that node and token, and the node deletes those whose label is outdated.

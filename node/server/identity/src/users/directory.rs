@@ -1,4 +1,4 @@
-//! Reads whole tables of identities, page by page.
+//! Reads whole catalog tables of identities, such as all users, page by page.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ const FRESH: Consistency = Consistency::Linearizable;
 
 const PAGES_MAX: usize = 1000;
 
-/// In the order of their creation, including those of roles.
+/// All users in order of creation, including the internal users of roles.
 pub async fn users(catalog: &dyn Catalog) -> Result<Vec<User>, Error> {
     all("users", |last: Option<User>| queries::users(catalog, FRESH, last.map(|row| row.id), PAGE))
         .await
@@ -26,7 +26,7 @@ pub async fn keys(catalog: &dyn Catalog, user: Option<UserId>) -> Result<Vec<Acc
     all("access keys", page).await
 }
 
-/// Including those of deleted users. A gateway can read them only once all nodes are upgraded.
+/// All SSO accounts, including those of deleted users. A gateway can read them only once all nodes are upgraded.
 pub async fn sso_accounts(catalog: &dyn Catalog) -> Result<BTreeMap<UserId, SsoAccount>, Error> {
     let page = |last: Option<SsoBinding>| {
         queries::sso_bindings(catalog, FRESH, last.map(|row| row.account), PAGE)

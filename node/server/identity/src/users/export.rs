@@ -1,5 +1,6 @@
-//! Who may do what in a cluster, as a file for another one: users with their keys, groups, and the rules
-//! of buckets. Everything goes by name, since the numbers of users differ between clusters.
+//! Writes and reads the encrypted file of `vaultaire user export`: users with their keys, groups, and the policies,
+//! CORS rules and quotas of buckets. Entries are identified by name, since user IDs differ between clusters. The
+//! file's *history* has the times of changes and deletions, so that an import can tell which side is newer.
 
 use std::collections::BTreeMap;
 
@@ -24,13 +25,13 @@ const FRESH: Consistency = Consistency::Linearizable;
 /// The format of the file. Newer ones are refused.
 const FORMAT: u32 = 2;
 
-/// Earlier releases read only this one. It is written unless they would then grant too much.
+/// Earlier releases read only this format. It is written unless they would then grant too much.
 const PLAIN_FORMAT: u32 = 1;
 
 /// How `queries::user` ends the name of a deleted user.
 const DELETED_SUFFIX: &str = " (deleted)";
 
-/// What the content is encrypted for.
+/// The subject under which the content is encrypted.
 const SUBJECT: &str = "users";
 
 /// A file travels in one message of the admin API.
@@ -44,7 +45,7 @@ handlers! {
     ExportUsersRequest => export, |_| Effect::on("all users").running_again();
 }
 
-/// An export as it lies on a disk.
+/// An export as it is stored on disk.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ExportFile {
     #[serde(rename = "vaultaire_users")]
@@ -53,7 +54,7 @@ pub struct ExportFile {
     encrypted: Encrypted,
 }
 
-/// What is encrypted in a file. It has secrets, and therefore no `Debug`.
+/// The plaintext content of an export. It has secrets, and therefore no `Debug`.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Identities {
     pub cluster_id: String,
@@ -71,7 +72,7 @@ pub struct Identities {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct UserPermissions {
-    /// Only for reading the cluster's own bucket policies. None in files of earlier releases.
+    /// Used only to interpret this cluster's own bucket policies. None in files of earlier releases.
     pub id: Option<u64>,
     pub policy: String,
     /// Sorted, since their order means nothing.
@@ -80,7 +81,7 @@ pub struct UserPermissions {
     pub is_disabled: bool,
     pub is_restricted: bool,
     pub sso: Option<Account>,
-    /// Without this, the time of its status is only that of a redundant `user enable`.
+    /// If false, the time of the user's last status change is only that of a redundant `user enable`.
     pub has_revoked_sessions: bool,
 }
 
@@ -93,7 +94,7 @@ pub struct KeyPermissions {
     pub expires_ms: Option<u64>,
     pub policy: String,
     pub description: String,
-    /// Without this, the time of its status is only that of a redundant `access-key activate`.
+    /// If false, the time of the key's last status change is only that of a redundant `access-key activate`.
     pub has_revoked_sessions: bool,
 }
 
@@ -103,7 +104,7 @@ pub struct BucketPermissions {
     pub policy: String,
     pub cors: Vec<Cors>,
     pub quota: Limits,
-    /// Whether its own public access block lets a policy make it public. That is for each cluster to say.
+    /// Whether the bucket's own public access block allows a public policy. Each cluster decides that for itself.
     #[serde(skip)]
     pub may_be_public: bool,
     /// Whether a public policy takes effect. False in files of earlier releases, which do not say.
@@ -121,7 +122,7 @@ pub struct Account {
     pub subject: String,
 }
 
-/// When things were changed or deleted, by their names.
+/// The times at which entries were changed or deleted, by name.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct History {
     /// False in files of releases that keep no change records.
@@ -292,7 +293,7 @@ async fn export(
 }
 
 impl Identities {
-    /// Those of this cluster. What is made meanwhile may be missing, but nothing refers to it.
+    /// Reads this cluster's identities. Entries that are created meanwhile may be missing, but nothing refers to them.
     pub async fn of(ctx: &IdentityContext) -> Result<Self, Error> {
         let catalog = ctx.proposer.catalog();
         let groups = queries::user_groups(catalog, FRESH).await?.into_iter();
@@ -422,7 +423,7 @@ impl Identities {
         Err(too_many("buckets"))
     }
 
-    /// With the key of another region, a cluster could be written to in that region's name.
+    /// Removes the cluster-local users. Another region's key would allow writes in that region's name.
     fn portable(mut self) -> Self {
         self.users.retain(|name, _| !is_local(name));
         self.history.users.retain(|name, _| !is_local(name));
@@ -434,7 +435,7 @@ impl Identities {
 
 type Names = BTreeMap<UserId, String>;
 
-/// Whether another region sends as this user, or a role acts as it. Each cluster has its own.
+/// Whether this is the replication user of another region, or the user of a role. Each cluster has its own.
 pub fn is_local(user: &str) -> bool {
     user.starts_with(USER_PREFIX) || role::of_user(user).is_some()
 }

@@ -1,5 +1,5 @@
-//! Brings an export of users into this cluster. `plan` decides; this carries it out, one command at a
-//! time. An import that is cut short is finished by the next one.
+//! Imports a user export into this cluster. `plan` decides the changes, and this module commits them one command at
+//! a time. Repeating an interrupted import completes it.
 
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
@@ -35,7 +35,7 @@ async fn import(
     if wanted.needs_upgrade() {
         revisions::require_upgraded(ctx).await?;
     } else if !revisions::try_upgrade(ctx).await? {
-        // What was deleted there is then reported as only here.
+        // Without the history, entries that the other cluster has deleted are reported as existing only here.
         wanted.history = History::default();
     }
     rules::check_syntax(ctx, &readable_policies(&wanted)).await?;
@@ -65,7 +65,7 @@ async fn import(
     Ok(admin::ImportUsersResponse { cluster_id, taken_at_ms, differences })
 }
 
-/// The plan reports the others.
+/// The policies of the file that parse. The plan reports the others.
 fn readable_policies(file: &Identities) -> Vec<Policy> {
     let of_users = file.users.values().map(|user| &user.policy);
     let of_keys = file.keys.values().map(|key| &key.policy);
@@ -193,7 +193,7 @@ fn imported(change: IdentityChange, at_ms: u64) -> Operation {
     Operation::ChangeIdentity(ChangeIdentity { change, caller: String::new(), origin_time })
 }
 
-/// A bucket that can be changed: only a settled one can.
+/// Finds a bucket and settles it (propagates its last change to all shards), since only then can it be changed.
 async fn bucket(ctx: &IdentityContext, name: &str) -> Result<Bucket, Error> {
     let row = names::find_any_bucket(&ctx.proposer, &format!("{}{name}", names::BUCKETS)).await?;
     Ok(settle_bucket(ctx.proposer.catalog(), row).await?)

@@ -29,7 +29,7 @@ const PAGE_MAX: usize = 1000;
 const DESCRIPTION_LEN_MAX: usize = 256;
 const VALID_MS_MAX: u64 = 36_525 * 24 * 60 * 60 * 1000;
 
-/// A key's expiry is computed before its commit, by another clock than the time of its creation.
+/// A key's expiry is computed before its commit, and from another clock than its creation time.
 const CREATION_DELAY_MAX_MS: u64 = 60 * 1000;
 
 handlers! {
@@ -145,7 +145,8 @@ async fn generate_key(
     }
 }
 
-/// `apply` checks this too, but a new user would exist by then, without restrictions.
+/// Refuses a key with wider limits than the caller's. `apply` checks this too, but a new user would exist by then,
+/// without restrictions.
 async fn check_caller(ctx: &IdentityContext, name: &str, limits: &KeyLimits) -> Result<(), Error> {
     let caller = idempotency::caller_key();
     if caller.is_empty() {

@@ -1,5 +1,5 @@
-//! Records when access keys were last used. Requests only leave a note in memory, at most until the
-//! key's row is recent again, and this worker commits the notes in batches.
+//! Records when access keys were last used. A request only records the use in memory, and only while the time in
+//! the key's row is outdated. This worker commits the uses in batches.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
-//! Takes over the identities of a migrated server, whose policies the caller has translated. `marks`
-//! records what earlier calls have written, and `plan` decides what to change. This module carries out
-//! the plan, one command at a time. A call that is cut short is finished by the next one.
+//! Imports the users, groups and keys of a server that `vaultaire migrate` moves into the cluster. The caller has
+//! translated their policies. `marks` identifies the entries that earlier calls have written, and `plan` decides
+//! what to change. This module commits the plan one command at a time. Repeating an interrupted call completes it.
 
 pub mod marks;
 mod plan;
@@ -79,7 +79,7 @@ async fn migrate(
     Ok(admin::MigrateIdentitiesResponse { changes, notes, blockers })
 }
 
-/// The plan reports the others.
+/// The policies of the request that parse. The plan reports the others.
 fn readable_policies(request: &admin::MigrateIdentitiesRequest) -> Vec<Policy> {
     let of_users = request.users.iter().map(|user| &user.policy);
     let of_groups = request.groups.iter().map(|group| &group.policy);

@@ -1,6 +1,6 @@
-//! What an import of users changes, decided before anything is. The file adds and replaces. It removes
-//! only what it records as deleted, so one that is old or meant for elsewhere takes no key and no policy
-//! away: what only this cluster has is named instead.
+//! Plans `vaultaire user import` before anything is changed, by comparing an export (`file`) with this cluster
+//! (`here`). The export adds and replaces entries, but removes only those that it records as deleted. An old or
+//! unrelated export therefore takes no key or policy away: entries that exist only here are just reported.
 
 mod deletions;
 mod accounts;
@@ -42,8 +42,8 @@ const KEY_USES_IDS: &str = "its policy identifies users by ID, and IDs differ he
 
 #[derive(Debug, Default)]
 pub struct Plan {
-    /// Each with its subject. Revocations come first, so that no other failure blocks them.
-    /// Keys come last, so that none works before all that limits its user holds.
+    /// Each step with its subject. Revocations come first, so that no other failure blocks them. Keys come last, so
+    /// that none works before all restrictions of its user are in effect.
     pub steps: Vec<(String, Step)>,
     pub differences: Vec<Difference>,
 }
@@ -91,7 +91,7 @@ impl Plan {
         Ok(plan)
     }
 
-    /// Plans each entry by itself, whatever the entries permit together.
+    /// Plans each entry separately. `withholding` later checks what the entries permit together.
     fn merge(
         &mut self,
         mut file: Identities,
@@ -436,7 +436,7 @@ impl Plan {
         }
     }
 
-    /// Plans a step, unless it would remove what only this cluster has.
+    /// Plans a step, unless it would remove an entry that only this cluster has.
     fn change(&mut self, subject: String, outcome: Outcome, note: &str, step: Step) {
         if outcome != Outcome::OnlyHere {
             self.steps.push((subject.clone(), step));
@@ -466,7 +466,7 @@ impl Plan {
     }
 }
 
-/// Clients that have such a key would act as somebody else here, or be locked out.
+/// Refuses conflicting access keys. Clients with such a key would act as another user here, or be locked out.
 fn refuse_conflicts(file: &Identities, here: &Identities) -> Result<(), Error> {
     let conflicts = file.keys.iter().filter_map(|(access_key, wanted)| {
         let found = here.keys.get(access_key)?;
@@ -537,7 +537,7 @@ fn compare<T: Default + PartialEq>(wanted: &T, found: &T) -> Option<Outcome> {
     }
 }
 
-/// What holds after the import, and what it replaces.
+/// Describes the value after the import, and the value that it replaces.
 fn both(outcome: Outcome, wanted: String, found: String) -> String {
     match outcome {
         Outcome::Replaced => format!("{wanted}; was {found}"),

@@ -1,5 +1,6 @@
-//! Proposes changes of access together with the caller and the revision that it expects. During an
-//! upgrade, before `apply` can check revisions, they are checked here.
+//! Optimistic concurrency for changes of users, keys and policies. A *revision* changes with each change of an
+//! entity, and a command carries its caller and the revision that the caller expects. During an upgrade, before the
+//! state machine's `apply` can check revisions, they are checked here.
 
 use vaultaire_cluster::catalog::commands::rejected;
 use vaultaire_cluster::error::Error;
@@ -21,7 +22,7 @@ pub async fn is_upgraded(ctx: &IdentityContext) -> Result<bool, Error> {
     Ok(queries::knows(ctx.proposer.catalog(), IDENTITY_LEVEL).await?)
 }
 
-/// Records that now if necessary, or fails with the reason why it cannot.
+/// Records that support now if necessary, or fails with the reason why it cannot.
 pub async fn require_upgraded(ctx: &IdentityContext) -> Result<(), Error> {
     if !is_upgraded(ctx).await? {
         ctx.control
@@ -34,7 +35,7 @@ pub async fn require_upgraded(ctx: &IdentityContext) -> Result<(), Error> {
     Ok(())
 }
 
-/// The same for callers that also work while a node is older or cannot be asked.
+/// Like `require_upgraded`, for callers that also work while a node is older or unreachable.
 pub async fn try_upgrade(ctx: &IdentityContext) -> Result<bool, Error> {
     match require_upgraded(ctx).await {
         Ok(()) => Ok(true),
@@ -65,7 +66,7 @@ pub async fn propose(
     ctx.control.propose_anywhere(subject, operation).await
 }
 
-/// The same for a change that needs an upgraded cluster.
+/// Like `propose`, for a change that needs an upgraded cluster.
 pub async fn change(
     ctx: &IdentityContext,
     subject: &str,
@@ -84,7 +85,7 @@ pub fn of_caller(change: IdentityChange) -> Operation {
     })
 }
 
-/// The revision that is left for `apply` to check.
+/// The revision for `apply` to check. None: the call expects none, or it was checked here.
 pub async fn expected(
     ctx: &IdentityContext,
     subject: &str,

@@ -1,4 +1,4 @@
-//! Policies of users, and their groups.
+//! Admin calls for the policies of users, for groups, and for group memberships.
 
 use std::collections::HashMap;
 
@@ -65,8 +65,8 @@ async fn change_user(
     Ok(())
 }
 
-/// Older nodes take a user without policy and groups for unrestricted. So during an upgrade, it gets a
-/// policy that allows nothing before it loses its last grant.
+/// Older nodes treat a user without a policy or groups as unrestricted. During an upgrade, the user therefore gets
+/// a policy that allows nothing before it loses its last policy or group.
 fn keeping_restricted(
     user: UserId,
     rules: &UserRules,

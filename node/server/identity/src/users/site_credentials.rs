@@ -1,5 +1,6 @@
-//! Protects the key and the user with which another site signs here. Without them, that site would go on
-//! serving clients, but receive no revocations. They end with the removal of the site.
+//! Protects the access key and user with which another site (a cluster in site replication) signs its requests
+//! here. Without them, that site would keep serving clients, but receive no revocations. They are deleted when the
+//! site is removed.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;

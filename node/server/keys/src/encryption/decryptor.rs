@@ -1,4 +1,4 @@
-//! Encrypts and decrypts secret keys for the router, which knows nothing of key files.
+//! Encrypts and decrypts secret keys on behalf of the router, which has no access to the node's key file.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Has named keys encrypted and opened by a service with the interface of Vault's transit engine. It sees
-//! those keys, and never an object.
+//! Wraps and unwraps named encryption keys through an external key manager with the API of Vault's transit engine.
+//! The manager sees those keys, but never object data.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -22,12 +22,12 @@ struct Text {
     text: String,
 }
 
-/// Whether an answer is the manager's decision, and not its state of the moment.
+/// Whether a status is a deliberate refusal by the manager, and not a transient failure.
 pub fn is_refusal(status: StatusCode) -> bool {
     [StatusCode::BAD_REQUEST, StatusCode::FORBIDDEN, StatusCode::NOT_FOUND].contains(&status)
 }
 
-/// What the row of a new key holds in place of it.
+/// Returns the ciphertext that the catalog stores for a new key.
 pub async fn encrypt(
     cipher: &SecretCipher,
     row: &NamedKey,

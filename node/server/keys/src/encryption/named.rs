@@ -1,4 +1,4 @@
-//! Keys that clients ask for by name with `aws:kms`.
+//! Admin calls for named encryption keys, which S3 clients select by name with `aws:kms`.
 
 use vaultaire_cluster::catalog::commands::rejected;
 use vaultaire_cluster::data_dir::secrets::Secret;
@@ -34,7 +34,7 @@ handlers! {
     DeleteNamedKeyRequest => delete, |request| Effect::on(&request.name);
 }
 
-/// All keys that there ever were.
+/// All named keys, including deleted ones.
 pub async fn all(ctx: &EncryptionContext) -> Result<Vec<NamedKey>, Error> {
     let catalog = ctx.proposer.catalog();
     match queries::knows_roles(catalog).await? {
@@ -90,7 +90,7 @@ fn unusable(failure: Failure) -> Error {
     ))
 }
 
-/// Stores a key once it has been opened as it will be for objects.
+/// Stores a key only after decrypting it in the same way as a request for an object would.
 async fn put_tried(ctx: &EncryptionContext, row: NamedKey) -> Result<(), Error> {
     manager::open(&ctx.cipher, &row).await.map_err(unusable)?;
     ctx.control.propose(&format!("key {}", row.name), Operation::PutNamedKey(row)).await
@@ -192,7 +192,7 @@ async fn import(
         return Ok(admin::ImportNamedKeyResponse {});
     }
 
-    // Objects name their key by its number, so it serves them without its name too.
+    // Objects refer to their key by number, so a key whose name is taken can still decrypt them.
     row.is_deleted |= known.iter().any(|other| other.name == row.name && !other.is_deleted);
     ctx.control.propose(&subject, Operation::PutNamedKey(row)).await?;
     Ok(admin::ImportNamedKeyResponse {})
@@ -208,7 +208,7 @@ async fn import_ciphertext(
         return Ok(());
     }
 
-    // With an expired token neither opens, and `set-manager` needs the newer one.
+    // With an expired token neither ciphertext can be decrypted, and `set-manager` needs the newer one.
     let exported = NamedKey { encrypted_key, ..stored.clone() };
     let is_newer = manager::version(&ctx.cipher, &exported) > manager::version(&ctx.cipher, stored);
     if !is_newer && manager::open(&ctx.cipher, &exported).await.is_err() {

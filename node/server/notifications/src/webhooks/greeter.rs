@@ -16,7 +16,7 @@ use vaultaire_router::reports::Webhooks;
 
 use crate::webhooks::{message, sender};
 
-/// The client that has set the rules waits meanwhile.
+/// The client that sets the notification rules waits for this request.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]

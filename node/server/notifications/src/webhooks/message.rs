@@ -1,4 +1,4 @@
-//! The messages that webhooks get: those of AWS, version 2.1.
+//! Formats the messages that webhooks receive, as S3 event notifications of version 2.1.
 
 use serde_json::{Value, json};
 use vaultaire_proto::catalog::queries;
@@ -9,7 +9,7 @@ use vaultaire_proto::{BucketName, Catalog, CatalogError, Consistency, TimeMs};
 use vaultaire_router::attributes::url_encode;
 use vaultaire_router::http_date::iso8601;
 
-/// One message with these reports, in their order.
+/// One message with these events, in order.
 pub async fn of<'a>(
     catalog: &dyn Catalog,
     events: impl IntoIterator<Item = &'a PendingEvent>,
@@ -27,7 +27,7 @@ pub async fn of<'a>(
     Ok(json!({ "Records": records }).to_string().into_bytes())
 }
 
-/// What S3 sends when a bucket's rules are set.
+/// The test event that S3 sends when a bucket's notification rules are set.
 pub fn greeting(bucket: &BucketName, now: TimeMs, request: &str) -> Vec<u8> {
     let message = json!({
         "Service": "Amazon S3",
@@ -40,7 +40,7 @@ pub fn greeting(bucket: &BucketName, now: TimeMs, request: &str) -> Vec<u8> {
     message.to_string().into_bytes()
 }
 
-/// The restored copy as it is now, since a client may have prolonged it. None: it has gone.
+/// The current state of the restored copy, since a client may have extended it. None: it no longer exists.
 async fn restore(
     catalog: &dyn Catalog,
     event: &PendingEvent,
@@ -101,7 +101,7 @@ fn record(region: &str, event: &PendingEvent) -> Value {
     })
 }
 
-/// As in a form: consumers expect a space as `+`.
+/// Form-encodes a key: consumers expect a space as `+`.
 fn form_encoded(key: &str) -> String {
     url_encode(key).replace("%20", "+")
 }

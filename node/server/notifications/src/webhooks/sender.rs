@@ -1,6 +1,6 @@
-//! Sends reports of changes to webhooks, from the shards that this node leads. The reports are rows
-//! that were written with the changes. They go in their order, and are removed once the webhook has
-//! taken them, so a crash repeats some and loses none.
+//! Sends S3 event notifications to webhooks, from the shards that this node leads. Each event (a *report*) is a
+//! catalog row that was committed with its change. Events are sent in order, and are removed once the webhook has
+//! accepted them, so a crash repeats some and loses none.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,20 +28,20 @@ use crate::webhooks::message;
 
 pub const PAUSE: Duration = Duration::from_millis(500);
 
-/// Reports in one message.
+/// The most events in one message.
 const REPORTS_MAX: usize = 100;
 
 /// How long a webhook may take for one message.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 
-/// How long a webhook rests that has not taken a message, doubled each time.
+/// The pause after a webhook has failed to accept a message. It doubles with each failure.
 const REST_MIN: Duration = Duration::from_secs(1);
 const BACKOFF: Backoff = Backoff::new(REST_MIN, Duration::from_secs(60));
 
-/// What one shard has to report to one webhook.
+/// Identifies the events of one shard for one webhook.
 type Queue = (GroupId, String);
 
-/// Sends from all queues at a time, so that a webhook that never answers delays no other.
+/// Sends from all queues concurrently, so that a webhook that never answers delays no other.
 #[derive(Debug)]
 pub struct EventSender {
     cipher: Arc<SecretCipher>,
@@ -52,7 +52,7 @@ pub struct EventSender {
     waiting: BTreeMap<String, u64>,
 }
 
-/// The state of a queue that is being sent from, or rests.
+/// The state of a queue that is sending, or pausing after a failure.
 #[derive(Clone, Copy, Debug)]
 struct Rest {
     /// None: messages are being sent.
@@ -95,7 +95,7 @@ impl EventSender {
         }
     }
 
-    /// Starts to send whatever waits and is not being sent.
+    /// Starts to send from each queue that has pending events and is idle.
     pub async fn step(&mut self, context: &WorkerContext) {
         while let Some(ended) = self.sending.try_join_next() {
             let Ok((queue, outcome)) = ended else { continue };
@@ -153,7 +153,7 @@ impl EventSender {
     }
 }
 
-/// Sends what waits for a webhook, message by message.
+/// Sends the pending events of one queue, message by message.
 async fn send_all(
     context: &WorkerContext,
     clients: &WebhookClients,
@@ -165,7 +165,7 @@ async fn send_all(
     while (context.leads)(shard) {
         let webhooks = queries::webhooks(catalog, fresh).await?;
         let Some(webhook) = webhooks.into_iter().find(|row| row.name == name) else {
-            // Nobody can take these any more.
+            // The webhook no longer exists, so its events are dropped.
             return outbox::remove(context, shard, name, u64::MAX).await;
         };
         if webhook.database.is_some() {
@@ -191,9 +191,9 @@ async fn send_all(
     Ok(())
 }
 
-/// Sends reports one by one, after a webhook has refused all of them together. One that it does not take
-/// is left out if it takes others: it would hold up all later ones for ever. If it takes none, all wait,
-/// since the webhook itself may be wrong.
+/// Sends events one by one, after a webhook has refused them as a batch. A refused event is dropped if the webhook
+/// accepts others, since it would block all later ones for ever. If the webhook accepts none, all are kept, since
+/// the webhook itself may be at fault.
 async fn send_singly(
     context: &WorkerContext,
     clients: &WebhookClients,
@@ -231,9 +231,9 @@ async fn send_singly(
     failed.map_or(Ok(()), |error| Err(error.into()))
 }
 
-/// Why a webhook did not take a message.
+/// The reason why a webhook did not accept a message.
 pub(super) enum PostError {
-    /// It says that the message itself is wrong.
+    /// The webhook reports that the message itself is invalid.
     Refused(StatusCode),
     Other(Error),
 }
@@ -253,7 +253,7 @@ impl From<PostError> for Error {
     }
 }
 
-/// Whether an answer is about the message, and not about the address, the token or the moment.
+/// Whether a status is about the message, and not about the URL, the token or a transient failure.
 fn is_about_message(status: StatusCode) -> bool {
     matches!(
         status,

@@ -49,7 +49,7 @@ impl BackupSection {
     ) -> Result<BackupSettings, Error> {
         let fail = |key: &str, why: String| Err(Error::setting(format!("backup.{key}"), why));
         if self.to.is_empty() && self.keep == Some(Duration::ZERO) {
-            // Backups have ended: this tells the cluster to keep nothing for them any more.
+            // Scheduled backups are turned off, so the cluster stops retaining deleted data for them.
             let (to, passphrase) = (Vec::new(), Secret::new(""));
             let (every, changes_every) = (Duration::ZERO, None);
             return Ok(BackupSettings { to, passphrase, every, changes_every, kept_ms: 0 });

@@ -1,4 +1,4 @@
-//! `[cache]`: how much this node keeps of what clients read from stores, where, and for how long.
+//! `[cache]`: the size, location and expiry of the read cache for cloud backends and adopted buckets.
 
 use std::path::PathBuf;
 use std::time::Duration;

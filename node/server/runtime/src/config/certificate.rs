@@ -1,5 +1,5 @@
-//! The operator's certificate of a port. Those who renew certificates replace its files every
-//! few weeks, and the node serves the new one without a restart.
+//! Reloads the TLS certificate that an operator has configured for a port. Renewal tools replace its files every
+//! few weeks, and the node serves the new certificate without a restart.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use vaultaire_cluster::data_dir::files;
 use vaultaire_cluster::error::Error;
 use x509_parser::parse_x509_certificate;
 
-/// From then on operators are told. Those who renew certificates do it about a month ahead.
+/// Operators are warned this long before the expiry. Certificates are usually renewed about a month ahead.
 const EXPIRES_SOON: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
 #[derive(Debug)]
@@ -49,7 +49,7 @@ impl RenewedCertificate {
         Ok(Self { port, cert_file, key_file, served, refused: Mutex::default() })
     }
 
-    /// Reads the files again. New connections get what they hold, if it can be served.
+    /// Reads the files again. New connections get the new certificate, if it is valid.
     pub fn renew(&self) {
         let read = Loaded::read(&self.cert_file, &self.key_file);
         let mut refused = self.refused.lock();
@@ -78,7 +78,7 @@ impl RenewedCertificate {
         self.served.read().expires
     }
 
-    /// What an operator must do about the certificate.
+    /// Describes a problem with the certificate that needs an operator.
     pub fn problem(&self) -> Option<String> {
         let expires = self.expires();
         let left = expires.duration_since(SystemTime::now()).unwrap_or_default();

@@ -313,7 +313,7 @@ impl Config {
         toml::from_str(text).map_err(|error| explain(text, &error))
     }
 
-    /// Machines that are made from one template share a file, and differ in these.
+    /// Applies environment variables, for the settings that differ between machines that share one file.
     pub(super) fn with_environment(mut self, variable: impl Fn(&str) -> Option<String>) -> Self {
         let given = |name| variable(name).filter(|text| !text.is_empty());
         self.node_name = given("VAULTAIRE_NODE_NAME").or(self.node_name);
@@ -463,7 +463,7 @@ fn order_backends(
     split_lists(ordered)
 }
 
-/// Makes a backend of each path of a list.
+/// Expands each section with a list of paths into one backend for each path.
 fn split_lists(sections: Vec<NamedBackend>) -> Result<Vec<NamedBackend>, Error> {
     let mut backends = Vec::new();
 

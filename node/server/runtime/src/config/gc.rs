@@ -1,4 +1,4 @@
-//! `[gc]`: how long unused bytes are kept, and how fast they may be deleted.
+//! `[gc]`: how long unreferenced data is kept, and how fast garbage collection may delete it.
 
 use std::time::Duration;
 

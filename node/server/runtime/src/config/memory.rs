@@ -8,13 +8,13 @@ use vaultaire_cluster::tables::limits::METADATA_CACHE_BYTES_MIN;
 
 pub const VARIABLE: &str = "VAULTAIRE_MEMORY";
 
-/// What a busy node needs besides its caches: write buffers, the journal's cache and request bodies.
+/// The memory that a busy node needs besides its caches: write buffers, the journal's cache and request bodies.
 const RESERVED_BYTES: u64 = 384 << 20;
 
 /// A smaller value is probably a size without its unit.
 const CONFIGURED_BYTES_MIN: u64 = 64 << 20;
 
-/// By default, a node takes one in this many bytes of the machine. The page cache needs the others.
+/// By default, a node uses the machine's memory divided by this number. The page cache needs the rest.
 const MACHINE_PART: u64 = 4;
 
 /// The configured amount, or a part of the machine's memory, within the limit of the node's cgroup.

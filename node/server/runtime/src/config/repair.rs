@@ -1,4 +1,4 @@
-//! `[repair]`: how fast the repair worker copies, and how often every copy is looked at.
+//! `[repair]`: the bandwidth limit of repair, the interval of the scrub, and the delay before a disk is rebuilt.
 
 use std::time::Duration;
 

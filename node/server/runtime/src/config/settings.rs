@@ -300,7 +300,7 @@ impl Settings {
         memory::metadata_cache_bytes(self.memory_bytes, read_cache_bytes)
     }
 
-    /// The file that opens all secrets and keys.
+    /// The path of the key file that decrypts all stored secrets and keys.
     pub fn secrets_path(&self) -> PathBuf {
         self.secrets_file.clone().unwrap_or_else(|| SecretCipher::path_in(&self.data_dir))
     }
@@ -351,7 +351,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Below the domain of websites, no request would reach S3.
+    /// Refuses an S3 domain below the website domain, where no request would reach the S3 API.
     fn check_website_domain(&self) -> Result<(), Error> {
         let Some(domain) = &self.website_domain else { return Ok(()) };
         let is_label = |label: &str| {
@@ -370,7 +370,7 @@ impl Settings {
         Err(Error::setting("s3.website_domain", why))
     }
 
-    /// Checks what depends on the kind of node, which only its data directory tells.
+    /// Checks the settings that depend on the kind of node, which is known only from its data directory.
     pub fn check_backends(&self, kind: NodeKind) -> Result<(), Error> {
         let fail = |key: &str, why: String| Err(Error::setting(key, why));
         let has = |name: &String| self.backends.iter().any(|named| named.name == *name);
@@ -400,7 +400,7 @@ impl Settings {
     }
 }
 
-/// The lengths of an access key and of a secret that somebody else has chosen.
+/// The allowed lengths of an access key and of a secret that the cluster has not generated.
 const ACCESS_KEY_LEN: RangeInclusive<usize> = 3..=128;
 
 const SECRET_LEN: RangeInclusive<usize> = 8..=128;

@@ -1,5 +1,5 @@
-//! Certificates for S3 and HTTP: the operator's files, or an authority that the node creates, for
-//! first steps and tests. The router accepts the connections.
+//! TLS certificates for the S3 and HTTP ports: from the operator's files, or from a certificate authority that the
+//! node creates, for evaluation and tests. The router accepts the connections.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};

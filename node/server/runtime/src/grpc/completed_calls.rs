@@ -1,4 +1,4 @@
-//! Answers a repeated call with the response of the call that succeeded, on any node.
+//! Makes admin calls idempotent: any node answers a repeated call with the stored response of the call that succeeded.
 //!
 //! The handler must not run again: it would look up names and settings anew, and so change a user or
 //! bucket that was created since. A call reports success only once its response is stored. If it ends
@@ -31,7 +31,7 @@ tokio::task_local! {
     static RUNNING: (CompletedCalls, RequestId);
 }
 
-/// What a repeat gets after a call has succeeded.
+/// The answer to a repeat of a call that has succeeded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnRepeat {
     #[default]
@@ -44,9 +44,9 @@ pub enum OnRepeat {
 #[derive(Clone, Debug)]
 pub struct CompletedCalls {
     control: ControlPlane,
-    /// Responses can contain tokens.
+    /// Encrypts the stored responses, which can contain tokens.
     cipher: Arc<SecretCipher>,
-    /// Responses with their expiry, from the time when some node could not store them yet.
+    /// Responses and their expiry, kept in memory during an upgrade, while some node cannot store them yet.
     during_upgrade: Arc<RecentRequests<(Vec<u8>, TimeMs)>>,
 }
 
@@ -116,13 +116,13 @@ impl CompletedCalls {
         let operation = Operation::CompleteCall { call, encrypted_response };
         self.control.ensure_supported(&operation).await?;
 
-        // This command is not the caller's change, so it must not leave the audit record.
+        // This command is not the caller's change, so it must not carry the call's audit record.
         let commit = proposer.commit_anew(GroupId::CONTROL, operation);
         let (stored, _) = attribution::scope(None, commit).await;
         accepted("the response of this call", stored?).map(drop)
     }
 
-    /// Stores a step like a call of its own, whose first response stays.
+    /// Stores the value of a step like the response of a separate call, and returns the first value ever stored.
     async fn first_value(
         &self,
         step: RequestId,
@@ -143,8 +143,8 @@ impl CompletedCalls {
     }
 }
 
-/// The first value that any run of the running call has had for a step. None: no run has had one, or
-/// the call has no idempotency key.
+/// The first value that any attempt of the running call has recorded for a step. None: no attempt has recorded one,
+/// or the call has no idempotency key.
 async fn first_value(step: &str, current: Option<&[u8]>) -> Result<Option<Vec<u8>>, Error> {
     let Ok((calls, call)) = RUNNING.try_with(Clone::clone) else { return Ok(None) };
     let step = idempotency::derive(&[&call.0, step.as_bytes()]);

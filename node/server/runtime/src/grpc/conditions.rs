@@ -1,5 +1,5 @@
-//! What protects a change against being repeated or based on stale data. Handlers find it in their
-//! task, and `apply` checks it.
+//! The idempotency key and expected revision of an admin call, which keep a change from being applied twice or
+//! based on stale data. Handlers read them from task-local storage, and the state machine's `apply` checks them.
 
 use tonic::metadata::MetadataMap;
 use vaultaire_cluster::error::Error;

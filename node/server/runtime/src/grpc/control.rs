@@ -16,7 +16,7 @@ const NOTE_WAIT_MAX: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug)]
 pub struct ControlPlane {
     pub proposer: Proposer,
-    /// Finds out which commands all nodes know.
+    /// Checks which commands all nodes support.
     pub command_levels: CommandLevelCheck,
     /// Whether this node is a gateway, which has no groups.
     pub is_gateway: bool,
@@ -45,18 +45,18 @@ impl ControlPlane {
         self.propose_anywhere(subject, operation).await.map(drop)
     }
 
-    /// The same on a gateway too.
+    /// Like `propose`, but also allowed on a gateway.
     pub async fn propose_anywhere(
         &self,
         subject: &str,
         operation: Operation,
     ) -> Result<Response, Error> {
-        // During an upgrade, a change goes without its audit record.
+        // During an upgrade, a change may be committed without its audit record.
         self.ensure_supported(&operation.clone().without_attribution()).await?;
         self.proposer.commit_accepted(subject, GroupId::CONTROL, operation).await
     }
 
-    /// Records a change that has needed no command of the control group.
+    /// Writes the audit record of a change that needed no command in the control group.
     pub async fn audit(&self, attribution: Attribution) {
         let proposer = self.proposer.clone().answering_within(NOTE_WAIT_MAX);
         if let Err(error) =

@@ -1,5 +1,5 @@
-//! What answers a call of the admin API. Every answer gets a request id here, and every change is
-//! logged and gets its audit record.
+//! Dispatches calls of the admin API to their handlers. Every response gets a request ID here, and every change is
+//! logged and gets an audit record.
 
 use std::sync::Arc;
 
@@ -81,7 +81,7 @@ impl Effect {
         Self { checks_revision: true, ..self }
     }
 
-    /// The response has a secret that is shown only once, so a repeat fails.
+    /// Marks a response with a secret that is shown only once, so that a repeat of the call fails.
     pub fn with_secret_of(self, resource: &'static str) -> Self {
         Self { on_repeat: OnRepeat::AlreadyCreated(resource), ..self }
     }

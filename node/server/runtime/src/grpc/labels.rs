@@ -1,11 +1,11 @@
-//! What backends are called: by operators, in messages and in the admin API.
+//! The names by which messages and the admin API identify backends to operators.
 
 use vaultaire_cluster::blobs::client::name_with_node;
 use vaultaire_proto::row::{BackendRow, BackendState};
 
-/// The name that a backend has on every node and at all times: `hot@1` is the disk hot of node 1. A
-/// lost backend has its id too, since a new disk may take its place. A backend that is shared by
-/// all nodes has the name of its section in the configuration.
+/// The permanent, cluster-wide name of a backend: `hot@1` is the disk `hot` of node 1. The name of a lost backend
+/// includes its ID, since a new disk may take its place. A backend that all nodes share has the name of its section
+/// in the configuration.
 pub fn full_backend(row: &BackendRow) -> String {
     with_id(row, row.node.map_or_else(|| row.name.clone(), |node| name_with_node(&row.name, node)))
 }

@@ -1,5 +1,5 @@
-//! The methods of the admin API, as both sides know them. tonic carries their messages as bytes, so
-//! its layers are compiled once, and not once for each of seventy methods that are never hot.
+//! The types of admin API methods, shared by client and server. tonic carries their messages as bytes, so its
+//! generic code is compiled once, and not for each of seventy methods whose speed does not matter.
 
 use std::fmt;
 
@@ -89,7 +89,7 @@ pub fn decode<T: Message + Default>(message: Bytes) -> Result<T, Status> {
     T::decode(message).map_err(|error| status::malformed(&error.to_string()))
 }
 
-/// Passes messages on as they are encoded.
+/// A codec that passes encoded messages through unchanged.
 #[derive(Clone, Copy, Debug)]
 pub struct RawCodec;
 

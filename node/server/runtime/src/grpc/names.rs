@@ -1,5 +1,5 @@
-//! Resource names of the admin API: a collection, a slash, and the thing's own name. Some
-//! functions only check a name, and those with a context also look it up.
+//! Resource names of the admin API, in the form `COLLECTION/NAME`. The functions here validate such names, and the
+//! `find_` functions also look them up in the catalog.
 
 use vaultaire_cluster::catalog::commands::{Proposer, rejected};
 use vaultaire_cluster::error::Error;
@@ -65,7 +65,7 @@ pub fn bucket(name: &str) -> Result<BucketName, Error> {
     BucketName::parse(own).map_err(|_| rejected(&format!("bucket {own}"), Rejection::NoSuchBucket))
 }
 
-/// A user's name: short, and no part of a path or a shell line.
+/// Validates a user name, which must be short and safe to use in paths and shell commands.
 pub fn user(name: &str) -> Result<&str, Error> {
     let own = within(USERS, name)?;
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-@+".contains(&byte);
@@ -76,7 +76,7 @@ pub fn user(name: &str) -> Result<&str, Error> {
     Ok(own)
 }
 
-/// Finds a bucket with objects of the cluster's own. A command on objects would take an adopted one for empty.
+/// Finds a bucket that is not adopted. A command on objects would treat an adopted bucket as empty.
 pub async fn find_bucket(proposer: &Proposer, name: &str) -> Result<Bucket, Error> {
     let row = find_any_bucket(proposer, name).await?;
     match row.rules.adoption {
@@ -85,7 +85,7 @@ pub async fn find_bucket(proposer: &Proposer, name: &str) -> Result<Bucket, Erro
     }
 }
 
-/// The same, or an adopted one that the cluster owns.
+/// Like `find_bucket`, but also accepts a migrating bucket, whose objects the catalog lists.
 pub async fn find_bucket_with_rows(proposer: &Proposer, name: &str) -> Result<Bucket, Error> {
     let row = find_any_bucket(proposer, name).await?;
     match row.rules.is_forwarded() {
@@ -109,7 +109,7 @@ pub async fn find_any_bucket(proposer: &Proposer, name: &str) -> Result<Bucket, 
     }
 }
 
-/// A repeated call finds only the user of its first run.
+/// A repeated call finds only the user that its first attempt found, and not a later user of that name.
 pub async fn find_user(proposer: &Proposer, name: &str) -> Result<UserId, Error> {
     let id = find_current_user(proposer, name).await?;
     if completed_calls::was_deleted(name, Some(id.0)).await? {
@@ -154,7 +154,7 @@ pub fn backend<'rows>(name: &str, all: &'rows [BackendRow]) -> Result<&'rows Bac
     }
 }
 
-/// Whether a name that an operator chooses can stand in ARNs, addresses and commands as it is.
+/// Whether a name that an operator chooses can appear unescaped in ARNs, URLs and commands.
 pub fn is_plain(name: &str, len_max: usize) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     (1..=len_max).contains(&name.len()) && name.bytes().all(is_plain)

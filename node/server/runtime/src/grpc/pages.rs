@@ -1,4 +1,4 @@
-//! Lists that come a page at a time.
+//! Page sizes and page tokens for the list calls of the admin API.
 
 use vaultaire_cluster::error::Error;
 
@@ -10,7 +10,7 @@ pub fn page_size(asked: u32, most: usize) -> usize {
     }
 }
 
-/// A page token that this server did not make.
+/// The error for a page token that this server did not issue.
 pub fn bad_token() -> Error {
     Error::Usage(
         "the page token was not issued by this server; start from the first page".to_owned(),

@@ -5,7 +5,7 @@ tokio::task_local! {
     static GRANTED: Permission;
 }
 
-/// Each includes the ones before it.
+/// Each permission includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Permission {
     View,
@@ -32,7 +32,7 @@ const VIEW: &[&str] = &[
     "ListWebhooks", "ListWorkers", "LocateObjects", "MeasureCosts", "WatchOperation",
 ];
 
-/// What the console offers to every operator.
+/// Methods that the console offers to every operator.
 #[rustfmt::skip]
 const OPERATE: &[&str] = &[
     "AddRingKey", "CancelSiteSwitchover", "ChangeBackend", "CheckBackend", "ConfirmLifecycle",
@@ -46,7 +46,7 @@ const OPERATE: &[&str] = &[
     "SetUserPolicy", "SetUserStatus", "StartSwitchover", "UnadoptBucket", "ValidateTiering",
 ];
 
-/// What the console does not offer, or only with S3 permissions, which the policy of a key may withhold.
+/// Methods that the console does not offer, or only with S3 permissions, which the policy of a key may withhold.
 #[rustfmt::skip]
 const OPERATE_UNNARROWED: &[&str] = &[
     "AcknowledgeReplicationGaps", "AdoptBucket", "AllowStaleReads", "CancelOperation", "CheckFunction",
@@ -92,7 +92,7 @@ impl Permission {
         listed.map_or(Self::AdminToken, |(permission, _)| *permission)
     }
 
-    /// What a refused caller needs.
+    /// Describes what a refused caller needs, for the error message.
     pub fn requirement(self) -> &'static str {
         match self {
             Self::View => {

@@ -1,4 +1,4 @@
-//! The outcomes of the latest requests, for callers that repeat one.
+//! A bounded in-memory cache of the outcomes of recent admin requests, for callers that repeat one.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,7 @@ use vaultaire_proto::RequestId;
 /// How many requests are remembered.
 const REQUESTS_MAX: usize = 4096;
 
-/// What became of each of the latest requests. The list is lost in a restart.
+/// The outcome of each recent request. The cache is lost in a restart.
 #[derive(Debug)]
 pub struct RecentRequests<T>(Mutex<VecDeque<(RequestId, T)>>);
 

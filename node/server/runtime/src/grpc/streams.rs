@@ -1,4 +1,4 @@
-//! Answers that are streams, each made by a task of its own.
+//! Streaming responses of the admin API. Each is produced by a separate task.
 
 use futures::TryStreamExt;
 use tokio::sync::mpsc;
@@ -10,9 +10,9 @@ use vaultaire_proto::CatalogError;
 
 use crate::grpc::method::Answers;
 
-/// Streams the answers that `work` sends. Its error is the last answer. A stream that the node's stop
-/// cuts short also ends with an error, so that no caller takes a part for the whole. `work` waits while
-/// a slow caller has `waiting_max` answers to read.
+/// Streams the messages that `work` sends, followed by its error, if any. A stream that the node's shutdown
+/// interrupts also ends with an error, so that no caller mistakes it for complete. `work` blocks while a slow
+/// caller has `waiting_max` unread messages.
 pub fn start<T, W>(
     stop: &CancellationToken,
     waiting_max: usize,
@@ -27,14 +27,14 @@ where
     tokio::spawn(async move {
         let outcome = stop.run_until_cancelled(work).await;
         if let Err(error) = outcome.unwrap_or(Err(Error::Catalog(CatalogError::Stopped))) {
-            // A caller who went away needs no error.
+            // A caller that has disconnected needs no error.
             let _ = answers.send(Err(error)).await;
         }
     });
     Answers(Box::pin(ReceiverStream::new(received).map_err(|error| status::of(&error))))
 }
 
-/// Ends a long search when its caller leaves, instead of at its next answer.
+/// Cancels a long search as soon as its caller disconnects, instead of at its next message.
 pub async fn unless_left<T, A>(
     answers: &mpsc::Sender<A>,
     search: impl Future<Output = T>,

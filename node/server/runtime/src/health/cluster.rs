@@ -1,4 +1,4 @@
-//! Combines the reports of all nodes into the cluster's list of problems. It is pure.
+//! Combines the health reports of all nodes into the cluster's list of problems. It performs no IO.
 
 use vaultaire_cluster::runtime::clock::difference::Difference;
 use vaultaire_proto::{NodeId, TimeMs};
@@ -7,7 +7,7 @@ use super::code::Code;
 use super::{CLUSTER, Problem, node_subject};
 use crate::admin::{MemberPhase, MemberRole, NodeInfo};
 
-/// Adds what only a comparison of the nodes shows, and sets the causes. The most severe problem is first.
+/// Adds the problems that only a comparison of the nodes shows, and sets the causes. The most severe is first.
 pub fn problems(nodes: &[NodeInfo], mut problems: Vec<Problem>) -> Vec<Problem> {
     for node in nodes {
         if !node.error.is_empty() {
@@ -100,7 +100,8 @@ fn lost_quorum(nodes: &[NodeInfo]) -> Option<Problem> {
     (voters > 0 && responding * 2 <= voters).then(|| Problem::new(Code::NoQuorum, CLUSTER, message))
 }
 
-/// The removal of a failed node ends every other problem, although the next failure would be an outage.
+/// Reports a cluster of two voters. Removing a failed node clears every other problem, although the next failure
+/// would be an outage.
 pub fn of_two_voters(nodes: &[NodeInfo]) -> Option<Problem> {
     let voters = nodes.iter().filter(|node| is_voter(node)).count();
     let message = "two voters remain, so the cluster stops serving if either fails: add a node with \

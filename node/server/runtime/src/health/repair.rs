@@ -1,4 +1,4 @@
-//! What repair has found and cannot fix at the moment.
+//! Counts the blobs that the repair scan has found degraded or lost, and turns the counts into health problems.
 
 use std::ops::Add;
 
@@ -8,32 +8,32 @@ use super::{CLUSTER, Problem};
 /// Numbers of blobs, except for `damaged_copies`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RepairCounts {
-    /// They need a copy that no backend can take.
+    /// Blobs that need a copy that no backend can accept.
     pub without_backend: u64,
     /// Other blobs with too few reachable copies.
     pub degraded: u64,
     /// Other blobs that are about to get another copy, or one in another failure domain.
     pub in_repair: u64,
-    /// They span fewer disks or failure domains than new objects do, and their tier offers no more.
+    /// Blobs that span fewer disks or failure domains than new objects do, and whose tier offers no more.
     pub exposed: u64,
-    /// All their copies are on unreachable backends, or damaged.
+    /// Blobs whose copies are all damaged or on unreachable backends.
     pub unavailable: u64,
-    /// All their copies were on lost backends.
+    /// Blobs whose copies were all on lost backends.
     pub lost: u64,
-    /// All their copies are corrupt or missing.
+    /// Blobs whose copies are all corrupt or missing.
     pub corrupt: u64,
-    /// A restore without the recovery secret has lost their master key.
+    /// Blobs whose master key was lost in a restore without the recovery secret.
     pub undecryptable: u64,
     /// Corrupt or missing copies of other blobs.
     pub damaged_copies: u64,
     pub failed: u64,
     /// Deleted blobs that backups retain, and whose last copy could not be copied.
     pub retained_short: u64,
-    /// Those that span fewer disks or nodes than new objects do.
+    /// Retained blobs that span fewer disks or nodes than new objects do.
     pub retained_exposed: u64,
-    /// Those without an intact copy on a working disk.
+    /// Retained blobs without an intact copy on a working disk.
     pub retained_lost: u64,
-    /// Those that the running rebuild is copying.
+    /// Retained blobs that the running rebuild is copying.
     pub retained_in_repair: u64,
 }
 

@@ -7,7 +7,7 @@ use vaultaire_storage::outbound::tls::certificates_only;
 
 use crate::admin;
 
-/// The options to store for a request that also has these CA certificates, which are cleaned too.
+/// Validates a request's options and returns them for storing. Also reduces `authority` to its CA certificates.
 pub fn checked(
     authority: &mut String,
     asked: Option<admin::EndpointOptions>,

@@ -1,5 +1,5 @@
-//! A small request to a webhook, an identity provider or a key manager, sent through the outbound
-//! client. It is sent once: somebody is waiting for the answer, or a worker repeats it.
+//! A small HTTP request to a webhook, an identity provider or a key manager, sent through the outbound client. It
+//! is not retried here: either a client is waiting for the answer, or the calling worker retries.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;

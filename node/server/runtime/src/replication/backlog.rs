@@ -1,4 +1,5 @@
-//! Decides from the status of links whether all writes until some time have been replicated.
+//! Decides whether all writes up to a given time have been replicated to other regions. Its input is the status of
+//! links: a link is one bucket with one replication destination.
 
 use bytesize::ByteSize;
 
@@ -9,11 +10,11 @@ pub enum Backlog {
     Delivered,
     /// The text says which link is behind.
     Pending(String),
-    /// Waiting does not help.
+    /// Waiting does not help: a link is paused or disabled, or has changes that were not replicated.
     Stalled(String),
 }
 
-/// A disabled rule counts only while it keeps a backlog, which its note then says.
+/// A disabled rule counts only while it still has a backlog. The link then has a `note` that says so.
 pub fn is_in_use(link: &ReplicationLink) -> bool {
     !link.is_disabled || !link.note.is_empty()
 }
@@ -49,7 +50,7 @@ pub fn pending(link: &ReplicationLink) -> String {
     }
 }
 
-/// The changes that the recovery point passes over.
+/// The number of changes before the recovery point that were not replicated: failed, held or skipped.
 pub fn exceptions(link: &ReplicationLink) -> u64 {
     link.failed + link.held + link.skipped
 }

@@ -1,4 +1,5 @@
-//! Sums the differences between a bucket and one remote, for `replication verify` and for switchovers.
+//! Sums the differences between a bucket and its replica in one remote region, for `replication verify` and for
+//! switchovers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,10 +7,10 @@ use serde::Serialize;
 
 use crate::admin::{self, DifferenceCause, DifferenceKind, ReplicaDifference};
 
-/// So many keys of each sort are named in a sentence.
+/// The most keys of each kind that a message names.
 const EXAMPLES_MAX: usize = 3;
 
-/// So many differences of each sort are named for a remote. All are counted.
+/// The most differences of each kind that are listed for a remote. All are counted.
 const NAMED_MAX: usize = 1000;
 
 pub const DELETED_HERE: &str = "deleted here";
@@ -42,10 +43,10 @@ pub struct Comparison {
 
 #[derive(Debug, Default, Serialize)]
 pub struct Differences {
-    /// Those that replication should have prevented.
+    /// The number of differences that replication should have prevented.
     pub count: u64,
     pub differences: Vec<Difference>,
-    /// The others, counted by cause.
+    /// The other differences, counted by cause.
     pub expected: BTreeMap<&'static str, u64>,
     #[serde(skip)]
     pub named_expected: Vec<Difference>,
@@ -65,7 +66,7 @@ impl Comparison {
         self.only_here + self.only_there + self.unequal
     }
 
-    /// What clients would notice. A difference that the rules explain is one too.
+    /// Describes the differences that clients would notice, including those that the replication rules explain.
     pub fn visible_differences(&self) -> Option<String> {
         let sorts = [
             ("current object(s)", &self.objects),
@@ -97,7 +98,7 @@ impl Comparison {
 
     pub fn add(&mut self, page: admin::CompareRegionsResponse) {
         self.has_compared_objects = !page.destination.is_empty();
-        // Nodes of two releases may have answered for the pages.
+        // Different pages may come from nodes of different releases.
         let is_first = self.destinations.is_empty();
         self.has_compared_attributes =
             page.has_compared_attributes && (is_first || self.has_compared_attributes);
@@ -127,7 +128,7 @@ impl Comparison {
 }
 
 impl Differences {
-    /// With the expected ones.
+    /// The number of all differences, including the expected ones.
     pub fn total(&self) -> u64 {
         self.count + self.expected.values().sum::<u64>()
     }

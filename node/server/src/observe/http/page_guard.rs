@@ -1,4 +1,5 @@
-//! Who may see the pages that name buckets and keys.
+//! Access control for the pages of the HTTP port that show bucket names and object keys. They require the admin
+//! token, unless direct requests to a loopback address are trusted.
 
 use std::net::IpAddr;
 

@@ -1,5 +1,5 @@
-//! The workers that place, check and delete blobs, and those that manage the members. The simulation runs
-//! this list too.
+//! Spawns the workers that place, verify and delete blobs, and those that manage cluster membership. The simulation
+//! tests run the same list.
 
 use std::path::PathBuf;
 use std::sync::Arc;

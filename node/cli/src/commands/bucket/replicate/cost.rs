@@ -1,4 +1,4 @@
-//! What `vaultaire bucket replicate --dry-run` says of money.
+//! Formats the cost estimate of `vaultaire bucket replicate --dry-run`.
 
 use serde_json::{Value, json};
 use vaultaire_runtime::admin::{ReplicasCost, ReplicationCost};
@@ -103,7 +103,7 @@ fn sending(part: &ReplicasCost) -> [Option<i64>; 5] {
     ]
 }
 
-/// A sum that reads as zero only if it is.
+/// Formats a sum so that it reads as zero only if it is zero.
 fn amount(parts: &[Option<i64>]) -> String {
     let known = parts.iter().flatten().fold(0_i64, |sum, part| sum.saturating_add(*part));
     match (parts.contains(&None), known) {

@@ -1,5 +1,5 @@
-//! `vaultaire cluster reconcile`: lists where rows and backends differ, and advises the next step.
-//! The server decides whether deletions may begin.
+//! `vaultaire cluster reconcile`: lists where the metadata and the backends differ after a recovery, and advises
+//! the next step. The server decides whether garbage collection may resume.
 
 use serde_json::json;
 use vaultaire_cluster::error::Error;

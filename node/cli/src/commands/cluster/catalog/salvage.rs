@@ -1,5 +1,5 @@
-//! `vaultaire cluster salvage`: reports which objects the server recreates from unknown blobs, and
-//! which it skips.
+//! `vaultaire cluster salvage`: has the server re-create objects from blobs that the metadata does not refer to,
+//! and reports which objects were salvaged and which were skipped.
 
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;

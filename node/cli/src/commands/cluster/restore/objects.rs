@@ -1,4 +1,6 @@
-//! The second half of a restore: runs the node without clients, to relink, salvage and check its objects.
+//! The second half of `vaultaire cluster restore`: runs the node without clients, to relink copies that have moved,
+//! salvage objects from *unknown* blobs (those that the restored metadata does not refer to), and check all
+//! objects.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -27,23 +29,23 @@ const NAMED_OBJECTS_MAX: usize = 1000;
 pub struct ObjectReport {
     pub relinked: u64,
     pub salvaged: u64,
-    /// The first of them, as S3 URLs.
+    /// The first salvaged objects, as S3 URLs.
     pub salvaged_objects: Vec<String>,
     /// Objects whose newest content needs a decision.
     pub not_salvaged: u64,
-    /// Copies that the metadata refers to.
+    /// Copies that the metadata refers to, but that were not found.
     pub missing: u64,
     pub unreadable: u64,
     /// Versions without their master key, or with contradictory metadata.
     pub inconsistent: u64,
     pub unlisted_backends: u64,
-    /// Blobs that it does not refer to.
+    /// Blobs that the metadata does not refer to.
     pub unknown: u64,
-    /// Those of them that may hold acknowledged objects.
+    /// The unknown blobs that may hold acknowledged objects.
     pub unrecovered: u64,
     /// Open multipart uploads that may have been completed after the restored time. There can be more.
     pub open_uploads: u64,
-    /// What would have to be read from clouds to relink more.
+    /// The bytes that would have to be read from cloud backends to relink more copies.
     pub unread_bytes: u64,
     pub deletions_paused: bool,
     /// The first reasons why an object may be missing.
@@ -170,7 +172,8 @@ impl ObjectReport {
     ) -> Result<(), Error> {
         let request = admin::SalvageRequest {
             bucket: bucket.name.clone(),
-            // A label does not show whether its upload was acknowledged, so no choice is made here.
+            // A blob's label does not show whether its upload was acknowledged, so ambiguous keys are left to the
+            // operator.
             unambiguous_only: true,
             written_since_ms: since_ms,
             ..Default::default()

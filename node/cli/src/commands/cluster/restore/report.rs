@@ -1,4 +1,4 @@
-//! Says what a restore has reached, and what the operator does next.
+//! Prints the result of `vaultaire cluster restore`, and the operator's next steps.
 
 use serde_json::{Value, json};
 use vaultaire_data::recovery::restored::Restored;

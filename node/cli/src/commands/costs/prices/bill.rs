@@ -1,4 +1,4 @@
-//! `vaultaire costs prices bill`: what AWS would have charged for a folder that acts as an archive.
+//! `vaultaire costs prices bill`: computes what AWS would have charged for a disk backend that emulates an archive.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;

@@ -1,5 +1,6 @@
-//! The simulated provider of a demonstration, with one company's bucket. Objects have sizes but no bytes. It
-//! keeps an access log, carries out lifecycle rules by tag, and bills by arithmetic of its own.
+//! The simulated S3 provider of `vaultaire dev --demo-adopt`, with one bucket. Objects have sizes but no data. The
+//! provider keeps an access log, applies lifecycle rules by tag, and computes its bill independently of the
+//! cluster.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -35,9 +36,9 @@ pub struct Object {
     pub size_bytes: u64,
     pub modified_s: u64,
     pub class: String,
-    /// The document that was put last.
+    /// The tagging document that was last stored.
     pub tagging: Option<String>,
-    /// Of a file of the log.
+    /// The content, if the object is a file of the access log.
     pub text: String,
 }
 

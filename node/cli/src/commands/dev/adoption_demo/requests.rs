@@ -1,5 +1,5 @@
-//! The few requests of S3 that the simulated provider answers. It asks for no signature: it listens on this
-//! machine only, and has nothing but made-up names.
+//! The few S3 requests that the simulated provider of `vaultaire dev --demo-adopt` answers. It checks no signature:
+//! it listens on this machine only, and has only made-up data.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -99,7 +99,7 @@ fn tagging(object: &mut Object, method: &Method, body: String) -> String {
     String::new()
 }
 
-/// Zeros, as many as it has bytes.
+/// The content of an object: as many zero bytes as its size.
 fn content(object: &Object) -> Response {
     let size_bytes = object.size_bytes;
     let headers = [

@@ -1,7 +1,7 @@
-//! Translates a policy of MinIO into one that allows no more in the cluster. The two read the same JSON
+//! Translates a MinIO policy into one that allows no more in the cluster. The two interpret the same JSON
 //! differently, so each statement is rewritten with explicit actions and resources.
 //!
-//! An Allow that cannot be translated is left out with a note. Such a Deny is an error.
+//! An Allow that cannot be translated is omitted and reported. A Deny that cannot be translated is an error.
 
 mod actions;
 mod resources;
@@ -22,7 +22,7 @@ const OWNER_GROUP: &str = "vaultaire:BucketOwnerGroup";
 const ELEMENTS: [&str; 8] =
     ["Sid", "Effect", "Principal", "Action", "NotAction", "Resource", "NotResource", "Condition"];
 
-/// Whom a policy is about.
+/// The kind of principal that a policy applies to.
 #[derive(Clone, Copy)]
 pub enum Subject<'a> {
     /// A user or a group. Its Allows hold only in buckets of the group that has the owner's name.

@@ -1,4 +1,4 @@
-//! The directory of `--setup`. It appears with all of its files or not at all, and replaces nothing.
+//! Creates the output directory of `vaultaire simulate --setup` atomically. It never replaces existing files.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +10,7 @@ use vaultaire_cluster::error::Error;
 pub struct SetupDirectory(PathBuf);
 
 impl SetupDirectory {
-    /// Fails if the directory could not be created, since that should be told before the work.
+    /// Fails if the directory could not be created, so that the error comes before the long simulation.
     pub fn new(path: &Path) -> Result<Self, Error> {
         if path.symlink_metadata().is_ok() {
             return Err(Error::Usage(format!(

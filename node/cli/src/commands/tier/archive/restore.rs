@@ -1,4 +1,4 @@
-//! `vaultaire tier archive restore`: makes archived objects readable, after telling what that costs.
+//! `vaultaire tier archive restore`: makes archived objects readable, after showing what that costs.
 
 use indicatif::ProgressBar;
 use serde_json::{Value, json};

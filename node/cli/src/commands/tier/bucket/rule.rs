@@ -1,5 +1,5 @@
-//! `tier bucket --policy` with new settings. The rule and the settings are separate commits, which
-//! are ordered so that objects move only under the former pair or the requested pair:
+//! `vaultaire tier bucket --policy` installs a WebAssembly tiering rule together with new settings. These are
+//! separate commits, which are ordered so that objects move only under the former pair or the requested pair:
 //!
 //! 1. The node validates the settings and compiles the rule, and changes nothing.
 //! 2. A live bucket enters shadow mode, with the new settings.

@@ -1,4 +1,4 @@
-//! `vaultaire tier verify-manifest`: checks the record of an evacuation, and the bytes that it names,
+//! `vaultaire tier verify-manifest`: checks the manifest of a tier evacuation, and the stored blobs that it lists,
 //! without the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +43,7 @@ pub struct Args {
     record_only: bool,
 }
 
-/// What was found.
+/// The results of the check.
 #[derive(Default)]
 struct Found {
     versions: u64,
@@ -100,7 +100,7 @@ fn open(path: &Path) -> Result<Lines, Error> {
     Ok(Lines::new(path, file))
 }
 
-/// Compares the digest at the end of the record with what comes before it.
+/// Compares the digest at the end of the manifest with the lines before it.
 fn check_record(path: &Path) -> Result<(ManifestHeader, Total), Error> {
     let broken = |why: String| Error::Found(format!("{}: {why}", path.display()));
     let mut lines = open(path)?;
@@ -145,7 +145,7 @@ fn check_record(path: &Path) -> Result<(ManifestHeader, Total), Error> {
     }
 }
 
-/// The backends that the record names, opened when they are needed.
+/// The backends that the manifest names, opened on first use.
 struct Backends {
     configs: Vec<Config>,
     header: ManifestHeader,
@@ -159,7 +159,7 @@ impl Backends {
         }
         let mut problem =
             Error::Usage(format!("no configuration has the section [backends.{}]", place.backend));
-        // Disks of several nodes may have one name. Each knows whose it is.
+        // Disks of several nodes may have the same name. Each disk's identity says which node it belongs to.
         let sections = self.configs.iter().filter_map(|file| file.backends.get(&place.backend));
         let mut configs = Vec::new();
         for section in sections {

@@ -1,6 +1,6 @@
-//! The record of an evacuation: a file with one JSON value on each line. A version has one line
-//! for its former place, and another once it has arrived. So whatever is interrupted can be continued.
-//! The last line has the digest of all others.
+//! The manifest of `vaultaire tier evacuate`: a local file with one JSON value on each line. A version has one line
+//! for its former location, and another once it has moved, so an interrupted evacuation can be resumed. The last
+//! line has the digest of all others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
@@ -12,12 +12,12 @@ use serde::{Deserialize, Serialize};
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
 
-/// A longer line is no line of a record. A version has up to 10,000 parts.
+/// A longer line is invalid. A version has up to 10,000 parts.
 pub const LINE_BYTES_MAX: u64 = 64 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ManifestHeader {
-    /// The id that the identity of every backend has.
+    /// The cluster's ID, as the identity of every backend records it.
     pub cluster: String,
     pub from: String,
     pub to: String,
@@ -30,9 +30,9 @@ pub enum Line {
     Evacuation(ManifestHeader),
     /// A version that may move from now on.
     Leaving(Record),
-    /// It has arrived, with its former and its new places.
+    /// A version that has moved, with its former and its new locations.
     Arrived(Record),
-    /// It was deleted or overwritten before.
+    /// A version that was deleted or overwritten before it moved.
     Gone(RecordName),
     End(Total),
 }
@@ -90,24 +90,24 @@ pub struct Place {
 pub struct Total {
     pub versions: u64,
     pub size_bytes: u64,
-    /// Of all lines before this one.
+    /// The digest of all lines before this one.
     pub sha256: String,
 }
 
-/// A record that is being written.
+/// A manifest that is being written.
 pub struct Manifest {
     path: PathBuf,
     file: BufWriter<File>,
     digest: Context,
     total: Total,
-    /// Versions that may have moved, and have not arrived as far as the record knows.
+    /// Versions that may have moved, but whose arrival the manifest has not recorded.
     left: BTreeMap<RecordName, Record>,
     /// The moves that earlier commands have recorded.
     recorded: BTreeSet<MoveDigest>,
 }
 
 impl Manifest {
-    /// Opens a record to continue it, or creates it.
+    /// Opens a manifest to resume it, or creates it.
     pub fn open(path: &Path, header: &ManifestHeader) -> Result<Self, Error> {
         let options = OpenOptions::new().read(true).append(true).create(true).clone();
         let file = options.open(path).map_err(|source| Error::file("open", path, source))?;
@@ -136,7 +136,7 @@ impl Manifest {
         }
         let mut next = Some(first);
         while let Some(text) = next {
-            // A crash may have cut the last line. What it said is asked again.
+            // A crash may have truncated the last line. Its content is requested from the node again.
             let Some(line) = parse(&text) else {
                 if lines.next_line()?.is_some() {
                     return Err(wrong("is corrupt"));
@@ -184,7 +184,7 @@ impl Manifest {
         synced.map_err(|source| Error::file("write", &self.path, source))
     }
 
-    /// The versions that may have moved without the record knowing.
+    /// Takes the versions that may have moved, but whose arrival is not recorded.
     pub fn take_left(&mut self) -> Vec<admin::Evacuee> {
         self.left.values().map(|record| of_name(&record.name)).collect()
     }
@@ -249,7 +249,7 @@ impl Manifest {
         Ok(())
     }
 
-    /// Writes the digest, which ends the record.
+    /// Writes the digest, which ends the manifest.
     pub fn finish(mut self) -> Result<Total, Error> {
         let sha256 = hex::encode(self.digest.clone().finish());
         let total = Total { sha256, ..self.total.clone() };
@@ -266,7 +266,7 @@ pub struct Lines {
 
 impl Lines {
     pub fn new(path: &Path, mut file: File) -> Self {
-        // The file is open for appending, so this moves only where it is read.
+        // The file is open for appending, so this changes only the read position.
         let _ = file.seek(SeekFrom::Start(0));
         Self { path: path.to_owned(), file: BufReader::new(file) }
     }
@@ -310,7 +310,7 @@ fn place(copy: &admin::StoredCopy) -> Place {
     Place { backend: copy.backend.clone(), backend_id: copy.backend_id, key: copy.key.clone() }
 }
 
-/// The places of the version are in `old`.
+/// The current locations of the version go into `old`.
 fn of_proto(version: &admin::Evacuee) -> Record {
     let parts = version.parts.iter().map(|part| PartRecord {
         size_bytes: part.size_bytes,

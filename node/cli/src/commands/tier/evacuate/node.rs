@@ -1,4 +1,4 @@
-//! Calls that outlast the restart of a node.
+//! Retries the admin calls of `vaultaire tier evacuate`, so that the command survives the restart of a node.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Moves versions a page at a time, and writes each to the manifest before it may move.
+//! The fallback of `vaultaire tier evacuate` until all nodes are upgraded: the command moves versions a page at a
+//! time, and writes each to the manifest before it may move.
 
 use indicatif::ProgressBar;
 use vaultaire_cluster::error::Error;
@@ -34,7 +35,7 @@ impl Work {
         let left = manifest.take_left();
         self.move_all(&mut manifest, left).await?;
 
-        // What was written by rules or by hand meanwhile is found by another pass.
+        // Another pass finds the versions that rules or operators have sent to the tier meanwhile.
         while self.pass(&mut manifest).await? {}
 
         let request = admin::MoveBackupsRequest { from: self.from.clone(), to: self.to.clone() };
@@ -68,7 +69,7 @@ impl Work {
         }
     }
 
-    /// Asks for everything that is in an archive at once: one restore after the other would take years.
+    /// Requests the restore of all archived objects at once, since sequential restores would take years.
     async fn restore_all(&mut self, days: u32) -> Result<(), Error> {
         let mut page_token = String::new();
         loop {
@@ -122,7 +123,7 @@ impl Work {
             if settled == 0 && !moved.problem.is_empty() {
                 tokio::time::sleep(RETRY_PAUSE * 10).await;
             }
-            // Those of this page that were not asked for are left too.
+            // This includes the versions of this page that were not requested yet.
             versions = manifest.take_left();
         }
         Ok(())

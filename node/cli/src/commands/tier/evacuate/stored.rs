@@ -1,4 +1,5 @@
-//! Follows an evacuation that the cluster runs, writes its manifest, and finishes it.
+//! Starts a tier evacuation that the cluster runs as a stored operation, waits for it, writes its manifest file,
+//! and then finishes it.
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
-//! How a migration recognizes what it has written. The `Id` of a policy names the migration's owner and
-//! has a digest of the policy, so a later change by an operator shows. The description of a key names
-//! the owner too. Marks are part of the entries, so backups, exports and sites keep them.
+//! Marks the identities that `vaultaire migrate` has imported, so that later runs recognize them. The `Id` of a
+//! policy names the migration's owner (the user who owns the migrated buckets) and has a digest of the policy,
+//! which reveals later changes by an operator. The description of a key names the owner too. Marks are part of the
+//! entries, so backups, exports and sites keep them.
 
 use ring::digest;
 use serde_json::{Value, json};

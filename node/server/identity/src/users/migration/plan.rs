@@ -1,4 +1,4 @@
-//! Decides how to bring the cluster's identities in line with those of a migrated server. It is pure.
+//! Plans the changes that make the cluster's identities match those of a migrated server. It performs no IO.
 //!
 //! After every step, a key has its former permissions, its new ones, or none. Revocations come first
 //! and new keys last. A user whose change takes several steps is suspended by a Deny in between.
@@ -57,9 +57,9 @@ struct Planner<'a> {
     steps: Vec<(Phase, Step)>,
     notes: Vec<String>,
     blockers: Vec<String>,
-    /// Those whose policy the plan replaces.
+    /// The groups whose policy the plan replaces.
     changed_groups: BTreeSet<String>,
-    /// Those that an operator has deleted, and that stay deleted.
+    /// The groups that an operator has deleted, and that stay deleted.
     deleted_groups: BTreeSet<String>,
     /// The former and the new users of the keys that the plan replaces.
     users_of_replaced_keys: BTreeSet<String>,
@@ -116,7 +116,7 @@ impl Step {
         matches!(self, Self::CreateGroup { .. } | Self::CreateUser { .. } | Self::CreateKey(_))
     }
 
-    /// None: it changes no permission.
+    /// None: the step changes no permission.
     pub fn description(&self) -> Option<String> {
         Some(match self {
             Self::RecordExport { .. } => return None,
@@ -186,7 +186,7 @@ impl Planner<'_> {
         }
     }
 
-    /// Disables what the source no longer has.
+    /// Disables the identities that the source no longer has.
     fn removals(&mut self) {
         let (request, here) = (self.request, self.here);
         let users: BTreeSet<&String> = request.users.iter().map(|user| &user.name).collect();
@@ -490,7 +490,7 @@ impl Planner<'_> {
         is_plain && !has_limited_keys && !has_other_buckets
     }
 
-    /// For an entry that does not exist.
+    /// Whether an absent entry was deleted by an operator, and so must not be re-created.
     fn stays_deleted(&self, history: &BTreeMap<String, Times>, name: &str) -> bool {
         !self.request.overwrite && history.get(name).is_some_and(|times| times.deleted_ms > 0)
     }

@@ -1,5 +1,6 @@
-//! Offboarding of SSO users in an import. A user gets its name at its first sign-in, so one account can
-//! have different names in two clusters. Only issuer and subject identify it.
+//! Plans the deletion and disabling of SSO users when an export (`file`) is imported into this cluster (`here`). A
+//! user gets its name at its first sign-in, so one SSO account can have different names in two clusters. Only
+//! issuer and subject identify it.
 
 use vaultaire_runtime::admin::import_users_response::Outcome;
 
@@ -56,8 +57,8 @@ impl Plan {
         }
     }
 
-    /// Reports each deleted account of the file that could still get a new user here. Its record needs a
-    /// name, which may belong to another person.
+    /// Reports each deleted account of the file that could still sign in here as a new user. Recording the deletion
+    /// needs a user name, which may belong to another person here.
     pub(super) fn unblocked_accounts(&mut self, file: &Identities, here: &Identities) {
         for (name, account) in file.history.blocked_accounts() {
             let is_recorded = self.steps.iter().any(|(_, step)| {

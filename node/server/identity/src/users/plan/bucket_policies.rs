@@ -1,5 +1,6 @@
-//! Bucket policies in an import: the later change wins, as for the policies of users. A policy is applied
-//! whole or not at all. Skipping one that may be the later, and that revokes something, needs action.
+//! Plans bucket policies when an export (`file`) is imported into this cluster (`here`). The later change wins, and
+//! a policy is applied whole or not at all. If a skipped policy may be the later one and revokes access, the plan
+//! reports that an operator must act.
 
 use vaultaire_proto::policy::Policy;
 use vaultaire_runtime::admin::import_users_response::Outcome;
@@ -88,7 +89,7 @@ impl Plan {
         }
     }
 
-    /// The rules of one owner are not for the bucket of another.
+    /// Settings that were made for one owner's bucket are not applied to the bucket of another owner.
     pub(super) fn bucket_of_other_owner(
         &mut self,
         bucket: &str,
@@ -129,7 +130,7 @@ impl Plan {
     }
 }
 
-/// Why a policy is not for the bucket here.
+/// The reason why an exported policy cannot be applied to the bucket here.
 fn unfit(bucket: &str, source: &BucketPermissions, found: &BucketPermissions) -> Option<String> {
     let text = &source.policy;
     if text.is_empty() {

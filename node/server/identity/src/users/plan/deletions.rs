@@ -1,5 +1,6 @@
-//! Tombstones in an import. A deletion in the file is repeated here, and one here keeps an older file
-//! from bringing back what was deleted. Neither touches what was created or changed after it.
+//! Plans deletions when an export (`file`) is imported into this cluster (`here`). A *tombstone* is the record of a
+//! deletion. One in the export is repeated here, and one here keeps an older export from restoring the entry.
+//! Neither affects an entry that was created or changed after the deletion.
 
 use vaultaire_runtime::admin::import_users_response::Outcome;
 
@@ -17,7 +18,7 @@ const OWNS_BUCKETS: &str =
 const HAS_MEMBERS: &str = "it still has members here. Remove them with `vaultaire user groups` and import again, or set its policy with `vaultaire user group policy` to keep the group";
 
 impl Plan {
-    /// Plans the deletions, and returns what is left to compare of both sides.
+    /// Plans the deletions, and returns the entries of both sides that remain to be compared.
     pub(super) fn deletions(
         &mut self,
         mut file: Identities,
@@ -45,7 +46,7 @@ impl Plan {
         (file, here)
     }
 
-    /// The groups that the file lacks. One that it records as deleted goes once it has no members.
+    /// Plans the groups that the file lacks. One that it records as deleted is deleted once it has no members.
     pub(super) fn other_groups(&mut self, file: &Identities, here: &Identities) {
         for name in here.groups.keys().filter(|name| !file.groups.contains_key(*name)) {
             let keeps_members = here.users.iter().any(|(user, found)| {
@@ -72,7 +73,7 @@ impl Plan {
         }
     }
 
-    /// An imported key keeps its time of creation, which tells it from another key with the same id.
+    /// An imported key keeps its creation time, which distinguishes it from another key with the same ID.
     fn deleted_keys(&mut self, file: &mut Identities, here: &mut Identities) {
         for (id, there) in &file.history.keys {
             if !file.keys.contains_key(id)

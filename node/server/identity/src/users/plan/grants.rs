@@ -1,6 +1,7 @@
-//! Groups, memberships and users' policies in an import: the later change wins. A file without
-//! change records replaces them, but does not undo their deletion. An entry from before the source's
-//! upgrade has no time: it replaces no recorded change, and needs action if it would revoke something.
+//! Plans *grants* (groups, memberships and user policies) when an export (`file`) is imported into this cluster
+//! (`here`). The later change wins. An export without change records replaces grants, but does not undo their
+//! deletion. An entry from before the exporting cluster's upgrade has no time: it replaces no recorded change, and
+//! is reported for an operator if it would revoke access.
 
 use vaultaire_runtime::admin::import_users_response::Outcome;
 

@@ -1,5 +1,5 @@
-//! The statements that apply to one user, and whether a merge of two clusters gives that user more
-//! than either cluster does. ACLs are not exported, so they are not compared.
+//! Collects the policy statements that apply to one user, and compares them across clusters: a user import must not
+//! give a user more than either cluster does. ACLs are not exported, so they are not compared.
 
 use std::collections::BTreeMap;
 
@@ -170,7 +170,7 @@ impl Permissions<'_> {
 }
 
 impl Rule<'_> {
-    /// The only bucket that it affects.
+    /// The only bucket that the statement affects.
     fn bucket(&self) -> Option<&str> {
         match self.source {
             Source::Bucket(name) => Some(name),

@@ -1,5 +1,5 @@
-//! An import without `--prune` deletes nothing. It is planned as if the export had no record of the
-//! deletions, so the checks of a plan see the entries that remain.
+//! Plans a user import without `--prune`, which deletes nothing. The import is planned as if the export had no
+//! record of the deletions, so that the plan's safety checks see the entries that remain.
 
 use std::collections::{BTreeMap, BTreeSet};
 

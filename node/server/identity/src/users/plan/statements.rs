@@ -1,5 +1,5 @@
-//! Compares policies statement by statement, without a request. Every comparison errs on one side:
-//! `covers` is true only if that is certain, and `may_overlap` is false only if that is certain.
+//! Compares IAM policies statement by statement, without evaluating a request, for the safety checks of a user
+//! import. Comparisons are conservative: `covers` is true, and `may_overlap` is false, only if that is certain.
 
 use std::fmt;
 use std::marker::PhantomData;

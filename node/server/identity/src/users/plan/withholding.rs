@@ -1,6 +1,7 @@
-//! The check of a finished plan. An import merges two histories entry by entry, so it could combine an
-//! Allow of one cluster with the absence of a Deny in the other. A user is *at risk* if a Deny of the
-//! export would not apply to it here, or if it would be permitted more than in either cluster.
+//! Withholds permissions that a user import would grant by accident. An import merges an export (`file`) with this
+//! cluster (`here`) entry by entry, so it could combine an Allow of one cluster with the absence of a Deny in the
+//! other. A user is *at risk* if a Deny of the export would not apply to it here, or if it would be permitted more
+//! than in either cluster.
 //!
 //! A user at risk gains nothing: each step that affects it is reduced to its revocations. A reduced
 //! policy is within both the old and the new one, so reducing it puts no other user at risk.
@@ -19,7 +20,7 @@ use crate::users::lifecycle::names_user;
 struct Check<'a> {
     before: Policies<'a>,
     after: Policies<'a>,
-    /// Also with the bucket policies that are equal in both clusters.
+    /// Like `after`, but including the bucket policies that are equal in both clusters.
     after_in_full: Policies<'a>,
     /// The users at risk, each with the reason.
     at_risk: BTreeMap<&'a str, String>,

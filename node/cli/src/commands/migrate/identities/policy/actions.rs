@@ -1,5 +1,5 @@
-//! Which of MinIO's actions a request needs there, for each action that it needs in the cluster. An
-//! action of the cluster that is not listed here is never granted.
+//! Translates the actions of a MinIO policy. For each action that a request needs in the cluster, the tables here
+//! give the actions that it needs at MinIO. An action of the cluster that is not listed is never granted.
 
 use serde_json::Value;
 use vaultaire_proto::policy::Facts;
@@ -7,7 +7,7 @@ use vaultaire_proto::policy::pattern::Pattern;
 
 use super::{Effect, Subject, either};
 
-/// What an action is done to.
+/// The kind of resource that an action applies to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Target {
     Bucket,
@@ -42,7 +42,7 @@ const DIFFERENT: [(Target, &str, &[&str]); 21] = [
     (Target::Bucket, "GetBucketRequestPayment", &["GetBucketPolicy"]),
     (Target::Bucket, "GetBucketWebsite", &["GetBucketPolicy"]),
     (Target::Bucket, "PutBucketAcl", &["PutBucketPolicy"]),
-    // MinIO has no such block, so whoever may set a policy there can make the bucket public.
+    // MinIO has no public access block, so any user who may set a policy there can make the bucket public.
     (Target::Bucket, "GetBucketPublicAccessBlock", &["GetBucketPolicy"]),
     (Target::Bucket, "PutBucketPublicAccessBlock", &["PutBucketPolicy"]),
     (Target::Objects, "GetObjectVersion", &["GetObject"]),
@@ -157,7 +157,7 @@ fn known() -> impl Iterator<Item = &'static str> {
     same.chain(different).chain(["ListAllMyBuckets"])
 }
 
-/// Unlike AWS, MinIO compares the case too.
+/// Unlike AWS, MinIO matches action names case-sensitively.
 fn names(pattern: &Pattern, action: &str) -> bool {
     pattern.matches(&format!("s3:{action}"), &Facts::new())
 }

@@ -1,4 +1,5 @@
-//! The conditions that hold for the same requests at MinIO and in the cluster. All others are refused.
+//! Translates the conditions of a MinIO policy. Only those that match the same requests at MinIO and in the cluster
+//! are accepted.
 
 use std::collections::BTreeMap;
 
@@ -71,7 +72,7 @@ impl Conditions {
         Ok(conditions)
     }
 
-    /// Adds a condition on a key that `read` refuses, so that it replaces none.
+    /// Adds a condition. `key` must be one that `read` refuses, so that no existing condition is replaced.
     pub(super) fn require(&mut self, key: &str, value: &str) {
         let of_operator = self.0.entry("StringEquals".to_owned()).or_default();
         of_operator.insert(key.to_owned(), vec![value.to_owned()]);

@@ -1,4 +1,4 @@
-//! Which buckets and objects the resources of a statement stand for at MinIO.
+//! Translates the resources of a MinIO policy statement into ARNs that match the same buckets and objects.
 //!
 //! In the policy of a user, MinIO compares a pattern with `bucket/` for a request on a bucket. So
 //! `photos/*` names the bucket too, and `*-logs` names none.
@@ -17,7 +17,7 @@ const WILDCARDS: [char; 2] = ['*', '?'];
 
 /// `Resource` or `NotResource` of a statement.
 pub(super) struct Resources {
-    /// Without the beginning of an ARN.
+    /// The patterns, without their ARN prefix.
     patterns: Vec<String>,
     is_inverted: bool,
     is_of_bucket_policy: bool,
