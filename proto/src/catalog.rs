@@ -1,4 +1,5 @@
-//! The interface to the replicated state: ask it, or commit a command. It does not mention Raft.
+//! The interface to the catalog, the cluster's replicated metadata: the trait `Catalog`, and its queries and answers.
+//! Callers query the catalog or commit a command, and do not depend on Raft.
 
 pub mod queries;
 pub mod imported;
@@ -50,7 +51,7 @@ pub const WAIT_MAX: Duration = Duration::from_secs(8);
 /// answer was lost; callers do not have to.
 #[async_trait]
 pub trait Catalog: Send + Sync + std::fmt::Debug {
-    /// The founding data of the cluster, which never changes while the process runs.
+    /// The cluster's identity and shard count, which never change while the process runs.
     fn cluster(&self) -> &ClusterRow;
 
     /// Whether every node is known to support this command level, and the formats that came with it.
@@ -80,7 +81,7 @@ pub trait Catalog: Send + Sync + std::fmt::Debug {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consistency {
     Linearizable,
-    /// What this node has applied so far. Never used for authorisation.
+    /// The state that this node has applied so far. Never used for authorisation.
     Stale,
 }
 
@@ -113,13 +114,13 @@ pub enum CatalogError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Query {
     // Control group.
-    /// For gateways, which have no rows.
+    /// The cluster's row, for gateways, which store no metadata.
     Cluster,
     /// The bucket that has this name now.
     Bucket(BucketName),
     /// A bucket, even if it was deleted.
     BucketById(BucketId),
-    /// What a bucket has besides its row.
+    /// The settings of a bucket that are stored separately from its main row.
     BucketExtras(BucketId),
     /// The record of a migration from a bucket of this name, even if its bucket is deleted.
     ImportedFrom {
@@ -181,7 +182,7 @@ pub enum Query {
     Webhooks,
     /// Every remote.
     Remotes,
-    /// The last notes of all regions that send here, by sender and shard.
+    /// The latest progress report of each region that replicates to this cluster, by sender and shard.
     RecoveryPointNotes,
     /// The last switchover of the site, and those of buckets.
     Switchovers,
@@ -196,12 +197,12 @@ pub enum Query {
     Inventories {
         bucket: Option<BucketId>,
     },
-    /// The links of a user, or the one with an id.
+    /// The share links of a user, or the one with an ID.
     Shares {
         user: UserId,
         id: Option<String>,
     },
-    /// The records of any group before a number that are of this user and mention this text, newest first.
+    /// A group's audit records before a number that belong to this user and contain this text, newest first.
     AuditRecords {
         group: GroupId,
         before: u64,
@@ -214,15 +215,15 @@ pub enum Query {
         user: UserId,
         limit: usize,
     },
-    /// All named keys that there ever were, or the one that has a name now.
+    /// All named encryption keys, including deleted ones, or the key that currently has this name.
     NamedKeys {
         name: Option<String>,
     },
-    /// Every backend there ever was.
+    /// All backends, including removed ones.
     Backends,
-    /// Every node there ever was.
+    /// All nodes, including removed ones.
     Nodes,
-    /// Facts and switches of the whole cluster.
+    /// Cluster-wide state, such as the command level and paused deletions.
     ClusterStatus,
     /// The configuration of tiers, and the price book.
     Tiers,
@@ -269,11 +270,11 @@ pub enum Query {
     ListUploads(ListUploads),
 
     // One shard, for workers and `verify`.
-    /// Every epoch that still has a row.
+    /// Every write epoch that still has a row.
     Epochs {
         shard: GroupId,
     },
-    /// One of them.
+    /// One write epoch.
     Epoch {
         shard: GroupId,
         generation: u32,
@@ -306,8 +307,8 @@ pub enum Query {
         after: Option<Location>,
         limit: usize,
     },
-    /// One epoch, and which of these blobs have a live or garbage row, from one snapshot. A sweep
-    /// must keep those.
+    /// One write epoch, and which of these blobs have a live or garbage row, from one snapshot. The sweep that
+    /// deletes the epoch's uncommitted blobs must keep these.
     SweepView {
         shard: GroupId,
         backend: BackendId,
@@ -346,12 +347,12 @@ pub enum Query {
         shard: GroupId,
         copy: Location,
     },
-    /// The live blobs of which this garbage holds a source.
+    /// The live blobs that were moved away from these garbage copies.
     Successors {
         shard: GroupId,
         garbage: Vec<Location>,
     },
-    /// The sources of the live blob that has this copy.
+    /// The move sources (old copies that are not deleted yet) of the live blob that has this copy.
     SourcesOf {
         shard: GroupId,
         copy: Location,
@@ -368,22 +369,22 @@ pub enum Query {
         now: TimeMs,
         limit: usize,
     },
-    /// What the shard has to report, by webhook.
+    /// The number of queued event notifications, by webhook.
     Outboxes {
         shard: GroupId,
     },
-    /// The oldest reports for a webhook.
+    /// The oldest queued event notifications for a webhook.
     PendingEvents {
         shard: GroupId,
         webhook: String,
         limit: usize,
     },
-    /// The links of one bucket, or of all.
+    /// The replication links of one bucket, or of all buckets.
     Links {
         shard: GroupId,
         bucket: Option<BucketId>,
     },
-    /// What waits in a lane of a link, from a number on.
+    /// The changes in one queue of a replication link, from a number on.
     Unsent {
         shard: GroupId,
         bucket: BucketId,
@@ -392,13 +393,13 @@ pub enum Query {
         from: u64,
         limit: usize,
     },
-    /// Where a version waits for other regions.
+    /// The positions of a version in the replication queues.
     PlacesOf {
         bucket: BucketId,
         key: ObjectKey,
         version: VersionId,
     },
-    /// The last row that was taken from each source in other regions.
+    /// The last queue row that the shard has received from each replication link of other regions.
     Taken {
         shard: GroupId,
     },
@@ -416,7 +417,7 @@ pub enum Query {
         after: Option<(ObjectKey, VersionId)>,
         limit: usize,
     },
-    /// How many of its versions a client has deleted in another region.
+    /// How many of a bucket's versions a client has deleted in another region.
     ErasedElsewhere {
         shard: GroupId,
         bucket: BucketId,
@@ -426,21 +427,21 @@ pub enum Query {
         shard: GroupId,
         bucket: BucketId,
     },
-    /// Its pending write-backs, from a key on.
+    /// The pending write-backs of a migrating bucket, from a key on.
     PendingWriteBacks {
         shard: GroupId,
         bucket: BucketId,
         from: String,
         limit: usize,
     },
-    /// Those whose remains may be deleted at `until`.
+    /// The pending write-backs whose stale source objects may be deleted at `until`.
     StaleObjects {
         shard: GroupId,
         bucket: BucketId,
         until: TimeMs,
         limit: usize,
     },
-    /// Its out-of-band writes, from a key on.
+    /// The out-of-band writes of a migrating bucket, from a key on.
     OutOfBandWrites {
         shard: GroupId,
         bucket: BucketId,
@@ -554,13 +555,13 @@ pub enum Answer {
     CompletedCall(Option<CompletedCall>),
     UserRules {
         row: UserRules,
-        /// Those that the user is in.
+        /// The groups that the user belongs to.
         groups: Vec<UserGroup>,
     },
     UserGroups(Vec<UserGroup>),
     KeyRing {
         keys: Vec<RingKey>,
-        /// The newest one that somebody has exported. 0: none was.
+        /// The number of the newest key that has been exported. 0: none was.
         exported: u32,
     },
     Backends(Vec<BackendRow>),
@@ -582,7 +583,7 @@ pub enum Answer {
     SweepView {
         epoch: Option<Epoch>,
         kept: Vec<BlobKey>,
-        /// Whether some of them are garbage that is not deleted yet.
+        /// Whether some of the kept blobs are garbage that is not deleted yet.
         garbage: bool,
     },
     Versions(Vec<(ScanPosition, VersionEntry)>),

@@ -1,4 +1,5 @@
-//! The commands in log entries. What the state machine answers is in `response.rs`.
+//! The commands in Raft log entries, which are the only way to change the catalog. The control group holds buckets,
+//! users and backends, and the shards hold objects. The results of commands are in `response.rs`.
 
 pub mod archives;
 pub mod changes;
@@ -79,8 +80,8 @@ pub struct Command {
     pub operation: Operation,
 }
 
-/// Every kind of command, grouped by which Raft groups take it. The log has more kinds, since releases
-/// once added a twin for each new field: `convert/twins.rs`.
+/// Every kind of command, ordered by the Raft groups that accept it. The log has more kinds, since older releases
+/// needed a separate kind for each new field: see `convert/twins.rs`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(
     clippy::large_enum_variant,
@@ -97,7 +98,7 @@ pub enum Operation {
         bucket: BucketId,
         change: BucketChange,
     },
-    /// Begins a new round in which the quotas of a bucket and its owner are shared out.
+    /// Begins a new round in which the quotas of a bucket and its owner are divided among the shards.
     BeginSharing {
         bucket: BucketId,
     },
@@ -111,12 +112,12 @@ pub enum Operation {
         bucket: BucketId,
         policy: String,
     },
-    /// Says what may be public in a bucket.
+    /// Sets a bucket's public access block.
     SetPublicAccess {
         bucket: BucketId,
         block: PublicAccessBlock,
     },
-    /// Replaces a bucket's rules for scripts of other websites.
+    /// Replaces a bucket's CORS rules.
     SetCors {
         bucket: BucketId,
         rules: Vec<CorsRule>,
@@ -188,11 +189,11 @@ pub enum Operation {
         source_bucket: SourceBucket,
         mode: AdoptionMode,
     },
-    /// Deletes such a bucket here, and leaves its objects there.
+    /// Deletes an adopted bucket here, and leaves its objects in the source bucket.
     ForgetSource {
         bucket: BucketId,
     },
-    /// Takes such a bucket over, step by step, or gives it back.
+    /// Advances or rolls back the migration of an adopted bucket.
     ChangeMigration {
         bucket: BucketId,
         change: MigrationChange,
@@ -215,7 +216,7 @@ pub enum Operation {
     RevokeSessions {
         user: UserId,
     },
-    /// Finds the user of an account at an identity provider. The first time adds one that may do nothing.
+    /// Finds the user of an SSO account. The first sign-in creates a user without permissions.
     EnrolAccount {
         issuer: String,
         subject: String,
@@ -228,32 +229,32 @@ pub enum Operation {
         bucket: Option<BucketId>,
         id: String,
     },
-    /// Says how a run of an inventory has ended.
+    /// Records the result of an inventory run.
     NoteInventory {
         bucket: Option<BucketId>,
         id: String,
         attempt: NightlyRun,
     },
-    /// The same for the load of a database.
+    /// Records the result of the nightly load of a database.
     NoteLoad {
         name: String,
         attempt: NightlyRun,
     },
-    /// Says why a database does not take changes, or with an empty text that it does again.
+    /// Records why a database does not accept changes. An empty text clears the problem.
     NoteDelivery {
         name: String,
         problem: String,
     },
-    /// Adds a link, and removes the expired ones of its user.
+    /// Adds a share link, and removes the expired ones of its user.
     PutShare(Share),
-    /// Withdraws a link.
+    /// Revokes a share link.
     DeleteShare {
         user: UserId,
         id: String,
     },
-    /// Leaves the audit record of a change that has no command here.
+    /// Writes the audit record of a change that has no command in this group.
     NoteChange(Attribution),
-    /// Adds a named key, or changes the way to its manager.
+    /// Adds a named encryption key, or changes the connection settings of its key manager.
     PutNamedKey(NamedKey),
     /// Replaces the ciphertext of a named key, if it is still `former`.
     RewrapNamedKey {
@@ -261,7 +262,7 @@ pub enum Operation {
         former: Vec<u8>,
         encrypted_key: Vec<u8>,
     },
-    /// Frees the name of a key that no bucket asks for.
+    /// Frees the name of an encryption key that no bucket is configured to use.
     DeleteNamedKey {
         name: String,
     },
@@ -291,7 +292,7 @@ pub enum Operation {
         call: RequestId,
         encrypted_response: Vec<u8>,
     },
-    /// Somebody has a copy of all keys of the ring up to this one.
+    /// Records that all keys of the key ring up to this one have been exported.
     NoteKeyExport {
         number: u32,
     },
@@ -354,13 +355,13 @@ pub enum Operation {
     KeepForBackups {
         kept_ms: u64,
     },
-    /// Deletions begin that a new generation has to wait for.
+    /// Resumes the deletions that `KeepUnknown` or a recovery has suspended.
     LetUnknownGo,
-    /// Deletions wait until then, since stores have more than the rows know: the rows were rolled back to
-    /// an earlier moment.
+    /// Suspends deletions until `LetUnknownGo`. The catalog was rolled back, so backends may hold objects that it
+    /// does not know.
     KeepUnknown,
-    /// The time was confirmed, and goes on from there. `since` is when it went on from the last change
-    /// that a starting node knew of.
+    /// Advances the cluster's time to a confirmed value. `since` is the time of the last known change, from which the
+    /// cluster's time continued after the start.
     ConfirmTime {
         since: TimeMs,
         now: TimeMs,
@@ -372,13 +373,13 @@ pub enum Operation {
         name: String,
         /// Where peers reach the node. Empty: it accepts none.
         address: String,
-        /// What may fail together with it. Empty: unknown.
+        /// The node's failure domain. Empty: unknown.
         zone: String,
         region: String,
     },
     /// Invitations, joins, removals and changes of role.
     ChangeMembers(MemberChange),
-    /// Every node can apply these kinds of commands.
+    /// Records that every node supports this command level.
     RaiseCommandLevel {
         command_level: u32,
     },
@@ -396,11 +397,11 @@ pub enum Operation {
     RemoveWatermark {
         tier: String,
     },
-    /// The shards learn of it by `ConfigureTiering`.
+    /// Sets a bucket's tiering configuration. The shards receive it through `ConfigureTiering`.
     SetTiering(SetTiering),
     /// Adds a webhook, or replaces the one of this name.
     PutWebhook(Webhook),
-    /// Deletes a webhook that no bucket reports to.
+    /// Deletes a webhook to which no bucket sends event notifications.
     DeleteWebhook {
         name: String,
     },
@@ -410,7 +411,7 @@ pub enum Operation {
     PutPriceBook {
         text: String,
     },
-    /// Adds a remote, or replaces the one of this name. A pause goes on.
+    /// Adds a remote, or replaces the one of this name. A paused remote stays paused.
     PutRemote(Remote),
     /// Deletes a remote that no bucket replicates to.
     DeleteRemote {
@@ -421,7 +422,7 @@ pub enum Operation {
         name: String,
         paused: bool,
     },
-    /// Takes the note of another region, which shows its last receipt, and answers with the next one.
+    /// Stores the progress report of another region, which presents its last receipt, and returns the next receipt.
     NoteRecoveryPoints(RecoveryPointNote),
 
     // Every group.
@@ -435,7 +436,7 @@ pub enum Operation {
         scope: RetryScope,
         operation: Box<Operation>,
     },
-    /// One node goes on as the only member, with what it has.
+    /// Begins a new catalog generation after a recovery: one node continues as the only member.
     BeginGeneration {
         generation: u32,
         recovered_node: NodeId,
@@ -446,14 +447,14 @@ pub enum Operation {
     // Index shards: their copies of rows of the control group (I10). Late pushes are ignored.
     /// Answered with whether the shard has nothing in the bucket.
     ConfigureBucket(ConfigureBucket),
-    /// Answered with what the shard has of each bucket, and may have.
+    /// Sets the shard's quota shares. The response has its usage and its share for each bucket.
     ShareQuota(ShareQuota),
-    /// Sets to whom the shard reports changes of a bucket's objects.
+    /// Sets the shard's event notification rules for a bucket.
     ConfigureEvents {
         bucket: BucketId,
         events: ShardEvents,
     },
-    /// A webhook has taken the reports up to a number.
+    /// Records that a webhook has received the event notifications up to a number.
     EventsSent {
         webhook: String,
         until: u64,
@@ -466,19 +467,19 @@ pub enum Operation {
     },
 
     // Index shards: write epochs.
-    /// Opens an epoch, and closes those from before the node's last restart.
+    /// Opens a write epoch, and closes those from before the node's last restart.
     OpenEpoch {
         node: NodeId,
         incarnation: u64,
     },
-    /// Closes an epoch for ever.
+    /// Closes a write epoch permanently.
     CloseEpoch {
         generation: u32,
         node: NodeId,
         epoch: EpochId,
     },
-    /// Closes an epoch that no row knows, so that it is swept. It is of an earlier generation, or else
-    /// `is_forgotten`: the rows were rolled back to a moment before it was opened.
+    /// Records an unknown write epoch as closed, so that its uncommitted blobs are deleted. The epoch belongs to an
+    /// earlier generation, or else `is_forgotten`: the catalog was rolled back to before the epoch was opened.
     AdoptEpoch {
         generation: u32,
         node: NodeId,
@@ -495,7 +496,7 @@ pub enum Operation {
         round: u32,
         last: bool,
     },
-    /// Deletes the spent ones among the next `limit` blob rows of a swept epoch.
+    /// Reads the next `limit` blob rows of a swept write epoch, and deletes the rows of deleted blobs.
     PruneEpoch {
         generation: u32,
         node: NodeId,
@@ -508,7 +509,7 @@ pub enum Operation {
     },
 
     // Index shards: objects.
-    /// One of the following commands, in a bucket whose changes are reported.
+    /// Wraps one of the following commands, in a bucket that has event notifications.
     Reported(Reported),
     /// A command whose permission depends on the existing object. It is rejected with `StaleConfig`
     /// unless the selected version still has this `object::access::digest`.
@@ -525,7 +526,7 @@ pub enum Operation {
         delete: DeleteVersion,
         mode: DeleteMode,
     },
-    /// Changes one guard of a version, and nothing else.
+    /// Changes the ACL, the retention or the legal hold of a version, and nothing else.
     SetGuard(SetGuard),
     /// Expires the versions that a lifecycle rule selects.
     Expire(Expire),
@@ -537,8 +538,8 @@ pub enum Operation {
         /// The `object::access::source_digest` that the version must still have.
         if_source: Option<u64>,
     },
-    /// Succeeds `PutCopy`, `DropCopy`, `MoveCopy`, `MoveBlobs`, `PackBlobs`, `AdoptCopy` and `RelinkCopy`,
-    /// which remain for existing logs and for upgrades.
+    /// Changes the copies of blobs. Supersedes `PutCopy`, `DropCopy`, `MoveCopy`, `MoveBlobs`, `PackBlobs`,
+    /// `AdoptCopy` and `RelinkCopy`, which remain for existing logs and for upgrades.
     SetPlacement(SetPlacement),
     /// Records that copies are corrupt or missing and could not be repaired, or withdraws that.
     NoteDamage {
@@ -569,9 +570,9 @@ pub enum Operation {
         copy: Location,
         block_checksums: Vec<u8>,
     },
-    /// From this entry on, the shard records the sources of moves.
+    /// From this entry on, the shard records move sources: the old copies of moved blobs.
     TrackMoveSources,
-    /// Records in the sources of a blob whether one of its live copies is corrupt.
+    /// Records in a blob's move sources whether one of its live copies is corrupt.
     NoteCopyCondition {
         copy: Location,
         is_corrupt: bool,
@@ -594,19 +595,19 @@ pub enum Operation {
     },
     /// Asks for a copy of an archived version that can be read.
     RequestRestore(RequestRestore),
-    /// The copy is there.
+    /// Records that the restored copy is readable.
     FinishRestore(FinishRestore),
-    /// The copy has expired.
+    /// Records that the restored copy has expired.
     EndRestore(FinishRestore),
-    /// Like `PutCopy`, with bytes that were found on their backend and that no row knew.
+    /// Like `PutCopy`, for a copy that was found on its backend and has no row.
     AdoptCopy(PutCopy),
     RelinkCopy(RelinkCopy),
     MoveCopy(MoveCopy),
-    /// Counts failed moves, parks them or resumes them.
+    /// Counts failed moves, and suspends or resumes them.
     SetMoveFailures {
         moves: Vec<FailedMove>,
     },
-    /// Takes a number of a link that no unsent row will get.
+    /// Reserves a sequence number of a replication link, which no queued row will get.
     ReserveLinkNumber {
         bucket: BucketId,
         link: LinkId,
@@ -629,32 +630,32 @@ pub enum Operation {
     },
 
     // Index shards: other regions.
-    /// Sets what the shard sends of a bucket.
+    /// Sets the shard's replication rules for a bucket.
     ConfigureReplication {
         bucket: BucketId,
         replication: ShardReplication,
     },
-    /// Sorts in a version of another region.
+    /// Inserts a version from another region in the order of its ID.
     PutReplica(PutReplica),
     /// Applies a removal in another region.
     RemoveReplica(RemoveReplica),
-    /// Lets a shard send to a remote again after a long absence.
+    /// Allows a shard to replicate to a remote again after a long absence.
     RejoinRemote {
         remote: String,
     },
-    /// Begins the upload for such a version.
+    /// Begins the multipart upload for a version from another region.
     BeginReplica(BeginReplica),
-    /// Removes the rows of versions that have arrived.
+    /// Removes delivered versions from the replication queues.
     ReplicasSent(ReplicasSent),
-    /// Queues, moves or deletes a page of a link's rows.
+    /// Queues, moves or deletes a page of a replication link's rows.
     ChangeLink {
         bucket: BucketId,
         link: LinkId,
         change: LinkChange,
     },
 
-    // Index shards: adopted buckets that the cluster owns.
-    /// Gives rows to those of these objects that have none.
+    // Index shards: migrating buckets.
+    /// Creates rows for the objects of the source bucket that have none.
     AddOriginals {
         bucket: BucketId,
         owner: UserId,
@@ -728,28 +729,28 @@ pub struct ConfigureBucket {
     pub generation: u64,
     pub phase: crate::row::BucketPhase,
     pub versioning: Versioning,
-    /// Only a mode that has rows.
+    /// The migration mode. Set only for modes in which objects have rows.
     pub adoption: Option<AdoptionMode>,
 }
 
-/// A command on an object, which is reported to webhooks if it changes something. The report is
-/// written together with the change.
+/// A command on an object that queues event notifications if it changes something. The notifications are written in
+/// the same commit as the change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reported {
     pub initiator: Initiator,
     pub operation: Box<Operation>,
 }
 
-/// Changes what a shard may have of buckets, unless a later round has begun.
+/// Changes a shard's quota shares, unless a later round has begun.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShareQuota {
     pub round: u64,
-    /// Otherwise, shares that are smaller already stay so.
+    /// Whether shares may grow. If false, a share that is already smaller stays unchanged.
     pub raises: bool,
     pub shares: Vec<BucketShare>,
 }
 
-/// What a shard may have of a bucket.
+/// A shard's share of the quota for one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BucketShare {
     pub bucket: BucketId,
@@ -802,7 +803,7 @@ pub struct PutVersion {
 }
 
 impl PutVersion {
-    /// Whether it has guards or encrypted bytes, which older releases do not know.
+    /// Whether the version has an ACL, a lock or encryption, which older releases do not support.
     pub fn is_guarded(&self) -> bool {
         self.attributes.guards != Guards::default() || self.blob.blob_encryption.is_some()
     }
@@ -829,19 +830,19 @@ pub struct DeleteVersion {
     pub condition: Preconditions,
 }
 
-/// What a delete does where there is no object, or a locked one.
+/// How a delete treats a missing or locked object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeleteMode {
     /// Conditions hold if there is no object: nothing is left to do.
     Plain,
     /// Conditions are decided as for a write, so `If-Match` needs an object.
     Existing,
-    /// Like `Existing`, by somebody who may end a retention of the governance mode.
+    /// Like `Existing`, for a caller who may bypass GOVERNANCE retention.
     Governed,
 }
 
-/// Expires the versions that a lifecycle rule selects. It is a compare-and-set: what was replaced or became current
-/// meanwhile stays.
+/// Expires the versions that a lifecycle rule selects. This is a compare-and-set: a version that was replaced or
+/// became current meanwhile is kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expire {
     pub target: Target,
@@ -878,7 +879,7 @@ pub struct CreateUpload {
 }
 
 impl CreateUpload {
-    /// Whether it has guards, which older releases do not know.
+    /// Whether the upload has an ACL, a lock or encryption, which older releases do not support.
     pub fn is_guarded(&self) -> bool {
         self.attributes.guards != Guards::default()
     }
@@ -925,7 +926,7 @@ pub struct SendToTier {
     pub risk_nano_usd: Option<u64>,
 }
 
-/// What must hold for the move that a lifecycle rule asks for.
+/// The conditions for a move that a lifecycle rule requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleCondition {
     /// Nothing happens before this time.

@@ -72,7 +72,7 @@ impl Stored for Operation {
     }
 }
 
-/// What backends store between two backups. It stays a message, as the log entries in it are encoded already.
+/// Encodes an incremental backup. It has no domain type, because the log entries in it are encoded already.
 pub fn encode_changes(changes: &wire::StoredChanges) -> Vec<u8> {
     encode_message(changes)
 }

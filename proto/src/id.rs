@@ -37,7 +37,7 @@ number_ids! {
     BucketId: u64,
     /// A user.
     UserId: u64,
-    /// The way from a bucket to one bucket of a remote: a hash of the two names over there.
+    /// A replication link from a bucket to one destination: a hash of the names of the remote and its bucket.
     LinkId: u64,
     /// A write epoch of one node in one shard. It comes from the log position that opened it, so it
     /// is never reused.
@@ -204,8 +204,8 @@ pub struct BlobKey {
 const COUNT_BITS: u32 = 20;
 
 impl BlobKey {
-    /// The number of a key: how many keys of the epoch came before it, and the last change of the shard
-    /// that its node had seen acknowledged by then.
+    /// Builds the number of a key from the count of earlier keys in its write epoch, and the log index of the shard's
+    /// last change that its node had seen acknowledged.
     pub fn number(count: u64, acknowledged: u64) -> u64 {
         acknowledged << COUNT_BITS | count
     }
@@ -215,9 +215,9 @@ impl BlobKey {
         number % (1 << COUNT_BITS)
     }
 
-    /// The log index of a change that was acknowledged before this key was given out. A log that ends
-    /// before it was rolled back to an earlier moment. So the list of a store tells, without reading anything.
-    /// Zero: none had been, or an earlier release gave the key out.
+    /// The log index of a change that was acknowledged before this key was issued. A log that ends before that index
+    /// was rolled back, so a listing of a backend reveals a rollback without reading any blob. Zero: no change had
+    /// been acknowledged, or an earlier release issued the key.
     pub fn acknowledged(&self) -> u64 {
         self.seq >> COUNT_BITS
     }
@@ -312,9 +312,9 @@ impl BackendKey {
         &self.0
     }
 
-    /// The key of its pack and its place there, if it is that of a member.
+    /// The key of the pack and the extent in it, if this is the key of a packed blob.
     pub fn in_pack(&self) -> Option<(Self, Extent)> {
-        // Every read asks, and most keys have no dot.
+        // Every read calls this, and most keys have no dot.
         if !self.0.contains('.') {
             return None;
         }

@@ -1,17 +1,17 @@
-//! Command levels: which kinds of commands a release can apply.
+//! Command levels, which make rolling upgrades safe. Each release supports the commands up to one level, and the
+//! cluster uses a feature only once every node supports its level.
 
 use crate::planted;
 
-/// The newest kinds of commands that this release can apply. Each release that adds commands raises
-/// it. They are proposed only once every node can apply them, since a replica that cannot apply an
-/// entry must stop.
+/// The highest command level that this release can apply. Each release that adds commands raises it. Commands are
+/// proposed only once every node can apply them, since a replica that cannot apply an entry must stop.
 pub const COMMAND_LEVEL: u32 = 23;
 
 /// From this level on, commands name the level that they need in the log. So a new field of a command
 /// only needs a level of its own in `profile.rs`, not a new kind of command.
 pub const NAMED_LEVEL: u32 = 11;
 
-/// From these kinds on, buckets have rules.
+/// From this level on, buckets have rules for encryption, Object Lock and object ownership.
 pub const BUCKET_RULES_LEVEL: u32 = 7;
 
 /// From this level on, buckets replicate to other regions.
@@ -20,7 +20,7 @@ pub const REGIONS_LEVEL: u32 = 13;
 /// From this level on, there are roles, sessions and named keys.
 pub const ROLES_LEVEL: u32 = 14;
 
-/// From this level on, there are audit records and shared links.
+/// From this level on, there are audit records and share links.
 pub const AUDIT_LEVEL: u32 = 17;
 
 /// From this level on, there are inventories and databases.
@@ -41,7 +41,7 @@ pub const DISABLED_RULES_LEVEL: u32 = 22;
 /// From this level on, a cluster can join other sites.
 pub const SITES_LEVEL: u32 = 22;
 
-/// From this level on, shards can record the sources of moves.
+/// From this level on, shards can record move sources: the old copies of moved blobs.
 pub const MOVE_SOURCES_LEVEL: u32 = 22;
 
 /// From this level on, removals and changes of locks replicate between regions.
@@ -96,11 +96,10 @@ pub const STORED_OPERATION_LEVEL: u32 = 23;
 /// From this level on, sites mirror their buckets, and no quota refuses their replicas.
 pub const MIRROR_LEVEL: u32 = 23;
 
-/// The kinds that every release can apply.
+/// The level that every release can apply.
 pub const COMMAND_LEVEL_MIN: u32 = 1;
 
-/// The kinds that this process can apply: `COMMAND_LEVEL`, unless a test makes it behave like an
-/// older release.
+/// The level that this process can apply: `COMMAND_LEVEL`, unless a test makes it behave like an older release.
 pub fn supported_command_level() -> u32 {
     if planted::is_old_release() { COMMAND_LEVEL_MIN } else { COMMAND_LEVEL }
 }

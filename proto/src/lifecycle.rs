@@ -1,6 +1,5 @@
-//! Which versions and uploads a bucket's lifecycle rules let expire or send to tiers, and when:
-//! always at a midnight UTC, as at AWS. The state machine decides about each of them again, by the
-//! group's time.
+//! Evaluates a bucket's lifecycle rules: which versions and uploads expire or move to another tier, and when. Actions
+//! are due at midnight UTC, as at AWS. The state machine checks each one again against the group's time.
 
 #[cfg(test)]
 mod tests;
@@ -27,14 +26,14 @@ pub struct Expired {
     pub what: Expiring,
     /// From when on.
     pub due: TimeMs,
-    /// The tags that the rule asks for. It goes only if the object still has them then.
+    /// The tags in the rule's filter. The object expires only if it still has them then.
     pub tags: Vec<(String, String)>,
     pub size_bytes: u64,
-    /// Where the object was sent last. Empty: nowhere.
+    /// The tier that the object was last sent to. Empty: none.
     pub tier: String,
 }
 
-/// A transition that a rule asks for by now.
+/// A transition that is due.
 #[derive(Clone, Copy, Debug)]
 pub struct DueTransition<'a> {
     pub due: TimeMs,
@@ -137,7 +136,7 @@ pub struct VersionScan<'a> {
     replaced: TimeMs,
     /// How many newer versions of the key are noncurrent too.
     noncurrent: u32,
-    /// A marker that goes, unless an older version of its key follows.
+    /// A delete marker that expires, unless an older version of its key follows.
     lone_marker: Option<Expired>,
 }
 
@@ -186,8 +185,8 @@ impl<'a> VersionScan<'a> {
         found.extend(self.lone_marker);
     }
 
-    /// Where rules want the next line of the list by now, since when, and on which tags: the last
-    /// transition that is due counts. Call this before `add`.
+    /// The tier that the rules require for the next listed version, with the due time and the rule's tags. The last
+    /// transition that is due wins. Call this before `add`.
     pub fn destination(&self, listed: &ListedVersion) -> Option<DueTransition<'a>> {
         let VersionEntry::Object(version) = &listed.entry else { return None };
         let is_meant = |rule: &&LifecycleRule| rule.filter.has_object(&listed.key, version);

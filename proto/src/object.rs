@@ -1,5 +1,5 @@
-//! Versions of objects: everything S3 shows of them, and where their bytes are. All of it comes
-//! from these rows, nothing from a backend.
+//! Object versions as the catalog stores them: all metadata that S3 returns, and the locations of their blobs. No
+//! metadata is read from a backend.
 
 pub mod access;
 pub mod archived;
@@ -93,7 +93,7 @@ pub struct Location {
 }
 
 impl Location {
-    /// Its pack and its place there, if it is a member of one.
+    /// The pack and the extent in it, if this copy is stored in a pack.
     pub fn in_pack(self) -> Option<(Self, Extent)> {
         match self.key.form {
             BlobForm::Member(extent) => Some((self.with_form(BlobForm::Pack), extent)),
@@ -101,7 +101,7 @@ impl Location {
         }
     }
 
-    /// What its backend lists, restores and deletes: its pack, or itself.
+    /// The object that the backend lists, restores and deletes: the copy's pack, or the copy itself.
     pub fn stored(self) -> Self {
         self.in_pack().map_or(self, |(pack, _)| pack)
     }
@@ -114,7 +114,7 @@ impl Location {
 /// The immutable bytes of (part of) one version, with every copy of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Blob {
-    /// Of what is stored, as the checksum is. [`Blob::content_bytes`] is the size for clients.
+    /// The size of the stored bytes, which the checksum also covers. [`Blob::content_bytes`] is the size for clients.
     pub size_bytes: u64,
     /// Verified on every full read, whatever checksum the client chose.
     pub crc64nvme: u64,
@@ -130,17 +130,17 @@ pub struct Blob {
 /// How a blob is compressed. That happens before it is encrypted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Compression {
-    /// Of the client's bytes, as the checksum is.
+    /// The size of the client's bytes, which the checksum also covers.
     pub size_bytes: u64,
     pub crc64nvme: u64,
-    /// Where the frames are, so that a range takes one request. Empty: only the blob's end tells it.
+    /// The sizes of the frames, so that a ranged read takes one request. Empty: they are only at the end of the blob.
     pub frame_sizes: Vec<u8>,
 }
 
-/// How a blob is encrypted. Whoever only moves or compares blobs needs no key.
+/// How a blob is encrypted. Moving or comparing blobs requires no key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlobEncryption {
-    /// Of the bytes before they were encrypted, as the checksum is.
+    /// The size before encryption. The checksum covers the same bytes.
     pub size_bytes: u64,
     pub crc64nvme: u64,
     /// The number of the ring's key. 0: a key that only the client has.
@@ -184,7 +184,7 @@ impl Blob {
             .map_or(self.size_bytes, |blob_encryption| blob_encryption.size_bytes)
     }
 
-    /// The bytes that compression spares each copy.
+    /// The bytes that compression saves in each copy.
     pub fn compression_saved_bytes(&self) -> u64 {
         self.content_bytes().saturating_sub(self.decrypted_bytes())
     }
@@ -228,9 +228,9 @@ pub enum Body {
     Parts(Vec<Part>),
     /// Multipart, many parts: they are in manifest rows, under [`Version::manifest_id`].
     Manifest { parts: u16 },
-    /// At the source bucket of an adopted bucket, under its own key. So are its headers, and its tags until they are
-    /// changed here. In a bucket with Object Lock, its retention and legal hold are unknown until they
-    /// have been read there.
+    /// The data is still in the source bucket of a migrating bucket, under the object's own key. So are its headers,
+    /// and its tags until they are changed here. In a bucket with Object Lock, its retention and legal hold are
+    /// unknown until they have been read there.
     Original { is_retagged: bool, has_unread_locks: bool },
 }
 

@@ -31,8 +31,8 @@ pub enum PlantedFault {
     SweepWithoutGrace,
     /// New copies are added to the current version, even if it is not the one that was read.
     CopyUnchecked,
-    /// Replaced bytes are deleted without a drain, and a read whose bytes are gone does not look
-    /// the object up again.
+    /// Replaced bytes are deleted without waiting for `gc.drain`, and a read whose bytes are gone does not look the
+    /// object up again.
     CollectedUndrained,
     /// A snapshot is installed in pieces, over the existing rows.
     InstallTorn,
@@ -51,11 +51,11 @@ pub enum PlantedFault {
     MovedKept,
     /// Copies in another tier replace the former ones before they are written.
     MovedEarly,
-    /// A start does not ask the stores whether they know of later changes than its log.
+    /// A starting node does not check whether the backends show changes that its log lacks.
     OldRowsTrusted,
-    /// A node that was rolled back goes on, though it knows more than the cluster.
+    /// After a rollback, a node keeps running although it has applied entries that the cluster lacks.
     AheadGoesOn,
-    /// A clock is believed after a boot, however far ahead it is.
+    /// A clock is trusted after a boot, however far ahead it is.
     BootClockTrusted,
     /// Copies that were found damaged are not replaced.
     DamageKept,
@@ -69,13 +69,13 @@ pub enum PlantedFault {
     MarkerRemovesVersion,
     /// An object is deleted at its source bucket without `If-Match`.
     SourceDeletedBlindly,
-    /// An object is sent home while a DELETE of its key may still be on its way.
+    /// An object is written back to its source bucket while a DELETE of its key may still be in flight.
     ClaimIgnored,
     /// A write that was forwarded to a source bucket gets no row.
     ForwardedUnnoted,
     /// A pack is collected while one of its members is live.
     PackCollectedEarly,
-    /// The members of a pack are recorded one byte behind their places.
+    /// The offsets of a pack's members are recorded off by one byte.
     MemberOffByOne,
     /// S3 requests with the same `amz-sdk-invocation-id` count as one request.
     TrustsInvocationId,

@@ -1,5 +1,5 @@
-//! Policies in AWS's JSON: who may do what with a bucket. A statement that denies wins over all that
-//! allow, and what no statement mentions is left to the caller.
+//! Evaluates bucket and user policies in AWS's JSON policy language. A Deny wins over every Allow. If no statement
+//! matches a request, the calling code decides.
 
 pub mod actions;
 pub mod condition;
@@ -105,13 +105,13 @@ struct Principals {
 /// Whom a statement is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum PrincipalName {
-    /// Also who does not sign.
+    /// All callers, including anonymous ones.
     Anyone,
     /// A user by name, as in `arn:aws:iam::…:user/alice`, or the one that a role acts as.
     User(String),
     /// A user by its number, which is AWS's canonical id here, or by that of its account.
     Id(u64),
-    /// Another service, or somebody from elsewhere. Nobody here is that.
+    /// A service or an external principal, which matches no caller here.
     Foreign,
 }
 
@@ -122,7 +122,7 @@ pub enum Principal<'a> {
     User { id: u64, name: &'a str },
 }
 
-/// What policies know of a request: the keys of conditions, in lower case, with their values.
+/// The condition keys of a request, in lower case, with their values.
 pub type Facts = BTreeMap<String, Vec<String>>;
 
 /// A request as policies see it.
@@ -231,7 +231,7 @@ impl Policy {
         self.statements.iter().any(Statement::is_public)
     }
 
-    /// Whether it asks for the tags that an object has.
+    /// Whether a condition depends on the object's existing tags.
     pub fn asks_for_tags(&self) -> bool {
         self.keys().any(|key| key.starts_with(condition_keys::EXISTING_TAG))
     }

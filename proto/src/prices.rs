@@ -1,8 +1,8 @@
-//! Price books: what a provider charges for storing, reading and moving bytes, with date and
-//! sources, and what one object then costs, in integers. Everything that prices something (the
-//! learner, the simulated archive, the node) does it here.
+//! Price books: a provider's prices for storing, reading and moving data, with their date and sources, and the
+//! resulting cost of one object, in integers. The tiering planner, the simulated archive and the node all compute
+//! costs here.
 //!
-//! Not here: the bill. Amounts are summed exactly, and whoever keeps the sum rounds it once.
+//! This module does not compute bills. Amounts are summed exactly, and the caller rounds the sum once.
 
 pub mod base;
 pub mod books;
@@ -41,8 +41,8 @@ pub struct Book {
     pub tiers: Vec<Tier>,
     /// The price of a gigabyte that is sent, by destination.
     pub egress: Vec<(String, NanoUsd)>,
-    /// What is free for the whole account. Plans ignore it, since they compare the cost of one
-    /// object more.
+    /// The free allowances of the whole account. Tiering plans ignore them, since they compare the marginal cost of
+    /// one object.
     pub free: Vec<Allowance>,
 }
 
@@ -70,7 +70,7 @@ pub struct Tier {
     pub restore: Option<Restore>,
     /// All speeds of restoring, the chosen one first.
     pub speeds: Vec<RestoreSpeed>,
-    /// Whether small objects come here in packs. No book says that: it is among the terms of a bucket.
+    /// Whether small objects move here in packs. This comes from the bucket's settings, not from the price book.
     pub takes_packs: bool,
 }
 

@@ -1,10 +1,9 @@
-//! Shares quotas out. The objects of a bucket are in many shards, and each shard decides alone
-//! whether a write still fits. So each has a share of the quota, and all shares together are never
-//! larger than it. Where a share is used up, the proposer begins a new round: it takes back what
-//! other shards do not need, then gives that to the one that does.
+//! Divides quotas among the shards. A bucket's objects are in many shards, and each shard decides alone whether a
+//! write fits. Each therefore has a *share* of the quota, and the shares never add up to more than the quota. When a
+//! share is used up, the proposer begins a new *round*, which moves unused quota from the other shards to that one.
 //!
-//! Shares are lowered everywhere before any is raised, and shards refuse commands of former rounds.
-//! So the sum is right whenever a round breaks off, and when several run at a time.
+//! Shares are lowered everywhere before any is raised, and shards refuse commands of earlier rounds. The sum
+//! therefore stays within the quota if a round is interrupted, or if several run concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,13 +15,13 @@ use crate::response::Response;
 use crate::row::quota::HeldShare;
 use crate::shard_commands::{commit_to_shards, repeatable, shards, unexpected};
 
-/// How often a round is begun if others begin later ones meanwhile.
+/// The most rounds that one call begins if later rounds keep superseding its own.
 const ROUNDS_MAX: usize = 5;
 
 /// One shard of one bucket.
 type Place = (BucketId, GroupId);
 
-/// What a shard has to have room for in a bucket.
+/// The quota that a write needs in one shard of a bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NeededRoom {
     pub shard: GroupId,
@@ -30,19 +29,18 @@ pub struct NeededRoom {
     pub objects: u64,
 }
 
-/// What came of a round.
+/// The result of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Room {
-    /// The shards have new shares, and there is room unless somebody else has taken it.
+    /// The shards have new shares, and the write fits unless another one uses the room first.
     Made,
     /// Some quota has no room for what is needed.
     Exhausted,
-    /// Somebody else has begun a later round.
+    /// Another proposer has begun a later round.
     Overtaken,
 }
 
-/// Shares out the quotas that a bucket is under: its own and its owner's, who may have other
-/// buckets.
+/// Divides the quotas that apply to a bucket: its own, and that of its owner, who may have other buckets.
 pub async fn share_out(catalog: &dyn Catalog, bucket: BucketId) -> Result<(), CatalogError> {
     for _ in 0..ROUNDS_MAX {
         if share_once(catalog, bucket, None).await? != Room::Overtaken {
@@ -72,7 +70,7 @@ async fn share_once(
         Response::Rejected(Rejection::NoSuchBucket) => return Ok(Room::Made),
         other => return Err(unexpected(GroupId::CONTROL, &other)),
     };
-    // Lowering to infinity changes nothing, and tells what every shard has.
+    // Lowering to infinity changes nothing, and returns the usage of every shard.
     let all = buckets.iter().flat_map(|(bucket, _)| shards(catalog).map(|shard| (*bucket, shard)));
     let unchanged = all.map(|place| (place, [u64::MAX; 2])).collect();
     let Some(held) = push(catalog, round, false, &unchanged).await? else {
@@ -128,7 +126,7 @@ impl HeldShare {
     }
 }
 
-/// Changes shares, and returns what the shards have and may have now. None: a later round has begun.
+/// Changes shares, and returns the usage and the new share of each shard. None: a later round has begun.
 async fn push(
     catalog: &dyn Catalog,
     round: u64,
@@ -181,8 +179,8 @@ impl Limits {
         self.user.min(self.buckets.get(&bucket).copied().unwrap_or(u64::MAX))
     }
 
-    /// The shares that everybody should have. Who needs room gets half of the free space beside it,
-    /// since more is likely to follow. None: there is not enough room.
+    /// Computes the target shares. The shard that needs room also gets half of the remaining free space, since more
+    /// writes are likely to follow. None: there is not enough room.
     fn divide(
         &self,
         used: &BTreeMap<Place, u64>,

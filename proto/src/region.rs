@@ -1,5 +1,6 @@
-//! What one region asks of another, and the answers. Regions are upgraded one by one, so fields are only
-//! ever added. No request shortens active COMPLIANCE retention, and only a joined site can remove data.
+//! The requests and responses of cross-region replication. Regions are separate clusters that are upgraded one by
+//! one, so fields are only ever added. No request shortens active COMPLIANCE retention, and only a joined site can
+//! remove data.
 
 use crate::catalog::{ListPage, ListedVersion};
 use crate::id::{BucketId, ClusterId, GroupId, UserId, VersionId};
@@ -13,11 +14,11 @@ use crate::row::replication::Receipt;
 use crate::row::tombstone::{Removal, Revival};
 use crate::time::TimeMs;
 
-/// All that another region may do here. `apply` stores it, so it never changes.
+/// The policy of the user as which another region signs. `apply` stores it, so it never changes.
 pub const REMOTE_POLICY: &str = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Resource": "arn:aws:s3:::*/*",
  "Action": ["s3:ReplicateObject", "s3:ReplicateDelete", "s3:ReplicateTags", "s3:GetObjectVersionForReplication"]}]}"#;
-/// The parameter of the query that tells such a request from all of S3's. Its value is the SHA-256 of the
-/// message, so that the signature covers that.
+/// The query parameter that distinguishes these requests from S3 requests. Its value is the SHA-256 of the message,
+/// so that the signature covers the message.
 pub const PARAMETER: &str = "replica";
 /// A body begins with the length of its message, in so many bytes. Bytes of an object may follow that.
 pub const LENGTH_BYTES: usize = 4;
@@ -34,19 +35,20 @@ pub struct RegionCall {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RegionRequest {
-    /// Who are you?
+    /// Asks the remote to identify itself.
     Greet,
     /// An encrypted `site::call::SiteCall`.
     Site {
         encrypted: Vec<u8>,
     },
-    /// Could this bucket take replicas, in these classes, and locked ones?
+    /// Checks whether a bucket can accept replicas in these storage classes, and with locks.
     Inspect {
         to: RemoteBucket,
         storage_classes: Vec<String>,
         needs_lock: bool,
     },
-    /// Takes what needs no bytes: delete markers, and tags and locks of known versions. Parts are not listed.
+    /// Delivers the changes that need no data: delete markers, and tags and locks of known versions. Parts are not
+    /// listed.
     Offer {
         to: RemoteBucket,
         replicas: Vec<Replica>,
@@ -56,7 +58,7 @@ pub enum RegionRequest {
         to: RemoteBucket,
         replica: Replica,
     },
-    /// Begins the transfer of an object that has parts, or goes on with it.
+    /// Begins or resumes the transfer of a multipart object.
     Begin {
         to: RemoteBucket,
         replica: Replica,
@@ -162,7 +164,7 @@ pub struct ShardReceipt {
     pub receipt: Receipt,
 }
 
-/// What a bucket of the caller lacks.
+/// The replication backlog for one bucket of the caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemoteLag {
     pub bucket: BucketName,
@@ -200,18 +202,19 @@ pub struct TierPrice {
     pub put: u64,
 }
 
-/// A version on its way.
+/// A version that is being replicated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replica {
     pub key: ObjectKey,
     /// See [`portable`].
     pub entry: VersionEntry,
-    /// Tells a repeat, which must not bring back what was removed meanwhile, from a new transfer.
+    /// The number of the sender's queue row. It distinguishes a new transfer from a repeat, which must not bring back
+    /// a version that was removed meanwhile.
     pub number: u64,
     pub storage_class: String,
-    /// Whether it was just written, and not found by a pass.
+    /// Whether the version was queued by its write, and not by a pass over existing versions.
     pub is_new: bool,
-    /// Names the shard's link whose row has that number.
+    /// Identifies the shard's replication link to which `number` belongs.
     pub source: u64,
     /// The named key that is to encrypt it there.
     pub key_id: Option<String>,
@@ -236,16 +239,16 @@ pub struct RemoteRemoval {
     pub mirrored: Option<MirroredRemoval>,
 }
 
-/// What has become of an offered version.
+/// The destination's response to one offered version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
     /// Whether it is unknown there, and needs its bytes.
     pub is_wanted: bool,
-    /// Why this one is not taken.
+    /// Why the destination refuses the version.
     pub refusal: Option<String>,
 }
 
-/// Tells how far one shard has got.
+/// The progress report of one sending shard, with the recovery points of its buckets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProgressReport {
     pub shard: GroupId,
@@ -253,9 +256,9 @@ pub struct ProgressReport {
     pub receipt: Receipt,
     pub sent_at: TimeMs,
     pub recovery_points: Vec<RemoteRecoveryPoint>,
-    /// When the shard last found that it had lost what it had sent. 0: never.
+    /// When the shard last detected that it had lost versions which it had sent. 0: never.
     pub lost_at: TimeMs,
-    /// Those of which it asks what was taken last.
+    /// The replication links for which the sender asks for the last received queue row.
     pub sources: Vec<u64>,
 }
 
@@ -269,9 +272,9 @@ pub struct RemoteRecoveryPoint {
     pub except: u64,
 }
 
-/// A version without all that means nothing in another cluster: users, locations, keys and tiers. Its blobs
-/// have the size and the checksum of the plain bytes. An SSE-C object cannot be decrypted, so its blobs are
-/// described as they are stored.
+/// A version without the fields that are local to a cluster: users, locations, keys and tiers. Its blobs have the
+/// size and the checksum of the plain bytes. An SSE-C object cannot be decrypted, so its blobs are described as they
+/// are stored.
 pub fn portable(entry: VersionEntry) -> VersionEntry {
     let mut version = match entry {
         VersionEntry::Object(version) => version,

@@ -1,5 +1,5 @@
-//! The table of rejections: valid refusals of commands, with all that others must know of each. Only
-//! the router adds something, since HTTP is born there: which S3 error a client gets.
+//! The table of rejections: the valid refusals of commands, each with its kind, its retry behaviour and its message.
+//! The router maps them to S3 errors.
 
 /// Hands the table to another macro. A row has the name, the [`RejectionKind`], the [`Retry`] and the
 /// text for people.
@@ -159,7 +159,7 @@ macro_rules! declare {
 
 with_rejections!(declare);
 
-/// What a program that calls the admin API can tell apart.
+/// The categories of rejections that a client of the admin API can distinguish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RejectionKind {
     Missing,
@@ -167,18 +167,18 @@ pub enum RejectionKind {
     /// Something else must happen first.
     Unmet,
     Denied,
-    /// Another change came between.
+    /// A concurrent change has intervened.
     Overtaken,
     Late,
     Forgotten,
     Invalid,
 }
 
-/// What a request meets that is proposed again. `apply` goes by it, so it never changes.
+/// How a rejected request is handled when it is proposed again. `apply` depends on this, so it never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retry {
-    /// The same answer, which is remembered.
+    /// The retry gets the stored rejection.
     Final,
-    /// It is decided again.
+    /// The retry is evaluated again.
     Again,
 }

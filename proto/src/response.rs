@@ -1,5 +1,5 @@
-//! The answers of `apply`, the same on every replica. A valid refusal is a `Rejection`, which is
-//! not an error.
+//! The responses of the state machine to commands, which are the same on every replica. A valid refusal is a
+//! `Rejection`, which is not an error.
 
 use crate::etag::ETag;
 use crate::id::{BucketId, EpochId, UploadId, VersionId};
@@ -48,10 +48,10 @@ pub enum Response {
     RestoreRequested {
         was_readable: bool,
     },
-    /// `BeginSharing`: the new round, and the quotas to share out.
+    /// `BeginSharing`: the new round, and the quotas to divide among the shards.
     Sharing {
         round: u64,
-        /// Of all these buckets together.
+        /// The owner's quota for all these buckets together.
         user: Quota,
         buckets: Vec<(BucketId, Quota)>,
     },
@@ -62,7 +62,7 @@ pub enum Response {
         index: u64,
         is_newest: bool,
     },
-    /// `NoteRecoveryPoints`: what the sender has to show next time.
+    /// `NoteRecoveryPoints`: the receipt that the sender must present with its next progress report.
     Noted {
         receipt: Receipt,
     },
@@ -81,7 +81,7 @@ pub struct PutOutcome {
     pub etag: ETag,
     pub checksum: Option<Checksum>,
     pub size_bytes: u64,
-    /// How many of them compression spares.
+    /// The bytes that compression saves.
     pub compression_saved_bytes: u64,
     pub modified: TimeMs,
 }

@@ -1,6 +1,5 @@
-//! Rows of the replicated tables, except versions of objects (`object.rs`) and remembered answers
-//! (`response.rs`). `convert/` encodes them, and `state/key.rs` says under which keys they are
-//! stored.
+//! The row types of the catalog, except object versions (`object.rs`) and stored responses (`response.rs`).
+//! `convert/` encodes them, and `state/key.rs` defines their keys.
 
 pub mod archive;
 pub mod audit;
@@ -121,14 +120,14 @@ pub struct Bucket {
     /// False while some shard may not have applied `generation`. Workers look for such rows and
     /// push them again.
     pub settled: bool,
-    /// None: the default. Workers adjust existing objects by and by, so shards need not know this.
+    /// None: the default. Workers adjust existing objects gradually, so shards need not know this.
     pub copies: Option<CopyPolicy>,
     /// Whether `BucketExtras` has a policy, so that requests on other buckets need not look.
     pub has_policy: bool,
     pub rules: BucketRules,
 }
 
-/// Lets scripts of other websites use a bucket, as S3's CORS configuration has it.
+/// One rule of S3's CORS configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CorsRule {
     /// The client's name for the rule, or empty.
@@ -152,7 +151,7 @@ impl CorsRule {
     }
 }
 
-/// What may be public in a bucket, as S3's public access block has it.
+/// S3's public access block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PublicAccessBlock {
     pub block_acls: bool,
@@ -187,7 +186,7 @@ impl Default for PublicAccessBlock {
     }
 }
 
-/// What a bucket has besides its row. Only requests that need it read it.
+/// The settings of a bucket that are stored separately from its main row. Only requests that need them read them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BucketExtras {
     /// The first rule that allows a request counts.
@@ -199,17 +198,17 @@ pub struct BucketExtras {
     pub public_access: Option<PublicAccessBlock>,
     /// None: the owner has full control, and nobody else has access.
     pub acl: Option<Acl>,
-    /// The bucket's row says whether they are carried out.
+    /// The lifecycle rules. The bucket's main row says whether they are in effect.
     pub lifecycle: Vec<LifecycleRule>,
     pub quota: Quota,
     pub events: Vec<EventRule>,
     /// None: its objects never go to archives.
     pub archive: Option<ArchiveRules>,
     pub replication: Replication,
-    /// It counts while the bucket's row says that objects are encrypted.
+    /// Applies only while the bucket's main row enables encryption.
     pub encryption: EncryptionRule,
     pub website: Option<Website>,
-    /// Features of AWS that no bucket has here, and that a client has switched off all the same.
+    /// AWS features that do not exist here, and that a client has explicitly disabled.
     pub switched_off: Vec<String>,
     /// Where the objects of an adopted bucket are.
     pub source_bucket: Option<SourceBucket>,
@@ -241,7 +240,7 @@ pub struct ShardBucket {
     /// Keys with a current object. `size_bytes` counts all versions.
     pub objects: u64,
     pub size_bytes: u64,
-    /// How many of these bytes compression spares.
+    /// How many of these bytes compression saves.
     pub compression_saved_bytes: u64,
     /// None: the bucket has never been under a quota.
     pub share: Option<QuotaShare>,
@@ -251,7 +250,7 @@ pub struct ShardBucket {
     pub has_only_timed_ids: bool,
     /// Whether one of its versions has or had an alias, from a migration or as a replica.
     pub has_aliases: bool,
-    /// Only a mode that has rows.
+    /// The migration mode. Set only for modes in which objects have rows.
     pub adoption: Option<AdoptionMode>,
 }
 
@@ -288,7 +287,7 @@ pub struct BackendRow {
     pub settled: bool,
     /// The node whose disk it is. None: every node reaches it.
     pub node: Option<NodeId>,
-    /// Whether nothing is deleted there, not even what nothing refers to.
+    /// Whether all deletions on the backend are suspended, even those of unreferenced blobs.
     pub keeps_garbage: bool,
     /// None: its node has no list of paths, and counts as one disk.
     pub disk: Option<ListedDisk>,
@@ -355,20 +354,21 @@ pub struct Tiering {
     pub live: bool,
     /// The tiers that objects may be in. Empty: nothing is planned.
     pub tiers: Vec<String>,
-    /// The most that moves may lose.
+    /// The most that moves may cost beyond leaving the objects in place.
     pub budget_nano_usd: u64,
 }
 
-/// A shard's copy of a bucket's tiering, and what its moves have risked.
+/// A shard's copy of a bucket's tiering configuration, and its use of the budget. The *risk* of a move is how much
+/// more it may cost than leaving the object in place.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShardTiering {
     pub generation: u64,
     pub live: bool,
     pub tiers: Vec<String>,
-    /// The most that all moves in this shard may risk together.
+    /// The limit for the summed risk of all moves in this shard.
     pub allowed_nano_usd: u64,
-    /// What they have risked so far. It never falls: if deleting an object gave its risk back,
-    /// moving and deleting again and again would lose without limit.
+    /// The summed risk so far. It never falls: if deleting an object refunded its risk, repeated moves and deletions
+    /// could lose money without limit.
     pub risked_nano_usd: u64,
 }
 
@@ -390,7 +390,7 @@ pub struct Transition {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MoveFailures {
     pub attempts: u32,
-    /// Those in which a store was paid for a transfer.
+    /// The attempts that incurred a transfer fee.
     pub paid_attempts: u32,
     /// It is not tried again until an operator resumes it.
     pub is_suspended: bool,
@@ -435,12 +435,12 @@ pub struct AccessKey {
     pub user: UserId,
     pub encrypted_secret: Vec<u8>,
     pub created: TimeMs,
-    /// When the policies of its user changed last, as a place in the log. 0: it has none. Answers
-    /// have it, rows do not.
+    /// The log position of the last change of its user's policies. 0: the user has none. Set in query answers only,
+    /// not in stored rows.
     pub policies_changed: u64,
     /// None: it is a long-term key.
     pub session: Option<Session>,
-    /// `apply` gives a session those of the key that issued it.
+    /// The key's limits. `apply` gives a session the limits of the key that issued it.
     pub limits: KeyLimits,
     pub description: String,
     pub is_inactive: bool,
@@ -487,7 +487,7 @@ pub struct NodeRow {
     pub address: String,
     pub role: NodeRole,
     pub phase: NodePhase,
-    /// What may fail together with it. Empty: unknown. A zone belongs to one region.
+    /// The node's failure domain. Empty: unknown. A zone belongs to one region.
     pub zone: String,
     pub region: String,
 }
@@ -501,29 +501,29 @@ pub struct JoinToken {
     pub many: bool,
     /// The node that has used a token for one node. None: unused, or used below command level 23.
     pub admitted: Option<NodeId>,
-    /// The user whom it ends with. None: it was created with the admin token, or below command level 23.
+    /// The creator, whose loss of access revokes the token. None: it was created with the admin token, or below
+    /// command level 23.
     pub creator: Option<UserId>,
 }
 
-/// The founding data of the cluster, which every group has a copy of.
+/// The cluster's identity, generation and shard count. Every group has a copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterRow {
     pub cluster: ClusterId,
-    /// Raised whenever one node goes on without the others, or from a backup.
+    /// Raised by each recovery, in which one node continues without the others or from a backup.
     pub generation: u32,
     pub shards: u16,
     pub region: String,
     pub token_key: Vec<u8>,
-    /// The node that went on alone when the generation began. Stores are its cluster's, and not those
-    /// of another recovered node of the same disaster.
+    /// The node from which this generation was recovered. The backends belong to its cluster, and not to that of
+    /// another node that was recovered after the same disaster.
     pub recovered_node: Option<NodeId>,
 }
 
-/// Facts and switches of the whole cluster.
+/// Cluster-wide state, such as the command level and paused deletions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterStatus {
-    /// The kinds of commands that every node can apply. It never falls, since a node that lacks
-    /// them cannot join.
+    /// The command level that every node supports. It never falls, since a node with a lower level cannot join.
     pub command_level: u32,
     /// None: no operator keeps garbage from being deleted.
     pub deletions_paused_at: Option<TimeMs>,
@@ -533,8 +533,8 @@ pub struct ClusterStatus {
     pub log_bucket: Option<BucketId>,
     /// The newest key of the ring that somebody has exported. 0: none was.
     pub exported_ring_key: u32,
-    /// When a generation began that may not know all objects. Nothing is deleted until somebody has
-    /// looked through the bytes that no row knows. None: nothing is unknown.
+    /// When a recovery or a rollback may have left objects without rows. Nothing is deleted until the backends have
+    /// been reconciled with the catalog. None: no reconciliation is pending.
     pub unreconciled_since: Option<TimeMs>,
     /// How long garbage is kept for backups.
     pub kept_for_backups_ms: u64,
@@ -566,7 +566,7 @@ impl ClusterStatus {
         self.recovery_secret_saved || self.exported_ring_key > 0
     }
 
-    /// Since when nothing is deleted, for whichever reason.
+    /// Since when deletions are suspended, for any reason.
     pub fn deletions_wait_since(&self) -> Option<TimeMs> {
         [self.deletions_paused_at, self.unreconciled_since].into_iter().flatten().min()
     }
@@ -615,11 +615,11 @@ pub enum EpochState {
     Open,
     /// None of its blobs may be referenced for the first time any more.
     Closed { at: TimeMs, sweeps: Vec<Sweep> },
-    /// Every backend was swept for the last time. Rows of spent blobs are being deleted in pages.
+    /// Every backend was swept for the last time. The rows of deleted blobs are being removed in pages.
     Swept,
 }
 
-/// How often one backend was swept for one epoch.
+/// How often one backend was swept (searched for uncommitted blobs) for one write epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sweep {
     pub backend: BackendId,
@@ -637,7 +637,7 @@ pub struct Epoch {
     pub incarnation: u64,
     pub opened: TimeMs,
     pub state: EpochState,
-    /// The last blob row that was read by `PruneEpoch`, which goes on after it.
+    /// The last blob row that `PruneEpoch` has read. The next command continues after it.
     pub pruned: Option<Location>,
 }
 

@@ -1,5 +1,5 @@
-//! Pushes a change of a bucket or backend from the control group to every shard, and only then
-//! marks it as settled (I10). Whoever finds an unsettled row may push it again, as often as needed.
+//! Pushes a change of a bucket or backend from the control group to every shard, and only then marks its row as
+//! *settled* (I10). The push is idempotent, so any node that finds an unsettled row may repeat it.
 
 use crate::catalog::{Catalog, CatalogError, Consistency, queries};
 use crate::command::{ConfigureBucket, Operation};
@@ -67,7 +67,7 @@ async fn push_bucket(catalog: &dyn Catalog, bucket: &Bucket) -> Result<bool, Cat
     Ok(all_empty)
 }
 
-/// Tells every shard to whom it reports changes of the bucket's objects.
+/// Pushes the bucket's event notification rules to every shard.
 async fn push_events(catalog: &dyn Catalog, bucket: &Bucket) -> Result<(), CatalogError> {
     let extras = queries::bucket_extras(catalog, Consistency::Linearizable, bucket.id).await?;
     let events = ShardEvents {
@@ -83,7 +83,7 @@ async fn push_events(catalog: &dyn Catalog, bucket: &Bucket) -> Result<(), Catal
     .await
 }
 
-/// Tells every shard what it sends to other regions.
+/// Pushes the bucket's replication rules to every shard.
 async fn push_replication(catalog: &dyn Catalog, bucket: &Bucket) -> Result<(), CatalogError> {
     let extras = queries::bucket_extras(catalog, Consistency::Linearizable, bucket.id).await?;
     let mut rules = extras.replication.rules;

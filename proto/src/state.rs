@@ -1,7 +1,6 @@
-//! The pure state machine: `apply_entry` turns the tables of a group and a log entry into new
-//! tables and responses, the same on every replica. It uses no clock, randomness, IO, floats or
-//! hash order; time comes with the entry. Work that remains to be done is a row, which workers find
-//! and act on.
+//! The deterministic state machine: `apply_entry` applies a log entry to the tables of a Raft group, and returns the
+//! same responses on every replica. It uses no clock, randomness, IO, floats or hash order; the time comes with the
+//! entry. Pending work is stored as rows, which background workers find and carry out.
 #![deny(
     clippy::arithmetic_side_effects,
     clippy::cast_possible_truncation,
@@ -98,7 +97,7 @@ use crate::state::context::{ApplyResult, Context, LogPosition};
 use crate::state::events::Cause;
 use crate::tables::{Reader, Tables};
 
-/// Applies the commands of one log entry in order, then deletes answers that have expired.
+/// Applies the commands of one log entry in order, then deletes stored responses that have expired.
 pub fn apply_entry(
     tables: &mut dyn Tables,
     group: GroupId,
@@ -168,7 +167,7 @@ pub fn apply(
     response
 }
 
-/// The founding data of the cluster, which every group has a copy of.
+/// The cluster's identity, generation and shard count. Every group has a copy.
 pub fn cluster(reader: &(impl Reader + ?Sized)) -> Option<ClusterRow> {
     rows::get(reader, &key::cluster())
 }
@@ -185,7 +184,7 @@ fn execute(context: &mut Context<'_>, command: &Command) -> ApplyResult {
 
 fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
     match operation {
-        // It is never within another one.
+        // `Reported` is never nested in another command.
         Operation::Reported(_) => Err(Rejection::Malformed),
         Operation::Attributed { attribution, operation } => {
             carry_out(context, operation).inspect(|_| {

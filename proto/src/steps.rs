@@ -1,10 +1,10 @@
-//! Steps between which a crash must lose nothing. The code reports each one with `reach`, and
-//! simulations crash there. Only builds with the feature `planted` contain this.
+//! Crash points: the steps between which a crash must lose nothing. The code reports each one with `reach`, and
+//! simulations crash there. Only test builds, with the feature `planted`, contain this.
 
 /// The last thing that was done before a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CrashPoint {
-    /// A shard has opened an epoch, and nothing was written in it.
+    /// A shard has opened a write epoch, and nothing was written in it.
     EpochOpened,
     /// A copy of a new object is on its backend. Others may be missing.
     CopyWritten,
@@ -22,7 +22,7 @@ pub enum CrashPoint {
     RowsWritten,
     /// The proposers were answered.
     Answered,
-    /// A shard has closed an epoch.
+    /// A shard has closed a write epoch.
     EpochClosed,
     /// Garbage was found that may be deleted now.
     GarbageFound,
@@ -48,7 +48,7 @@ pub enum CrashPoint {
     PackWritten,
     /// The rows of its members refer to it.
     PackFilled,
-    /// What lived in some packs is in a new one.
+    /// The live members of some packs were copied into a new pack.
     PackCompacted,
     /// Tables were synced, so that the log can be purged.
     TablesPersisted,
@@ -57,9 +57,9 @@ pub enum CrashPoint {
     SnapshotReceived,
     /// The rows of a snapshot have replaced the former ones, and the log still ends before them.
     RowsInstalled,
-    /// A new journal segment has begun, and the one before it is not encrypted.
+    /// A new journal segment has begun, and the one before it is not sealed.
     SegmentBegun,
-    /// The segment before the new one is encrypted.
+    /// The segment before the new one is sealed.
     SegmentSealed,
     /// A journal segment that nothing needs was deleted.
     SegmentRemoved,

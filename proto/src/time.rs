@@ -29,7 +29,7 @@ impl fmt::Display for TimeMs {
 pub trait Clock: Send + Sync + fmt::Debug {
     fn now(&self) -> TimeMs;
 
-    /// What this machine's clock says, even if `now` does not believe it.
+    /// The time of this machine's clock, even if `now` does not trust it.
     fn wall(&self) -> TimeMs {
         self.now()
     }

@@ -72,7 +72,7 @@ typed_queries! {
     bucket(name: BucketName) -> Bucket(Option<Bucket>) = Query::Bucket(name);
     /// Finds a bucket by id, even if it is deleted.
     bucket_by_id(id: BucketId) -> Bucket(Option<Bucket>) = Query::BucketById(id);
-    /// What a bucket has besides its row.
+    /// The settings of a bucket that are stored separately from its main row.
     bucket_extras(id: BucketId) -> BucketExtras(BucketExtras) = Query::BucketExtras(id);
     imported_from(source: String) -> BucketExtras(BucketExtras) = Query::ImportedFrom { source };
     /// A page of a bucket's current objects.
@@ -167,14 +167,14 @@ typed_queries! {
         = Query::ExpiredRestores { shard, now, limit };
     /// Every webhook.
     webhooks() -> Webhooks(Vec<Webhook>) = Query::Webhooks;
-    /// How many reports wait in a shard, by webhook.
+    /// The number of queued event notifications in a shard, by webhook.
     outboxes(shard: GroupId) -> Outboxes(Vec<(String, Outbox)>) = Query::Outboxes { shard };
-    /// The oldest reports for a webhook in a shard, by number.
+    /// The oldest queued event notifications for a webhook in a shard, by number.
     pending_events(shard: GroupId, webhook: String, limit: usize)
         -> PendingEvents(Vec<(u64, PendingEvent)>)
         = Query::PendingEvents { shard, webhook, limit };
     remotes() -> Remotes(Vec<Remote>) = Query::Remotes;
-    /// The last notes of all regions that send here, by sender and shard.
+    /// The latest progress report of each region that replicates to this cluster, by sender and shard.
     recovery_point_notes() -> RecoveryPointNotes(Vec<RecoveryPointNote>) = Query::RecoveryPointNotes;
     deleted_buckets() -> Buckets(Vec<Bucket>) = Query::DeletedBuckets;
     erased_elsewhere(shard: GroupId, bucket: BucketId) -> Count(u64) = Query::ErasedElsewhere { shard, bucket };
@@ -189,17 +189,17 @@ typed_queries! {
         -> AuditRecords(Vec<AuditRecord>) = Query::AuditRecords { group, before, user, text, limit };
     /// The sessions of a user that expire last.
     sessions(user: UserId, limit: usize) -> AccessKeys(Vec<AccessKey>) = Query::Sessions { user, limit };
-    /// All named keys that there ever were, or the one that has a name now.
+    /// All named encryption keys, including deleted ones, or the key that currently has this name.
     named_keys(name: Option<String>) -> NamedKeys(Vec<NamedKey>) = Query::NamedKeys { name };
-    /// A shard's links of one bucket, or of all.
+    /// A shard's replication links of one bucket, or of all buckets.
     links(shard: GroupId, bucket: Option<BucketId>) -> Links(Links) = Query::Links { shard, bucket };
-    /// A page of what waits in a lane of a link, from a number on.
+    /// A page of one queue of a replication link, from a number on.
     unsent(shard: GroupId, link: (BucketId, LinkId), lane: Lane, from: u64, limit: usize)
         -> Unsent(Vec<Unsent>)
         = Query::Unsent { shard, bucket: link.0, link: link.1, lane, from, limit };
     places_of(bucket: BucketId, key: ObjectKey, version: VersionId) -> Places(Vec<UnsentPlace>)
         = Query::PlacesOf { bucket, key, version };
-    /// The last row that a shard has taken from each source in other regions.
+    /// The last queue row that a shard has received from each replication link of other regions.
     taken(shard: GroupId) -> Taken(Vec<Taken>) = Query::Taken { shard };
     /// The record of a replicated version that was removed.
     tombstone(shard: GroupId, bucket: BucketId, key: ObjectKey, version: VersionId)
@@ -207,7 +207,7 @@ typed_queries! {
     /// A page of a shard's tombstones of a bucket.
     tombstones(shard: GroupId, bucket: BucketId, after: Option<(ObjectKey, VersionId)>, limit: usize)
         -> Tombstones(Vec<Tombstone>) = Query::Tombstones { shard, bucket, after, limit };
-    /// The tiering of a bucket as a shard knows it, and what moves have risked there.
+    /// A shard's copy of a bucket's tiering configuration, and how much of the budget its moves have used.
     shard_tiering(shard: GroupId, bucket: BucketId) -> ShardTiering(Option<ShardTiering>)
         = Query::ShardTiering { shard, bucket };
     shard_source_totals(shard: GroupId, bucket: BucketId) -> SourceTotals(SourceTotals)
@@ -215,7 +215,7 @@ typed_queries! {
     /// A page of a migrating bucket's pending write-backs, from a key on.
     pending_write_backs(shard: GroupId, bucket: BucketId, from: String, limit: usize) -> PendingWriteBacks(Vec<PendingWriteBack>)
         = Query::PendingWriteBacks { shard, bucket, from, limit };
-    /// Those whose remains are due at the time `until`.
+    /// The pending write-backs whose stale source objects may be deleted at `until`.
     stale_objects(shard: GroupId, bucket: BucketId, until: TimeMs, limit: usize) -> PendingWriteBacks(Vec<PendingWriteBack>)
         = Query::StaleObjects { shard, bucket, until, limit };
     out_of_band_writes(shard: GroupId, bucket: BucketId, from: String, limit: usize) -> OutOfBandWrites(Vec<OutOfBandWrite>)
@@ -237,7 +237,7 @@ pub async fn knows_roles(catalog: &dyn Catalog) -> Result<bool, CatalogError> {
     knows(catalog, ROLES_LEVEL).await
 }
 
-/// Whether every node knows the queries that came with a level of commands.
+/// Whether every node supports the queries of a command level.
 pub async fn knows(catalog: &dyn Catalog, level: u32) -> Result<bool, CatalogError> {
     let knows = async |consistency| {
         cluster_status(catalog, consistency).await.map(|status| status.command_level >= level)
@@ -256,7 +256,7 @@ pub async fn blob_row(
     Ok(found.map(|(_, row)| row))
 }
 
-/// The rows of what lives in a pack.
+/// The rows of the live blobs in a pack.
 pub async fn pack_members(
     catalog: &dyn Catalog,
     consistency: Consistency,
@@ -267,8 +267,8 @@ pub async fn pack_members(
     Ok(page)
 }
 
-/// The greatest location below another one. Epochs are log indexes, which begin at one, and no member lies
-/// at the start of its pack.
+/// The greatest location below another one. Write epoch IDs come from log indexes, which begin at one, and no blob in
+/// a pack has the offset zero.
 pub fn predecessor(location: Location) -> Location {
     let last_at = |offset| BlobForm::Member(Extent { offset, size_bytes: u32::MAX });
     let (key, form) = (location.key, last_at(u32::MAX));
@@ -310,7 +310,7 @@ pub async fn live_data_of(
     Ok(live_data(catalog, consistency).await?.get(&backend).copied().unwrap_or_default())
 }
 
-/// What all shards together count of a migrating bucket.
+/// The totals of a migrating bucket, summed over all shards.
 pub async fn source_totals(
     catalog: &dyn Catalog,
     consistency: Consistency,
@@ -359,7 +359,7 @@ pub async fn transitions(
     Ok(Transitions { underway, rows })
 }
 
-/// An epoch, and which of the requested blobs must be kept, from one snapshot.
+/// A write epoch, and which of the requested blobs must be kept, from one snapshot.
 #[derive(Clone, Debug)]
 pub struct SweepView {
     pub epoch: Option<Epoch>,
@@ -369,7 +369,8 @@ pub struct SweepView {
     pub garbage: bool,
 }
 
-/// Tells a sweep what it must keep. Always linearizable, since it decides what is deleted.
+/// Returns the blobs that the sweep of a closed write epoch must keep. The read is always linearizable, since it
+/// decides what is deleted.
 pub async fn sweep_view(
     catalog: &dyn Catalog,
     shard: GroupId,

@@ -5,8 +5,7 @@ use crate::id::VersionId;
 use crate::object::archived::RestoreSpeed;
 use crate::time::TimeMs;
 
-/// Asks for a copy of an archived version that can be read for some days. All who ask share one
-/// restore.
+/// Requests a copy of an archived version that is readable for some days. Concurrent requests share one restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestRestore {
     pub target: Target,
@@ -16,8 +15,8 @@ pub struct RequestRestore {
     /// Whether a copy that can be read already is kept for so many days from now on. Otherwise such
     /// a command changes nothing.
     pub renews: bool,
-    /// Only if this is the number of the version's restore, and its copy can be read. So a plan
-    /// neither shortens what a client has asked for since, nor pays for a retrieval.
+    /// If set, the command applies only if the version's restore has this number and its copy is readable. A tiering
+    /// plan therefore neither shortens a client's later restore, nor pays for a retrieval.
     pub replaces: Option<u64>,
 }
 

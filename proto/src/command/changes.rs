@@ -1,5 +1,5 @@
-//! Changes of rules and guards: what a bucket prescribes, what users may do, and what protects one
-//! version.
+//! The payloads of the commands that change a bucket's settings, the policies and groups of users, and the ACL or the
+//! locks of one version.
 
 use crate::command::Target;
 use crate::id::UserId;
@@ -19,7 +19,7 @@ use crate::row::source_bucket::{AdoptionMode, SourceBucket};
 use crate::row::website::Website;
 use crate::time::TimeMs;
 
-/// A change of what a bucket prescribes.
+/// A change of one bucket setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BucketChange {
     /// Whether its owner wants its objects to be encrypted.
@@ -40,22 +40,22 @@ pub enum BucketChange {
     Owner(UserId),
     Sharing(ShareSettings),
     Ownership(ObjectOwnership),
-    /// Once versions can be locked, that never ends.
+    /// Sets the Object Lock configuration. Object Lock can never be disabled.
     Lock(ObjectLock),
     Acl(Option<Acl>),
-    /// New rules are not carried out before somebody has checked what they would remove.
+    /// New lifecycle rules take effect only after a check of how much they would delete.
     Lifecycle(Vec<LifecycleRule>),
     /// The same for rules that send objects to tiers, which older releases do not know.
     TieringLifecycle(Vec<LifecycleRule>),
-    /// Says whether the rules are carried out that the bucket had at this generation.
+    /// Records whether the lifecycle rules that the bucket had at this generation may take effect.
     CheckLifecycle {
         generation: u64,
         state: LifecycleState,
     },
     Quota(Quota),
-    /// Replaces the rules for reports to webhooks.
+    /// Replaces the event notification rules.
     Events(Vec<EventRule>),
-    /// Replaces only those for one webhook.
+    /// Replaces only the event notification rules for one webhook.
     Subscribe {
         webhook: String,
         rule: Option<EventRule>,
@@ -63,11 +63,11 @@ pub enum BucketChange {
     /// Whether objects may go to archives, and how they come back.
     Archive(Option<ArchiveRules>),
     Replication(Replication),
-    /// Refuses the writes of clients until this time. None: no longer.
+    /// Refuses the writes of clients until this time. None: ends the block.
     BlockWrites(Option<TimeMs>),
-    /// Until this time, failback does not wait for the bucket's replicas. None: no longer.
+    /// Until this time, failback does not wait for the bucket's replicas. None: failback waits again.
     AllowStaleReads(Option<TimeMs>),
-    /// Its objects are encrypted, and by this rule.
+    /// Enables default encryption with these settings.
     EncryptionRule(EncryptionRule),
     Website(Option<Website>),
     /// Adds to [`crate::row::BucketExtras::switched_off`].
@@ -77,7 +77,7 @@ pub enum BucketChange {
         record: ImportRecord,
         settings: ImportedSettings,
     },
-    /// Another way to the source bucket of an adopted bucket, or another mode.
+    /// Changes the connection settings or the mode of an adopted bucket.
     SourceBucket {
         source_bucket: SourceBucket,
         mode: AdoptionMode,
@@ -85,7 +85,7 @@ pub enum BucketChange {
 }
 
 impl BucketChange {
-    /// The change to these rules, of the kind that they need.
+    /// Builds the variant that these lifecycle rules require.
     pub fn to_lifecycle(rules: Vec<LifecycleRule>) -> Self {
         match rules.iter().all(|rule| rule.all_transitions().next().is_none()) {
             true => Self::Lifecycle(rules),
@@ -105,16 +105,16 @@ pub enum UserRulesChange {
     PutGroup { name: String, policy: String },
     /// Deletes a group that nobody is in.
     DeleteGroup { name: String },
-    /// Limits what all buckets of a user have together.
+    /// Sets the quota for all buckets of a user together.
     UserQuota { user: UserId, quota: Quota },
 }
 
-/// Changes one guard of a version.
+/// Changes the ACL, the retention or the legal hold of a version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetGuard {
     pub target: Target,
     pub version: Option<VersionSelector>,
-    /// Whether the sender may end a retention of the governance mode.
+    /// Whether the caller may bypass GOVERNANCE retention.
     pub bypasses_governance: bool,
     pub guard: Guard,
 }

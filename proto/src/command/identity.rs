@@ -11,7 +11,7 @@ use crate::time::TimeMs;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeIdentity {
     pub change: IdentityChange,
-    /// The access key of whoever asks, which must still be valid. Empty: the admin token.
+    /// The caller's access key, which must still be valid. Empty: the admin token.
     pub caller: String,
     /// When the change was made in the region that it comes from. None: here and now.
     pub origin_time: Option<TimeMs>,
@@ -43,7 +43,7 @@ pub enum IdentityChange {
         bucket: BucketId,
         policy: String,
     },
-    /// Disabling blocks the user's keys, and ends its sessions and links for good.
+    /// Disabling blocks the user's keys, and permanently ends its sessions and share links.
     SetUserStatus {
         user: UserId,
         is_disabled: bool,

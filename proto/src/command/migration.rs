@@ -1,4 +1,8 @@
-//! Commands about an adopted bucket that the cluster owns, or is about to.
+//! The commands that migrate an adopted bucket from its source bucket, at another provider, into the cluster.
+//!
+//! An *original* is an object whose data is still in the source bucket. An *audit* compares the source bucket with
+//! the catalog. A *permit* records a write that a node is forwarding to the source bucket, and a *claim* gives one
+//! worker the exclusive right to change a key there.
 
 use crate::command::replication::upload_of_replica;
 use crate::etag::ETag;
@@ -12,25 +16,25 @@ use crate::row::migration::{Audit, Fingerprint};
 use crate::row::source_bucket::AdoptionMode;
 use crate::time::TimeMs;
 
-/// A claim lasts `gc.drain`, and at least so long.
+/// A claim lasts for `gc.drain`, and at least this long.
 pub const CLAIM_MS_MIN: u64 = 10_000;
 
-/// A write permit lasts so long after it was granted or renewed.
+/// A write permit lasts this long after it was granted or renewed.
 pub const PERMIT_MS: u64 = 10_000;
 
 /// The command level of [`OriginalChange::Revert`].
 pub const REVERT_LEVEL: u32 = 21;
 
-/// For the control group.
+/// A change of a migration's state in the control group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MigrationChange {
-    /// Goes on to another mode, if the bucket still has this generation. None: it is adopted no more.
+    /// Switches to another mode, if the bucket still has this generation. None: it becomes an ordinary bucket.
     Mode {
         generation: u64,
         mode: Option<AdoptionMode>,
     },
-    /// The store has taken the ownership marker, and has shown which conditions it honours. Like the next two, this changes
-    /// only its own terms, so that it undoes no order that was given meanwhile.
+    /// Records that the source bucket has the ownership marker, and which conditional requests it honours. Like the
+    /// next two, this changes only its own fields, so that it does not undo a concurrent operator command.
     Claimed {
         checks_writes: bool,
         checks_deletions: bool,
@@ -39,30 +43,31 @@ pub enum MigrationChange {
     StoreGone(bool),
     AcceptUnlisted,
     AcceptUnverified(bool),
-    /// Begins an audit in place of the present one, unless that makes the rows.
+    /// Begins an audit in place of the current one, unless the current one is the initial indexing pass.
     BeginAudit,
-    /// Records how far the audit of this revision is. One that ends without a difference proves the rows.
+    /// Records the progress of the audit with this revision. An audit that ends without a difference verifies the
+    /// rows.
     Audited {
         audit: Audit,
         is_over: bool,
     },
     Obstacle(String),
     ReleaseDeletionGuard(TimeMs),
-    /// Like `Mode` with `Indexing`. The rules for keys are set only here, so they hide no row.
+    /// Like `Mode` with `Indexing`. Key normalization rules are set only here, so they hide no existing row.
     BeginIndexing {
         generation: u64,
         keys: KeyRules,
         /// None: the source has never been versioned.
         versions: Option<SourceVersioning>,
     },
-    /// Records an audit that has proved the rows, and holds writes. The bucket gets a new generation, so once
-    /// that is settled, no shard grants a permit to a node that has not seen the hold.
+    /// Records an audit that has verified the rows, and blocks writes. The bucket gets a new generation, so once all
+    /// shards have applied it, none grants a permit to a node that has not seen the block.
     Fence {
         audit: Audit,
     },
 }
 
-/// For the shard that keeps a write permit.
+/// A change of a write permit, in the shard that stores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PermitChange {
     /// Succeeds only if the shard has this generation of the bucket.
@@ -72,9 +77,9 @@ pub enum PermitChange {
         mode: PermitMode,
     },
     Renew,
-    /// The rows show the write, or it had no effect.
+    /// The rows reflect the write, or the write had no effect.
     Release,
-    /// The rows show what the source bucket had after this time, at which the permit ended.
+    /// The permit ended at this time, and the rows reflect the state of the source bucket after it.
     Expire(TimeMs),
 }
 
@@ -86,12 +91,12 @@ pub enum PermitMode {
     Exclusive,
 }
 
-/// For the shard of one key. Each is a compare-and-set.
+/// A change of one key of a migrating bucket, in the key's shard. Each is a compare-and-set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "it is as large as the put beside it in `Operation`")]
 pub enum OriginalChange {
-    /// Tells what the source bucket had after the proposer read this head and this revision of the key's pending
-    /// write-back.
+    /// Reports the object that the source bucket had after the proposer read this current version and this revision
+    /// of the key's pending write-back.
     Observation {
         head: Option<VersionId>,
         revision: Option<u64>,
@@ -100,7 +105,8 @@ pub enum OriginalChange {
     },
     /// Opens the upload for the parts of a moving original, unless it is open.
     BeginMove { transition: u64, attributes: Attributes },
-    /// Gives a moving original bytes that are on the backends of its tier: `whole`, or else those of that upload.
+    /// Completes the move of an original. Its data is on the backends of its tier: `whole`, or else the parts of the
+    /// upload that `BeginMove` has opened.
     Move {
         transition: u64,
         attributes: Attributes,
@@ -112,11 +118,12 @@ pub enum OriginalChange {
     },
     /// Ends a move that cannot be made.
     Stay { transition: u64, reason: String },
-    /// Lets one worker change the key at the source bucket, where it has `found` this: to send an object of this ETag
-    /// home, or else to delete. The same bytes get the same ETag, so `If-Match` alone would let a late DELETE
-    /// remove what has come home since.
+    /// Allows one worker to change the key in the source bucket, where it has seen `found`: to write back an object
+    /// with the ETag `returning`, or else to delete. Identical data has the same ETag, so with `If-Match` alone a
+    /// delayed DELETE could remove an object that was written back since.
     Claim { revision: u64, found: Option<Fingerprint>, returning: Option<ETag> },
-    /// Ends a claim whose outcome is known. What is `found` now may be a version that has `returned`, with these tags.
+    /// Ends a claim whose outcome is known. `found` is the source bucket's object now, which may be the written-back
+    /// version `returned`, with these tags.
     Release {
         claim: u64,
         found: Option<Fingerprint>,
@@ -125,16 +132,16 @@ pub enum OriginalChange {
     },
     /// Makes a moved object an original again: its copy here is damaged, and the source bucket still has `found`.
     Revert { revision: u64, found: Fingerprint },
-    /// In a versioned bucket, this takes the place of all others but the three about moves.
+    /// In a versioned bucket, this replaces all other variants except the three for moves.
     Versions(VersionsChange),
 }
 
 /// For one key of a versioned bucket. `has_locks` says whether the bucket has Object Lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VersionsChange {
-    /// Before the cutover: makes the rows follow the source, if they still have this digest.
+    /// Before the cutover: replaces the key's rows by the source's versions, if the rows still have this digest.
     Replace { digest: u64, found: Vec<SourceVersion>, has_locks: bool },
-    /// After the cutover: reports the history that the source has.
+    /// After the cutover: reports the versions that the source has for the key.
     Compare { found: Vec<SourceVersion>, has_locks: bool, occasion: Occasion },
     /// Records the locks that a version has at the source. Known locks only become stricter.
     SetLocks { version: VersionId, retention: Option<Retention>, legal_hold: bool },
@@ -143,7 +150,7 @@ pub enum VersionsChange {
 }
 
 impl OriginalChange {
-    /// None: it is not about a move.
+    /// The transition number. None: the change is not part of a move.
     pub fn transition(&self) -> Option<u64> {
         match self {
             Self::BeginMove { transition, .. }
@@ -158,10 +165,10 @@ impl OriginalChange {
     }
 }
 
-/// Why somebody has looked at a key of the source bucket.
+/// The reason why a key of the source bucket was examined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Occasion {
-    /// It did not seem to be as the rows say.
+    /// The source object seemed to differ from the rows.
     Doubt,
     /// The write of a client was forwarded, and got this ETag.
     Forwarded {
@@ -174,7 +181,7 @@ pub enum Occasion {
     Unlisted,
 }
 
-/// The id follows from the transition, so that a move that was cut finds its parts again.
+/// The ID is derived from the transition, so that an interrupted move finds its parts again.
 pub fn upload_of_move(
     shard: GroupId,
     bucket: BucketId,

@@ -1,11 +1,11 @@
-//! The command that puts blobs into a pack.
+//! The command that moves small blobs into a pack: one backend object that holds many blobs, its *members*.
 
 use crate::id::BucketId;
 use crate::id::form::Extent;
 use crate::object::{Blob, Location};
 
-/// Gives many blobs their places in a pack that is on its backends already. Each is a compare-and-set of its
-/// own: one that has changed meanwhile is dead from the start.
+/// Assigns many blobs their extents in a pack that is already on its backends. Each member is a separate
+/// compare-and-set: if its blob has changed meanwhile, its extent stays unused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PackBlobs {
     pub bucket: BucketId,
@@ -22,8 +22,8 @@ pub struct PackMember {
     pub crc64nvme: u64,
     /// The copies that it replaces: all that a moving version has, or else one.
     pub from: Vec<Location>,
-    /// None: it stays in its tier.
+    /// The move between tiers that this completes. None: the blob stays in its tier.
     pub transition: Option<u64>,
-    /// Compaction has carried its corrupt bytes over.
+    /// Whether compaction has copied corrupt bytes into the new pack.
     pub is_corrupt: bool,
 }

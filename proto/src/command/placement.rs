@@ -89,7 +89,7 @@ impl PlacementChange {
 }
 
 impl MovedBlob {
-    /// `blob` has all its present copies. An added copy takes the position of a removed one.
+    /// `blob` must list all its current copies. An added copy takes the position of a removed one.
     pub fn new(blob: &Blob, added: &[Location], removed: &[Location]) -> Self {
         let mut added = added.iter().copied();
         let successor =

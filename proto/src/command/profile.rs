@@ -1,5 +1,6 @@
-//! The table of commands: what proposers and the state machine must know of each, beside what it
-//! does. It has no default row, so whoever adds a command has to decide all of it.
+//! The table of command properties: the command level that each command requires, the groups that accept it, and how
+//! a repeated proposal is handled. Nodes use a command only once all of them support its level. The table has no
+//! default row, so each new command must state all of its properties.
 
 use self::CommandScope::{Control, Everywhere, ShardOf, Shards};
 use self::RepeatRule::{ByDigest, Harmless, Remembered};
@@ -54,7 +55,7 @@ pub struct CommandProfile<'a> {
     pub level: u32,
     pub scope: CommandScope<'a>,
     pub repeat: RepeatRule<'a>,
-    /// The blob that it refers to for the first time. `dedupe::once` looks it up first (step 5a).
+    /// The blob that the command references for the first time. `dedupe::once` looks it up first (step 5a).
     pub new_blob: Option<&'a Blob>,
     /// The encoded size, by estimate, of its lists and texts that can be long.
     pub variable_bytes: usize,
@@ -82,7 +83,7 @@ impl CommandScope<'_> {
     }
 }
 
-/// What becomes of a command that is proposed again.
+/// How a command is handled when it is proposed again.
 #[derive(Clone, Copy, Debug)]
 pub enum RepeatRule<'a> {
     /// It is executed again, which is harmless, so its answer is not remembered.
@@ -146,7 +147,7 @@ impl Operation {
             }
             Self::PutRole { role, policy } => profile_of_role(role, policy),
             Self::DeleteRole { .. }        => row(14, Control, Remembered),
-            // Nobody has the key before the last repeat was answered.
+            // No client has the key before the last repeat is answered.
             Self::CreateSession { key, .. } => row(level_of_session(key), Control, Remembered)
                 .with_bytes(key.session.as_ref().map_or(0, |session| session.policy.len())),
             Self::RevokeSessions { .. }    => row(14, Control, Remembered),
@@ -209,7 +210,7 @@ impl Operation {
                 .with_bytes(remote.url.len() + remote.authority.len()).with_endpoint(&remote.endpoint),
             Self::DeleteRemote { .. }      => row(13, Control, Remembered),
             Self::PauseRemote { .. }       => row(13, Control, Remembered),
-            // A repeat only counts one more round.
+            // A repeat only increments the round of the receipt.
             Self::NoteRecoveryPoints(note)          => row(13, Control, Harmless)
                 .with_bytes(note.recovery_points.len() * LISTED_PART_BYTES),
 
@@ -300,7 +301,7 @@ impl Operation {
             Self::AdoptCopy(copy)          => row(level_of_found(&copy.blob), Shards, Harmless).with_blob(&copy.blob),
             Self::RelinkCopy(relink)       => row(21, Shards, Harmless)
                 .with_blob(&relink.found.blob).with_bytes(relink.tiers.len() * LISTED_PART_BYTES),
-            // A late repeat must not park what was resumed.
+            // A late repeat must not suspend a move that was resumed.
             Self::SetMoveFailures { moves } => row(21, Shards, Remembered)
                 .with_bytes(moves.iter().map(|one| one.failures.reason.len() + LISTED_PART_BYTES).sum()),
             Self::PackBlobs(packed)        => row(if packed.members.iter().any(|member| member.is_corrupt) { 22 } else { 20 }, Shards, Harmless)
@@ -363,7 +364,7 @@ impl Operation {
         }
     }
 
-    /// What is carried out, whoever has asked for it.
+    /// The command without its wrappers.
     pub fn innermost(&self) -> &Self {
         match self {
             Self::IfUnchanged { operation, .. }
@@ -607,7 +608,7 @@ fn news_bytes(news: &LinkNews) -> usize {
         + refusals.map(String::len).sum::<usize>()
 }
 
-/// Guards and encryption came with the rules of buckets.
+/// ACLs, locks and encryption require the command level of bucket rules.
 fn guarded(is_guarded: bool) -> u32 {
     if is_guarded { 7 } else { 1 }
 }
@@ -630,7 +631,7 @@ fn level_of_upload(create: &CreateUpload) -> u32 {
     level_of_object(&create.attributes, algorithm).max(guarded(create.is_guarded()))
 }
 
-/// Named keys and some checksums came later than all else that an object has.
+/// Named keys and some checksums require a higher command level than the other attributes of an object.
 fn level_of_object(attributes: &Attributes, algorithm: Option<ChecksumAlgorithm>) -> u32 {
     match &attributes.guards.encryption {
         Some(Encryption::Named { context, .. }) if !context.is_empty() => 23,
@@ -656,7 +657,7 @@ fn level_of_delete(mode: DeleteMode) -> u32 {
     }
 }
 
-/// Gateways came later than other members, and invitations for many nodes later still.
+/// Gateways require a higher command level than other members, and reusable join tokens a higher one still.
 fn level_of(change: &MemberChange) -> u32 {
     match change {
         MemberChange::Admit { .. } | MemberChange::RevokeTokens => 23,
@@ -666,17 +667,18 @@ fn level_of(change: &MemberChange) -> u32 {
     }
 }
 
-/// Rows that were rolled back may be older than the first pack.
+/// A catalog that was rolled back may predate the first pack.
 fn level_of_found(blob: &Blob) -> u32 {
     if blob.copies.iter().any(|copy| copy.in_pack().is_some()) { 20 } else { 11 }
 }
 
-/// What a lifecycle rule does on the condition of tags needs a later level than the rest.
+/// A lifecycle action that depends on tags requires a higher command level than other actions.
 fn level_with(tags: &[(String, String)], plain: u32) -> u32 {
     if tags.is_empty() { plain } else { 11 }
 }
 
-/// Quotas, reports, rules for tiers, archives, regions and websites came later than other changes.
+/// Quotas, event notifications, transitions, archives, replication and websites require higher command levels than
+/// other changes.
 fn level_of_bucket(change: &BucketChange) -> u32 {
     match change {
         BucketChange::Owner(_)

@@ -1,4 +1,6 @@
-//! Commands of replication: what arrives from other regions, and what has become of what was sent.
+//! The commands of cross-region replication. They store versions and removals that arrive from other regions, and
+//! record the results of sending. A *link* holds the queues from one bucket to one destination, and a *pass* scans
+//! the bucket to queue existing versions.
 
 use crate::command::{CreateUpload, Target};
 use crate::id::{BucketId, GroupId, LinkId, UploadId, UserId, VersionId};
@@ -11,19 +13,19 @@ use crate::row::tombstone::{Removal, Revival};
 /// The most deliveries in one command.
 pub const DELIVERIES_MAX: usize = 1000;
 
-/// Sorts in a version of another region. If it is known, only newer tags and locks count.
+/// Inserts a version from another region. If the version exists already, only newer tags and locks are merged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PutReplica {
     pub target: Target,
-    /// With an owner and guards of this cluster. Its body does not count.
+    /// The version, with an owner, an ACL and encryption of this cluster. Its body is ignored.
     pub entry: VersionEntry,
     pub bytes: ReplicaBytes,
     /// The tier that it moves to at once.
     pub tier: Option<String>,
-    /// Whether it was just written, and not found by a pass.
+    /// Whether the version was queued by its write, and not by a pass.
     pub is_new: bool,
     pub digest: [u8; 16],
-    /// The row that it was sent for.
+    /// The sender's queue row for this version.
     pub taken: Option<Taken>,
     pub revival: Revival,
     /// Whether every change of its locks has an ID.
@@ -43,9 +45,9 @@ pub struct RemoveReplica {
     pub version: VersionId,
     pub null: bool,
     pub removal: Removal,
-    /// See [`remote_bucket_id`](crate::row::tombstone::far_bucket_id).
+    /// See [`remote_bucket_id`](crate::row::tombstone::remote_bucket_id).
     pub sender: u64,
-    /// Of a delete marker that replaces a purged one.
+    /// The owner of a delete marker that replaces a purged one.
     pub owner: UserId,
     pub taken: Option<Taken>,
     /// From level 23 on.
@@ -76,11 +78,11 @@ pub enum MirrorChange {
 /// Where the bytes of a replica are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicaBytes {
-    /// Nowhere: it is a delete marker, or should be known.
+    /// No data was sent: the replica is a delete marker, or is expected to exist here already.
     Absent,
     /// On their backends.
     Whole(Blob),
-    /// In the parts of its upload, which are so many.
+    /// In this number of parts of its upload.
     Uploaded { parts: u16 },
 }
 
@@ -91,7 +93,7 @@ pub struct BeginReplica {
     pub version: VersionId,
 }
 
-/// The id follows from the version, so that a transfer that was cut finds its parts again.
+/// The ID is derived from the version, so that an interrupted transfer finds its parts again.
 pub fn upload_of_replica(
     shard: GroupId,
     bucket: BucketId,
@@ -102,12 +104,13 @@ pub fn upload_of_replica(
     UploadId { shard, created: VersionId::of_hash(xxhash_rust::xxh3::xxh3_128(&name)) }
 }
 
-/// What a shard has heard of a remote. It also moves the shard's time on, and with it the recovery point.
+/// The results of a shard's contact with a remote. The command also advances the shard's time, and with it the
+/// recovery point.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicasSent {
-    /// Without `heard`, what was heard before stays.
+    /// If `heard` is absent, the previous value is kept.
     pub contact: Contact,
-    /// Only those of which there is news.
+    /// Only the links that have something to report.
     pub links: Vec<LinkNews>,
 }
 
@@ -119,17 +122,17 @@ pub struct LinkNews {
     pub destination_id: BucketId,
     pub problem: String,
     pub deliveries: Vec<Delivery>,
-    /// What the remote's shards have taken last. A shipment asks for it before it sends anything.
+    /// The last queue rows that the remote's shards have received. The sender asks for them before it sends anything.
     pub taken: Vec<Taken>,
 }
 
-/// What has become of one row.
+/// The result of sending one queued row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivery {
     pub lane: Lane,
     pub number: u64,
     pub revision: u64,
-    /// Why it is failed. None: it has arrived.
+    /// Why the destination refused the version. None: it was delivered.
     pub refusal: Option<String>,
     /// From level 22 on: the destination lacks the version, and a pass has not offered its data.
     pub is_missing: bool,
@@ -143,11 +146,11 @@ pub enum LinkChange {
     BeginRestoringPass,
     /// Begins a pass that cannot bring back a version which the destination has removed.
     BeginRecentPass,
-    /// Does nothing while many existing versions wait already.
+    /// Continues the pass. Does nothing while many existing versions are queued already.
     ContinuePass,
-    /// Lets held markers go, and those of the next hour.
+    /// Releases the delete markers that the mass-deletion guard holds, and suspends the guard for an hour.
     Release,
-    /// Makes failed versions wait like new ones.
+    /// Queues failed versions again, like new ones.
     Retry,
     /// Deletes the rows of a link that was removed.
     Purge,

@@ -1,4 +1,4 @@
-//! Says which retries of a command get its stored response.
+//! Defines which retries of a command receive its stored response instead of being executed again.
 //!
 //! A *proposal* is one command with one request ID and one deadline. A node proposes it again until
 //! the outcome is known. An *attempt* is one HTTP request of an S3 client. Attempts never share a

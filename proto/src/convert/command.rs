@@ -1,4 +1,4 @@
-//! Converts log entries and their commands.
+//! Converts log entries and their commands to and from protobuf.
 
 #[cfg(test)]
 use proptest::prelude::{BoxedStrategy, Just, Strategy, prop_oneof};
@@ -176,8 +176,8 @@ choice!(
     },
 );
 
-/// From `NAMED_LEVEL` on, a command is written together with the level that it needs. A release that
-/// can apply less refuses it whole, where it would otherwise skip the fields that it does not know.
+/// From `NAMED_LEVEL` on, a command is written together with the command level that it requires. A release with a
+/// lower level refuses the whole command, instead of skipping the fields that it does not know.
 impl Field for Operation {
     type Wire = Option<Kind>;
 

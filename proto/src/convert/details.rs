@@ -1,4 +1,4 @@
-//! The details of a gRPC status beside its text: an encoded message.
+//! Encodes and decodes the protobuf message in the details of a gRPC status, which describes a failed blob request.
 
 use prost::Message;
 

@@ -1,4 +1,4 @@
-//! Converts webhooks, and the reports that go to them.
+//! Converts webhooks and their event notifications to and from protobuf.
 
 #[cfg(test)]
 use proptest::prelude::{BoxedStrategy, Strategy};

@@ -1,4 +1,5 @@
-//! Converts the rules of buckets and users, the guards of objects, and their changes.
+//! Converts bucket and user settings, the ACLs, locks and encryption of objects, and the commands that change them,
+//! to and from protobuf.
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::command::changes::{BucketChange, Guard, SetGuard, UserRulesChange};

@@ -1,4 +1,4 @@
-//! Converts the lifecycle changes of users, keys and links, and their revisions.
+//! Converts changes of users, access keys and share links, and their revisions, to and from protobuf.
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::command::identity::{ChangeIdentity, IdentityChange};

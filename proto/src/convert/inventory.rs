@@ -1,4 +1,4 @@
-//! Converts inventories and databases.
+//! Converts S3 inventory configurations and PostgreSQL destinations to and from protobuf.
 
 use super::shape::{ConversionError, Field, Wire};
 use crate::row::inventory::{Database, Inventory, InventoryDestination, NightlyRun};

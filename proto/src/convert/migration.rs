@@ -1,4 +1,4 @@
-//! Converts the rows and commands of adopted buckets that the cluster owns.
+//! Converts the rows and commands of migrating buckets to and from protobuf.
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::command::migration::{

@@ -1,4 +1,4 @@
-//! Converts versions of objects, their parts and locations.
+//! Converts object versions, their parts and their blob locations to and from protobuf.
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::etag::ETag;

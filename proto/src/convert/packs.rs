@@ -1,4 +1,4 @@
-//! Converts packs and their members.
+//! Converts the rows and commands of packs, which hold many small blobs, to and from protobuf.
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::command::packs::{PackBlobs, PackMember};

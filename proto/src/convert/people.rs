@@ -1,4 +1,4 @@
-//! Converts the records of who has changed what, and shared links.
+//! Converts audit records and share links to and from protobuf.
 
 use super::shape::{ConversionError, Field, Wire};
 use crate::row::audit::{Attribution, AuditRecord};

@@ -1,5 +1,5 @@
-//! Converts queries to the catalog and their answers, which gateways exchange with nodes that have
-//! rows.
+//! Converts catalog queries and their answers to and from protobuf. Gateways store no metadata, and send these
+//! queries to other nodes.
 
 #[cfg(test)]
 use proptest::{

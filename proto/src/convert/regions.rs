@@ -1,4 +1,4 @@
-//! Converts the rows and commands of replication, and what regions say to each other.
+//! Converts the rows and commands of cross-region replication, and the calls between regions, to and from protobuf.
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::command::replication::{

@@ -1,4 +1,4 @@
-//! Converts responses, and the rows that remember them.
+//! Converts the responses to commands, and the rows that store them for retries, to and from protobuf.
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::id::BucketId;

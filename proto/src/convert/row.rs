@@ -1,4 +1,4 @@
-//! Converts the rows of `row.rs`: buckets, backends, users, nodes, epochs, blobs, uploads.
+//! Converts the rows of `row.rs` to and from protobuf: buckets, backends, users, nodes, write epochs, blobs, uploads.
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::row::archive::ArchiveRules;

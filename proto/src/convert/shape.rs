@@ -1,6 +1,6 @@
-//! The kinds of conversions: a message, a field of one, a `oneof`. The macros write both directions
-//! from one list of names, so that they cannot drift apart, and random values for property tests.
-//! The files beside this one say which types are converted how, and import the traits for that.
+//! The traits and macros that convert domain types to and from protobuf messages, fields and `oneof`s. The macros
+//! generate both directions from one list of names, so that they cannot diverge, and also random values for property
+//! tests. The other files in this folder apply them to each type.
 
 use std::fmt::Debug;
 

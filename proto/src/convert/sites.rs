@@ -1,4 +1,4 @@
-//! Converts the rows, the command and the calls of site replication.
+//! Converts the rows, the command and the calls of site replication to and from protobuf.
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::site::call::{

@@ -1,4 +1,4 @@
-//! Converts the row and the command of a stored operation.
+//! Converts the row and the command of a stored operation (a long-running admin task) to and from protobuf.
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::row::stored_operation::{StoredOperation, StoredOperationChange};

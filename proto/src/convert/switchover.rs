@@ -1,4 +1,5 @@
-//! Converts the row and the command of a switchover.
+//! Converts the row and the command of a switchover (a planned move of clients to another region) to and from
+//! protobuf.
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::row::switchover::{Switchover, SwitchoverChange, SwitchoverPlan, SwitchoverProgress};

@@ -1,8 +1,9 @@
-//! Commands that the log has in several kinds. Releases once added a twin for each new field, so that
-//! older nodes would not pass over it. A command is written as the oldest kind that can say it.
+//! Converts commands that have several encodings in the log, called *twins*. Below command level 11, each new field
+//! needed a new kind of command, so that older nodes could not skip the field. A command is encoded as the oldest
+//! kind that can express it.
 //!
-//! Reading and writing again must give the same bytes: `apply` remembers answers by their hash, and
-//! replicas of all releases must remember the same.
+//! Decoding and encoding again must give the same bytes: `apply` deduplicates commands by their hash, which must be
+//! equal on replicas of all releases.
 
 #[cfg(test)]
 use proptest::prelude::{BoxedStrategy, Strategy};

@@ -1,17 +1,17 @@
-//! Whether a blob shares its place with others. The key of a member names its pack and its extent, so it
-//! is read like any blob, with one request and without a look at another row.
+//! The part of a blob key that says whether the blob is standalone, a pack of many small blobs, or a *member* of a
+//! pack. A member's key names its pack and its extent, so it is read with one request and no further row.
 
 use std::fmt;
 use std::ops::Range;
 
-/// Larger blobs gain little from sharing a fee.
+/// Larger blobs save little by sharing the per-object fees.
 pub const MEMBER_BYTES_MAX: u64 = 1 << 20;
 
-/// Of all members together. A pack is one request, and little is restored or rewritten for one object.
+/// The limit for all members together. A pack is one request, and little is restored or rewritten for one object.
 pub const PACK_BYTES_MAX: u64 = 8 << 20;
 pub const MEMBERS_MAX: usize = 1000;
 
-/// What a pack has for each member beside its bytes, with a key of usual length.
+/// The overhead of each member in a pack, with a key of typical length.
 pub const MEMBER_OVERHEAD_BYTES: u64 = 128;
 
 /// Ends the backend key of a pack. No client can choose it, so no object passes for one.
@@ -26,7 +26,7 @@ pub enum BlobForm {
     Member(Extent),
 }
 
-/// Where a member lies in its pack. No two have the same offset, even if they are empty.
+/// The byte range of a member in its pack. No two members have the same offset, even if they are empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Extent {
     pub offset: u32,

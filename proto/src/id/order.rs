@@ -69,21 +69,20 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// The first id from now on that is greater than `newest`. So a write is newer than
-    /// all that its region has seen of the key, however wrong clocks are.
+    /// The first ID from now on that is greater than `newest`. A write therefore sorts after every version of the key
+    /// that its region has seen, however wrong the clocks are.
     pub fn id_after(self, newest: Option<VersionId>) -> VersionId {
         let seen = newest.and_then(VersionId::time).unwrap_or_default();
         let time = self.now.min(CLOCK_MAX).max(seen);
-        // At home the log decides within a millisecond, so a busy key does not run ahead of the clock.
+        // Within one shard and millisecond the log position decides, so a busy key does not run ahead of the clock.
         match self.id_at(time) {
             id if Some(id) > newest => id,
             _ => self.id_at(time.plus_ms(1)),
         }
     }
 
-    /// The tag tells clusters apart. It changes each second, since a cluster that was rolled back comes to the
-    /// same places in its log again. Two ids of one key with the same tag would still have to agree in
-    /// time and place to be the same.
+    /// The tag distinguishes clusters. It changes each second, since a cluster that was rolled back reaches the same
+    /// log positions again. Two IDs of one key with the same tag collide only if time and position are equal too.
     fn id_at(self, time: TimeMs) -> VersionId {
         let VersionId { generation, index, sub } = self.position;
         let bits = KIND.of(TIMED)
@@ -114,8 +113,8 @@ impl VersionId {
         self.time().map_or(self.index, |_| INDEX.within(self))
     }
 
-    /// The id of the marker by which a lifecycle rule hides this version. It follows directly, so that it
-    /// hides no newer write that is still on its way.
+    /// The ID of the delete marker with which a lifecycle rule hides this version. It directly follows the version's
+    /// ID, so that it hides no newer write that is still being replicated.
     pub fn of_expiry(self) -> Self {
         let bit = if self.time().is_some() { 1 } else { 1 << 31 };
         Self { sub: self.sub | bit, ..self }

@@ -1,4 +1,5 @@
-//! Digests of the properties of an object that a request has read before it writes.
+//! Digests of the object properties that a request has read before it writes. The state machine compares them again,
+//! and rejects the command if the object has changed in between.
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 

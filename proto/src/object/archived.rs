@@ -1,8 +1,8 @@
-//! What is known of a version whose bytes are in an archive.
+//! The state of a version whose data is in an archive tier: its storage class and its restore.
 
 use crate::time::TimeMs;
 
-/// How fast an archive gives bytes back, by S3's names. The slowest costs least.
+/// The retrieval speed of a restore, with S3's names. The slowest costs least.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RestoreSpeed {
     Bulk,
@@ -43,7 +43,7 @@ impl RestoreSpeed {
 pub struct Archived {
     /// The archive's class, as S3 clients know it.
     pub storage_class: String,
-    /// None: there is no restored copy, and nobody asks for one.
+    /// None: there is no restored copy, and none was requested.
     pub restore: Option<Restore>,
 }
 
@@ -55,7 +55,7 @@ pub struct Restore {
     pub requested: TimeMs,
     pub days: u32,
     pub speed: RestoreSpeed,
-    /// Whether the archive is still at it.
+    /// Whether the restore is still in progress.
     pub is_underway: bool,
     /// None: there is no copy yet.
     pub readable_until: Option<TimeMs>,

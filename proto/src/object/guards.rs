@@ -1,14 +1,14 @@
-//! What protects an object beside the rules of its bucket: access control lists, locks and
-//! encryption.
+//! The *guards* of an object version: its access control list (ACL), its Object Lock retention and legal hold, and
+//! its encryption.
 
 use crate::id::UserId;
 use crate::time::TimeMs;
 
-/// Whom an access control list gives something.
+/// The grantee of an ACL entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grantee {
     User(UserId),
-    /// Also who does not sign.
+    /// All callers, including anonymous ones.
     Everyone,
     /// Every user of the cluster.
     Signers,
@@ -40,7 +40,7 @@ impl Acl {
     /// The most grants in one list, as at AWS.
     pub const GRANTS_MAX: usize = 100;
 
-    /// What the owner has when nothing else was said.
+    /// The default ACL: the owner has full control.
     pub fn private(owner: UserId) -> Self {
         let (grantee, permission) = (Grantee::User(owner), Permission::FullControl);
         Self { grants: vec![Grant { grantee, permission }] }
@@ -55,7 +55,7 @@ impl Acl {
 /// Who may end a retention early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RetentionMode {
-    /// Whoever has the permission for it.
+    /// A caller with the permission to bypass GOVERNANCE retention.
     Governance,
     /// Nobody.
     Compliance,
@@ -76,14 +76,14 @@ impl Retention {
     }
 }
 
-/// With whose key an object is encrypted.
+/// The kind of key with which an object is encrypted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Encryption {
-    /// With one of the cluster's ring.
+    /// A key of the cluster's key ring (SSE-S3).
     Cluster,
-    /// With one that clients send with every request. The cluster keeps only this.
+    /// A key that clients send with every request (SSE-C). The cluster stores only this proof.
     Customer(KeyProof),
-    /// With one that the client has named by this id. A number of 0: that is the ring's. `context` is
+    /// A key that the client has named by this ID (SSE-KMS). The number 0 means a key of the key ring. `context` is
     /// the encryption context in base64, or empty.
     Named { id: String, number: u32, context: String },
 }
@@ -92,11 +92,11 @@ pub enum Encryption {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyProof {
     pub salt: Vec<u8>,
-    /// Of the salt under the key.
+    /// The digest of the salt under the key.
     pub digest: Vec<u8>,
 }
 
-/// What protects an object beside the rules of its bucket.
+/// The ACL, the locks and the encryption of an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Guards {
     /// None: the owner has full control, and nobody else has access.

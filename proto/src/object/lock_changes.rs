@@ -1,4 +1,4 @@
-//! Concurrent changes of one lock at sites that mirror a bucket.
+//! Merges concurrent changes of a retention or a legal hold, made at different sites of a mirrored bucket.
 //!
 //! A change replaces only the changes that its site had received, so no client lifts a lock that it could
 //! not have seen. A lock stays *active* until a change has replaced it, and all active locks protect the version.
@@ -24,7 +24,7 @@ pub(crate) fn site(cluster: ClusterId, generation: u32) -> ClusterId {
     ClusterId((u128::from_be_bytes(cluster.0) ^ u128::from(generation)).to_be_bytes())
 }
 
-/// Records a change of this site, which replaces all that it knows.
+/// Records a change at this site, which replaces all changes that the site has received.
 pub(crate) fn record(changes: &mut Vec<LockChange>, new: LockChange) {
     for change in changes.iter_mut() {
         change.is_active = false;

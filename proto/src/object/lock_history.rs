@@ -1,4 +1,4 @@
-//! Replicates retention and legal holds as changes.
+//! Merges the Object Lock retention and legal hold of a version between regions.
 //!
 //! Each change has an ID, and the latest one wins in all regions. The exception is COMPLIANCE
 //! retention that was still active at the time of the latest change: the longest such retention
@@ -89,7 +89,8 @@ impl Version {
         });
     }
 
-    /// Whether a migrated version needs the legal hold of its source. A client's release here stands.
+    /// Whether a migrated version needs the legal hold that it has in the source bucket. If a client has released the
+    /// hold here, it stays released.
     pub fn lacks_source_hold(&self, is_held_at_source: bool) -> bool {
         is_held_at_source
             && !self.attributes.guards.legal_hold

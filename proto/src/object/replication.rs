@@ -1,4 +1,4 @@
-//! What a version knows of other regions.
+//! The replication state of a version, and the merge of tags and locks from another region's copy of it.
 
 use crate::id::VersionId;
 use crate::object::Version;
@@ -11,9 +11,9 @@ use crate::time::TimeMs;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReplicationState {
     pub status: ReplicationStatus,
-    /// Orders changes of the tags as ids order versions. None: they are those that it was written with.
+    /// The ID of the last tag change, which orders changes as IDs order versions. None: the tags were never changed.
     pub tags_changed: Option<VersionId>,
-    /// The name of its manifest rows, if that is not its id: one id can arrive twice in a shard.
+    /// The ID under which its manifest rows are stored, if not its own: one version ID can arrive twice in a shard.
     pub manifest: Option<VersionId>,
     /// Boxed, because few versions have one and every read copies the version.
     pub locks: Option<Box<LockHistory>>,
@@ -21,7 +21,7 @@ pub struct ReplicationState {
 }
 
 impl Version {
-    /// The name of its manifest rows.
+    /// The ID under which its manifest rows are stored.
     pub fn manifest_id(&self) -> VersionId {
         self.replication.manifest.unwrap_or(self.id)
     }
@@ -39,7 +39,7 @@ impl Version {
         facts(self) == facts(other)
     }
 
-    /// With the newer tags and locks of another region's copy. None: that has nothing new.
+    /// This version with the newer tags and locks of another region's copy. None: that copy has nothing new.
     pub fn merged_with(
         &self,
         other: &Self,

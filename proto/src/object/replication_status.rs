@@ -5,10 +5,11 @@ use crate::time::TimeMs;
 /// Whether a version goes to other regions, or has come from one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ReplicationStatus {
-    /// No rule has asked for it.
+    /// No replication rule has selected the version.
     #[default]
     Unasked,
-    /// It was queued. Where it still waits, answers have `Pending` or `Failed` instead; rows do not.
+    /// The version was queued. While it is still queued, queries return `Pending` or `Failed`, but its row keeps this
+    /// value.
     Completed,
     Pending,
     /// A destination refuses it, or its rule was removed while it waited.

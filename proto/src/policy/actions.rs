@@ -1,9 +1,9 @@
-//! The actions of S3 that policies can name, and what each is done to.
+//! The actions that policies can name, and the type of resource that each applies to.
 
 use super::Facts;
 use super::pattern::Pattern;
 
-/// What an action is done to, which its resource has to name.
+/// The type of resource that an action applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
     Bucket,

@@ -203,7 +203,7 @@ impl Condition {
         }
         match &self.test {
             Test::Text { patterns, .. } => patterns.iter().all(Pattern::is_fixed),
-            // A network that is most of the Internet names nobody.
+            // A range that covers much of the Internet does not limit the senders.
             Test::Address(networks) => networks.iter().all(Network::is_narrow),
             Test::Number { .. } | Test::Date { .. } | Test::Bool(_) | Test::Null(_) => false,
         }

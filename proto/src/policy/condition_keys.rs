@@ -68,7 +68,7 @@ pub const BUCKET_OWNER_GROUP: &str = "vaultaire:bucketownergroup";
 /// that could return the original object never has this key.
 pub const FUNCTION: &str = "vaultaire:function";
 
-/// What the key of a tag begins with that the object has already.
+/// The prefix of the condition keys for the object's existing tags.
 pub const EXISTING_TAG: &str = "s3:existingobjecttag/";
 
 /// The beginnings of keys that end with the name of a tag.

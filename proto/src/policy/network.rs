@@ -1,8 +1,8 @@
-//! Ranges of addresses, such as `10.0.0.0/8`.
+//! CIDR ranges of IP addresses, such as `10.0.0.0/8`, for the conditions of policies.
 
 use std::net::{IpAddr, Ipv4Addr};
 
-/// A range of addresses. Those of IPv4 are kept as IPv6 has them.
+/// A range of addresses. IPv4 addresses are stored as IPv4-mapped IPv6 addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Network {
     first: u128,
@@ -47,7 +47,7 @@ impl Network {
         self.bits == V4_BITS && self.contains(Ipv4Addr::UNSPECIFIED.into())
     }
 
-    /// Whether it has at most a 256th of the addresses of its kind, so that it names somebody.
+    /// Whether the range covers at most a 256th of its address family, so that it does not make a policy public.
     pub fn is_narrow(&self) -> bool {
         let is_v4 = self.first.checked_shr(32) == Some(0xffff) && self.bits >= V4_BITS;
         self.bits >= if is_v4 { V4_BITS.saturating_add(8) } else { 32 }

@@ -144,11 +144,11 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Pairs<T> {
     }
 }
 
-/// What a policy belongs to, which decides what it has to name.
+/// The holder of a policy, which determines the elements that its statements need.
 #[derive(Clone, Copy, Debug)]
 pub enum Subject<'a> {
     /// Its statements name users, and resources in this bucket.
     Bucket(&'a str),
-    /// A user or a group. Its statements are about whoever has it, and may name any bucket.
+    /// A user or a group. Its statements apply to the holder, and may name any bucket.
     User,
 }

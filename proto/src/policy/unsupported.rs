@@ -1,5 +1,5 @@
-//! Names from AWS's Service Authorization Reference for features that do not exist here. They tell a
-//! policy that was written for AWS from one with a spelling mistake.
+//! Names from AWS's Service Authorization Reference for features that do not exist here. They distinguish a valid AWS
+//! policy from one with a spelling mistake.
 
 use super::Facts;
 use super::pattern::Pattern;

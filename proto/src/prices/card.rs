@@ -1,4 +1,5 @@
-//! A book's prices for one object: what writing, storing, reading and moving it costs.
+//! Computes from a price book what it costs to write, store, read and move one object in each tier. Storage is priced
+//! per *tick*, the fraction of a month that `calendar.rs` defines.
 
 use crate::id::form::{MEMBER_BYTES_MAX, MEMBER_OVERHEAD_BYTES, MEMBERS_MAX, PACK_BYTES_MAX};
 use crate::money::NanoUsd;
@@ -55,13 +56,13 @@ impl Book {
         self.tiers.iter().map(card).collect()
     }
 
-    /// The same for an object that is known to lie in no pack.
+    /// The same for an object that is known not to be in a pack.
     pub fn single_cards(&self, size_bytes: u64) -> Vec<ObjectPrices> {
         self.tiers.iter().map(|tier| self.card(tier, size_bytes)).collect()
     }
 
-    /// A member has its share of a full pack of its like. It is read by itself to get there, and all of the
-    /// pack is restored for it.
+    /// A packed object pays its share of a full pack of objects of its size. Packing it takes one GET, and restoring
+    /// it restores the whole pack.
     fn member_card(&self, tier: &Tier, size_bytes: u64) -> ObjectPrices {
         let members = (PACK_BYTES_MAX / size_bytes.max(1)).min(MEMBERS_MAX as u64);
         let pack_bytes = members * (size_bytes + MEMBER_OVERHEAD_BYTES);

@@ -1,4 +1,4 @@
-//! What is wrong with a price book, and where.
+//! The error for an invalid price book, with the location of the problem.
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BookError {

@@ -1,5 +1,5 @@
-//! Free allowances of an account, per day or month. They belong to the bill of the whole account.
-//! Plans ignore them: once they are used up, they do not change what one object more costs.
+//! Free allowances of an account, per day or month. They apply to the bill of the whole account. Tiering plans ignore
+//! them: once they are used up, they do not change the marginal cost of an object.
 
 use std::fmt;
 

@@ -2,15 +2,15 @@
 
 use crate::object::archived::RestoreSpeed;
 
-/// What is done when somebody reads an archived object.
+/// A bucket's settings for reads of archived objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ArchiveRules {
-    /// Whether reading an object has it restored. Otherwise clients ask for that themselves.
+    /// Whether a read starts a restore automatically. Otherwise clients must request it.
     pub restores: bool,
     /// How long restored copies are kept.
     pub days: u32,
     pub speed: RestoreSpeed,
-    /// How long a reader waits for the copy. 0: it is told to come back.
+    /// How long a read waits for the restored copy. 0: the client is told to retry later.
     pub wait_s: u32,
 }
 

@@ -1,12 +1,12 @@
-//! Who has changed what.
+//! Audit records: which user has made which change, and through which interface.
 
 use crate::id::UserId;
 use crate::time::TimeMs;
 
-/// Who asks for a change, and what it is called.
+/// The caller and the name of a change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attribution {
-    /// None: somebody with the admin token, or nobody has signed.
+    /// None: the caller used the admin token, or was anonymous.
     pub user: Option<UserId>,
     pub access_key: String,
     /// `S3`, `console`, `admin API` or `admin token`.

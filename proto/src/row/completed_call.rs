@@ -1,4 +1,4 @@
-//! An admin call with an idempotency key that has succeeded.
+//! The stored result of a successful admin call with an idempotency key, which a retry of the call receives.
 
 use crate::time::TimeMs;
 

@@ -1,4 +1,4 @@
-//! Reports of changes to webhooks: who wants them, and those that wait to be sent.
+//! The rows of S3 event notifications: webhooks, the rules of buckets, and the queued notifications.
 
 use crate::etag::ETag;
 use crate::id::{UserId, VersionId};
@@ -7,7 +7,7 @@ use crate::row::endpoint::EndpointOptions;
 use crate::row::inventory::Database;
 use crate::time::TimeMs;
 
-/// An address that reports go to.
+/// A destination of event notifications.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Webhook {
     pub name: String,
@@ -15,14 +15,14 @@ pub struct Webhook {
     /// Encrypted with `secrets.key`. Empty: there is none.
     pub encrypted_token: Vec<u8>,
     pub created: TimeMs,
-    /// None: it takes messages over HTTP.
+    /// None: the webhook receives messages over HTTP.
     pub database: Option<Database>,
     /// Trusted CA certificates, as PEM. Empty: those of the system. A database has its own.
     pub authority: String,
     pub endpoint: EndpointOptions,
 }
 
-/// Reports changes of a bucket's objects to a webhook.
+/// A rule that sends the events of a bucket's objects to a webhook.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EventRule {
     /// Unique in the bucket.
@@ -37,7 +37,7 @@ pub struct EventRule {
     pub suffix: Option<String>,
 }
 
-/// Events that older releases do not report, so that rules for them wait until none is left.
+/// Events that older releases do not send. Rules for them are accepted only after all nodes are upgraded.
 const LATER_EVENTS: [&str; 2] = ["s3:LifecycleTransition", "s3:ObjectRetention:Put"];
 
 impl EventRule {
@@ -45,7 +45,7 @@ impl EventRule {
         self.events.iter().any(|event| LATER_EVENTS.contains(&event.as_str()))
     }
 
-    /// Whether it wants to know of an event, such as `ObjectCreated:Put`, of this key.
+    /// Whether the rule selects an event, such as `ObjectCreated:Put`, for this key.
     pub fn wants(&self, event: &str, key: &ObjectKey) -> bool {
         let key = key.as_str();
         self.prefix.as_ref().is_none_or(|prefix| key.starts_with(prefix))
@@ -76,19 +76,19 @@ pub struct ShardEvents {
     pub rules: Vec<EventRule>,
 }
 
-/// Who caused a change, as its report says it.
+/// The origin of a change, as its notification states it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Initiator {
-    /// The last part of the event's name, where the command does not tell it: `Copy`.
+    /// The last part of the event's name, if the command does not determine it: `Copy`.
     pub how: String,
-    /// None: nobody has signed.
+    /// None: the request was anonymous.
     pub user: Option<UserId>,
     pub address: String,
     /// The id of the request.
     pub request: String,
 }
 
-/// A report that waits until its webhook has taken it.
+/// A notification that is queued until its webhook has accepted it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingEvent {
     /// The id of the rule that asks for it.
@@ -112,10 +112,10 @@ pub struct PendingEvent {
     pub initiator: Initiator,
 }
 
-/// What a shard has to report to one webhook.
+/// The counters of a shard's notification queue for one webhook.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Outbox {
     pub waiting: u64,
-    /// Reports that were dropped, since too many waited.
+    /// Notifications that were dropped because the queue was full.
     pub lost: u64,
 }

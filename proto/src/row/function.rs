@@ -1,4 +1,5 @@
-//! Programs in WebAssembly that an operator has given a bucket.
+//! The row of a function: a WebAssembly program that an operator has installed in a bucket, to transform objects when
+//! they are read or to choose their tier.
 
 /// The name of the function that chooses tiers. Clients cannot call it.
 pub const PLACEMENT: &str = "placement";
@@ -11,7 +12,7 @@ pub struct Function {
     /// The key of its module in the internal bucket.
     pub module: String,
     pub sha256: [u8; 32],
-    /// Of its results. Empty: that of the object.
+    /// The content type of its results. Empty: that of the object.
     pub content_type: String,
     pub memory_bytes_max: u64,
     pub time_ms_max: u64,

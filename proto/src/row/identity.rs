@@ -10,8 +10,8 @@ use crate::time::TimeMs;
 /// The last use of a key is recorded at most this often.
 pub const LAST_USE_RESOLUTION_MS: u64 = 15 * 60 * 1000;
 
-/// What narrows an access key and its sessions. Limits change only when the key is replaced, which
-/// ends its sessions, so no session can come to exceed them.
+/// The restrictions of an access key and its sessions. Limits change only when the key is replaced, which ends its
+/// sessions, so no session can come to exceed them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyLimits {
     pub expires: Option<TimeMs>,

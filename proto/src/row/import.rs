@@ -44,7 +44,7 @@ pub struct ImportedSettings {
 }
 
 impl ImportRecord {
-    /// A check holds only for the finish that directly follows it.
+    /// Clears the check of the source, which is valid only if the migration finishes directly after it.
     pub fn forget_check(&mut self) {
         self.compared = None;
         self.has_searched_drives = false;

@@ -1,10 +1,11 @@
-//! Tables about the data that are written each night: inventories in buckets, and copies in databases.
+//! The configuration and status of nightly exports of object metadata: S3 inventories, and copies in PostgreSQL
+//! databases.
 
 use crate::id::{BucketId, UserId};
 use crate::name::BucketName;
 use crate::time::TimeMs;
 
-/// S3's inventory configuration, and what has come of it.
+/// An S3 inventory configuration, and the status of its runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Inventory {
     /// None: it is about the whole cluster.
@@ -23,7 +24,7 @@ pub struct Inventory {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InventoryDestination {
     pub bucket: BucketName,
-    /// Whoever takes the bucket's name later gets nothing.
+    /// The owner of the destination bucket. A later bucket with that name and another owner receives nothing.
     pub owner: UserId,
     /// As the client has named the owner.
     pub account: Option<String>,
@@ -34,17 +35,17 @@ pub struct InventoryDestination {
     pub key_id: Option<String>,
 }
 
-/// What a webhook has besides if it is a PostgreSQL database. Its token is the password.
+/// The additional settings of a webhook that is a PostgreSQL database. The webhook's token is the password.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Database {
     /// PEM. Empty: the system's authorities.
     pub authority: String,
     pub load: NightlyRun,
-    /// Why it does not take changes. Empty: it does.
+    /// Why the database does not accept changes. Empty: it does.
     pub problem: String,
 }
 
-/// How nightly work has gone since it was set up.
+/// The status of a nightly job since it was configured.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NightlyRun {
     pub configured: TimeMs,
@@ -62,7 +63,7 @@ impl NightlyRun {
         Self { configured, ..Self::default() }
     }
 
-    /// A run with former settings says nothing about these, and a failure takes no success away.
+    /// Records a run. A run with earlier settings is ignored, and a failure does not clear the last success.
     pub fn note(&mut self, attempt: &Self) {
         if attempt.configured == self.configured {
             let Self { completed, rows, .. } =

@@ -1,7 +1,7 @@
 //! How a migrated bucket normalizes keys.
 //!
-//! Some stores give one object several keys: MinIO takes `/a` for `a`. Applications come to depend on
-//! that, so a bucket keeps the rules of its source. Its rows have only normalized keys.
+//! Some stores accept several keys for one object: MinIO treats `/a` as `a`. Applications come to depend on that, so
+//! a bucket keeps the rules of its source. Its rows have only normalized keys.
 
 use crate::name::ObjectKey;
 

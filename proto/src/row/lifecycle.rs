@@ -1,5 +1,4 @@
-//! The lifecycle rules of a bucket, as S3's lifecycle configuration has them. `lifecycle.rs` says
-//! what they let expire.
+//! The rows of a bucket's S3 lifecycle configuration. The crate's top-level `lifecycle.rs` evaluates them.
 
 use crate::time::TimeMs;
 
@@ -9,7 +8,7 @@ pub enum LifecycleState {
     /// There are no rules.
     #[default]
     Absent,
-    /// They are new, and nobody knows yet how much they would remove at once.
+    /// The rules are new, and it has not been checked yet how much they would delete at once.
     Unchecked,
     /// They would remove so much that they wait for an operator.
     Held,
@@ -27,17 +26,17 @@ pub struct LifecycleRule {
     pub expire_days: Option<u32>,
     /// Current objects expire at this time.
     pub expire_at: Option<TimeMs>,
-    /// Delete markers go once there is no other version of their key.
+    /// Delete markers expire once their key has no other version.
     pub expires_markers: bool,
-    /// Other versions go this long after they were replaced.
+    /// Noncurrent versions expire this long after they were replaced.
     pub noncurrent_days: Option<u32>,
-    /// How many of these stay, however old they are.
+    /// How many noncurrent versions are kept, however old they are.
     pub kept_versions: u32,
-    /// Unfinished uploads go this long after their start.
+    /// Incomplete uploads are aborted this long after their start.
     pub upload_days: Option<u32>,
-    /// Current objects go to tiers.
+    /// The transitions of current objects.
     pub transitions: Vec<LifecycleTransition>,
-    /// Other versions go to tiers.
+    /// The transitions of noncurrent versions.
     pub noncurrent_transitions: Vec<LifecycleTransition>,
     /// Whether small objects go to `GLACIER` and `DEEP_ARCHIVE` too, as AWS's `varies_by_storage_class` has it.
     pub archives_small: bool,
@@ -64,8 +63,8 @@ pub struct LifecycleFilter {
     pub tags: Vec<(String, String)>,
     pub larger_than: Option<u64>,
     pub smaller_than: Option<u64>,
-    /// Whether the client sent the prefix without a filter around it, as in the first version of
-    /// S3's interface, and so wants it back.
+    /// Whether the client sent the prefix without a filter around it, as in the first version of S3's API. It is
+    /// returned in the same form.
     pub is_bare: bool,
 }
 

@@ -1,5 +1,7 @@
-//! What a shard has still to send to other regions. A link leads from one bucket to one bucket of a
-//! remote. Nothing here has a limit or is given up: each waiting version is a row.
+//! The rows of a shard's replication queues. A *link* connects one bucket to one bucket of a remote, and has several
+//! queues, called *lanes*. Each queued version is a row, so queues have no size limit and drop nothing.
+//!
+//! A *pass* scans the bucket to queue existing versions. A *refill* is a pass for a destination that has lost data.
 
 use crate::id::{BucketId, ClusterId, GroupId, LinkId, VersionId};
 use crate::name::{BucketName, ObjectKey};
@@ -14,10 +16,10 @@ pub struct Link {
     pub id: LinkId,
     pub remote: String,
     pub destination: BucketName,
-    /// The bucket that had this name over there; 0 if none had. None: the remote has not answered yet.
+    /// The ID of the destination bucket; 0 if it did not exist. None: the remote has not answered yet.
     pub destination_id: Option<BucketId>,
-    /// No rule names it any more. It goes with its last row, unless it has skipped versions to report to
-    /// a later rule for the same destination.
+    /// No rule uses the link any more. It is deleted with its last row, unless it has skipped versions to report to a
+    /// later rule for the same destination.
     pub is_removed: bool,
     /// The number of the next row.
     pub next: u64,
@@ -25,10 +27,10 @@ pub struct Link {
     pub existing: Backlog,
     pub failed: Backlog,
     pub held: Backlog,
-    /// None: nobody has asked for the versions that were there.
+    /// None: no replication of existing versions was requested.
     pub pass: Option<Pass>,
     pub deletion_guard: MarkerGuard,
-    /// Why the destination takes nothing. Empty: it does.
+    /// Why the destination accepts nothing. Empty: there is no problem.
     pub problem: String,
     /// All its rules are disabled. The backlog stays, and nothing is sent.
     pub is_disabled: bool,
@@ -47,36 +49,36 @@ pub struct Link {
 pub enum Lane {
     /// Changes, in the order of the log.
     New,
-    /// What a pass has found.
+    /// Existing versions that a pass has queued.
     Existing,
-    /// What was refused, and is tried again now and then.
+    /// Versions that the destination has refused. They are retried periodically.
     Failed,
-    /// Delete markers that wait for an operator.
+    /// Delete markers that the mass-deletion guard holds until an operator releases them.
     Held,
 }
 
 pub const LANES: [Lane; 4] = [Lane::New, Lane::Existing, Lane::Failed, Lane::Held];
 
-/// What waits in a lane.
+/// The totals of one lane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Backlog {
     pub count: u64,
     pub size_bytes: u64,
-    /// The lowest number, if there are rows. A search from there passes no deleted ones.
+    /// The lowest number, if there are rows. A scan from there skips the deleted rows.
     pub first: u64,
 }
 
 /// A walk through all versions of a bucket, which queues those that the destination should have.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pass {
-    /// The destination has lost what it had taken.
+    /// The destination has lost versions that it had received.
     pub is_refill: bool,
     pub has_ended: bool,
-    /// The last version that it has looked at. None: it is at the start.
+    /// The last version that the pass has examined. None: it is at the start.
     pub after: Option<(ObjectKey, VersionId)>,
-    /// The size of all that it has looked at.
+    /// The size of all versions that the pass has examined.
     pub seen_bytes: u64,
-    /// It waits for the rows below this number among the new ones too: some are of its versions.
+    /// The pass also waits for the rows below this number in the lane `New`, which may hold some of its versions.
     pub awaited: u64,
     /// Whether it has passed all versions, so that `after` is a tombstone.
     pub is_at_tombstones: bool,
@@ -96,7 +98,7 @@ pub struct MarkerGuard {
 }
 
 impl Link {
-    /// The name by which the destination knows the rows of one shard.
+    /// The ID by which the destination knows this link in one shard.
     pub fn source(&self, cluster: ClusterId, shard: GroupId) -> u64 {
         let numbers = [shard.0.into(), self.bucket.0, self.id.0].map(u64::to_be_bytes);
         xxhash_rust::xxh3::xxh3_64(&[&cluster.0[..], numbers.as_flattened()].concat())
@@ -151,7 +153,7 @@ impl Link {
         self.is_copying() && self.pass.as_ref().is_some_and(|pass| pass.sends_skipped)
     }
 
-    /// The versions that the recovery point passes over.
+    /// The number of versions that are exceptions to the recovery point.
     pub fn except(&self) -> u64 {
         self.failed.count.saturating_add(self.held.count).saturating_add(self.skipped)
     }
@@ -191,10 +193,10 @@ pub struct Unsent {
     pub is_whole: bool,
     /// Rises if the version changes while it waits, so that an older copy does not count as sent.
     pub revision: u64,
-    /// As the rule has them.
+    /// The storage class that the rule specifies.
     pub storage_class: String,
     pub restores: bool,
-    /// Why it is failed.
+    /// Why the destination refused the version.
     pub refusal: String,
     /// Present: the version was removed, and only that is sent.
     pub removal: Option<Removal>,
@@ -209,8 +211,8 @@ pub struct Unsent {
     pub erased_in: Vec<u64>,
 }
 
-/// The row with the highest number that a shard has taken from one source. A sender that never had this row
-/// was rolled back, and has lost versions that it wrote.
+/// The highest-numbered queue row that a shard has received from one link of another region. A sender that never had
+/// this row was rolled back, and has lost versions that it wrote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Taken {
     /// See [`Link::source`].
@@ -219,7 +221,7 @@ pub struct Taken {
     pub version: VersionId,
 }
 
-/// Where the rows of one version are.
+/// The positions of one version in the replication queues.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UnsentPlaces(pub Vec<UnsentPlace>);
 
@@ -230,19 +232,19 @@ pub struct UnsentPlace {
     pub number: u64,
 }
 
-/// What a shard has last heard of a remote.
+/// The result of a shard's last contact with a remote.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Contact {
     pub remote: String,
     /// None: it has never answered.
     pub heard: Option<Heard>,
-    /// Why the last note did not arrive. Empty: it did.
+    /// Why the last progress report was not delivered. Empty: it was.
     pub problem: String,
     /// `gc.brake_percent` of the node that sends.
     pub guard_percent: u32,
     /// From level 22 on: whether the remote is a plain S3 service.
     pub is_foreign: bool,
-    /// When it last turned out to have rows that this shard has forgotten. 0: never. Only `apply` sets it.
+    /// When the remote was last found to have rows that this shard has lost. 0: never. Only `apply` sets it.
     pub lost_at: TimeMs,
     /// Only `apply` sets it.
     pub presence: Presence,
@@ -263,16 +265,16 @@ impl Presence {
     }
 }
 
-/// The answer to a note.
+/// The remote's response to a progress report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Heard {
     pub cluster: ClusterId,
     pub receipt: Receipt,
-    /// When the note was sent: then the remote still had all that it had acknowledged.
+    /// When the report was sent. At that time the remote still had all versions that it had acknowledged.
     pub at: TimeMs,
     /// Whether it has lost a backend, and not yet replaced all that was there.
     pub is_repairing: bool,
-    /// When its own notes last showed that it was rolled back. 0: never.
+    /// When the remote's own progress reports last showed that it was rolled back. 0: never.
     pub rolled_back_at: TimeMs,
 }
 
@@ -288,7 +290,7 @@ pub struct Links {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkProgress {
     pub link: Link,
-    /// When the oldest of the changes that wait was made. What a refill has queued counts as a change.
+    /// The time of the oldest queued change. Versions that a refill has queued count as changes.
     pub oldest: Option<TimeMs>,
     /// When the newest of the failed changes was made.
     pub newest_failed: Option<TimeMs>,
@@ -309,7 +311,7 @@ impl Links {
         self.contact(remote)?.heard
     }
 
-    /// Why the destination of a link takes nothing.
+    /// Why the destination of a link accepts nothing.
     pub fn problem<'a>(&'a self, link: &'a Link) -> Option<&'a str> {
         let of_contact = self.contact(&link.remote).map(|contact| contact.problem.as_str());
         of_contact.into_iter().chain([link.problem.as_str()]).find(|problem| !problem.is_empty())

@@ -1,6 +1,6 @@
-//! The rows of an adopted bucket that the cluster owns. An object whose bytes are still at the source bucket is an
-//! *original*. Every key of which the source bucket has something else than clients see has a [`PendingWriteBack`],
-//! so the way home is over when there are none.
+//! The rows of a bucket that is migrating from a source bucket at another provider. An *original* is an object whose
+//! data is still in the source bucket. Every key for which the source bucket differs from what clients see has a
+//! [`PendingWriteBack`], so a rollback is complete when none is left.
 
 use crate::etag::ETag;
 use crate::id::RequestId;
@@ -8,16 +8,16 @@ use crate::name::ObjectKey;
 use crate::object::Version;
 use crate::time::TimeMs;
 
-/// What the control group knows of the work on a source bucket.
+/// The state of a migration in the control group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Migration {
     pub terms: MigrationTerms,
-    /// The one that is under way, and the last one that has ended.
+    /// The running audit, and the last completed one.
     pub audit: Option<Audit>,
     pub last_audit: Option<Audit>,
-    /// Why the work does not go on. Empty: it does.
+    /// Why the migration is blocked. Empty: it is not.
     pub obstacle: String,
-    /// Until then the mass-deletion guard lets all deletions go.
+    /// Until this time the mass-deletion guard permits all deletions.
     pub released_until: Option<TimeMs>,
 }
 
@@ -25,12 +25,12 @@ pub struct Migration {
 pub struct MigrationTerms {
     /// Nothing is deleted at the source bucket, except on the rollback.
     pub keeps_originals: bool,
-    /// Whether the store honours `If-Match` and its kin.
+    /// Whether the source honours `If-Match` and similar conditions.
     pub checks_writes: bool,
     pub checks_deletions: bool,
-    /// The bucket parts from its source bucket without asking it.
+    /// The source is gone, so the migration finishes without contacting it.
     pub is_store_gone: bool,
-    /// The bucket may part from a source bucket that still has objects, and whose listings may omit some.
+    /// The migration may finish although the source bucket still has objects, and its listings may omit some.
     pub accepts_unlisted: bool,
     /// An original moves even if only its size can be verified.
     pub accepts_unverified: bool,
@@ -39,18 +39,19 @@ pub struct MigrationTerms {
 /// A pass over all keys that compares the source bucket with the rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Audit {
-    /// Changes with every command about it, so that of two workers one goes on.
+    /// Changes with every command for this audit, so that only one of two concurrent workers continues.
     pub revision: u64,
-    /// 0: it makes the rows, and proves nothing. Then one more for each that has found a difference.
+    /// 0: the initial pass, which creates the rows and verifies nothing. Each audit that finds a difference adds one.
     pub attempt: u32,
     pub began: TimeMs,
     /// The last key that was compared.
     pub after: String,
     pub objects: u64,
     pub differences: u64,
-    /// The key of one of them.
+    /// The key of one of the differences.
     pub example: String,
-    /// It has proved the rows. New writes wait, so that those under way get their rows before these are the truth.
+    /// The audit has verified the rows. New writes wait, so that writes in progress get their rows before the rows
+    /// become authoritative.
     pub holds_writes: bool,
 }
 
@@ -81,7 +82,8 @@ impl Fingerprint {
         self.modified.plus_ms(rounding_ms) < time
     }
 
-    /// Rules change the class without a write, and headers tell whole seconds.
+    /// Ignores the storage class, which lifecycle rules change without a write, and compares times in whole seconds,
+    /// as headers do.
     pub fn is_same(&self, other: &Self) -> bool {
         let facts = |one: &Self| (one.etag, one.size_bytes, one.modified.0 / 1000);
         facts(self) == facts(other)
@@ -94,20 +96,20 @@ pub struct PendingWriteBack {
     pub key: ObjectKey,
     /// Changes with every change of the key.
     pub revision: u64,
-    /// What the source bucket still has, and no client sees.
+    /// The object that the source bucket still has, and that no client sees.
     pub stale_object: Option<Fingerprint>,
     /// The stale object has the bytes and headers of the current object, so deleting it loses nothing.
     pub is_moved: bool,
-    /// An object that was sent home, and may have taken the stale object's place.
+    /// An object that was written back, and may have replaced the stale object.
     pub returning: Option<ETag>,
-    /// A worker changes the key at the source bucket, after it saw this revision.
+    /// Set while a worker changes the key in the source bucket: the revision that the worker saw.
     pub claim: Option<u64>,
     /// When the stale object may be deleted, and when a claim is over at the latest.
     pub due: TimeMs,
 }
 
 impl PendingWriteBack {
-    /// Whether something of the cluster's may be left to delete at the source bucket.
+    /// Whether the source bucket may still hold a stale or written-back object for this key.
     pub fn has_remains(&self) -> bool {
         self.stale_object.is_some() || self.returning.is_some()
     }
@@ -117,7 +119,7 @@ impl PendingWriteBack {
     }
 }
 
-/// Whether the rows of a key explain what the source bucket has under it. If not, somebody else has changed it.
+/// Whether the rows of a key account for the object in the source bucket. If not, there was an out-of-band write.
 pub fn is_explained(
     head: Option<&Version>,
     pending_write_back: Option<&PendingWriteBack>,
@@ -151,7 +153,7 @@ pub struct WritePermit {
     pub due: TimeMs,
 }
 
-/// Counts these rows, in one shard or in all.
+/// The counters of a migrating bucket, in one shard or in all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SourceTotals {
     pub originals: u64,
@@ -162,7 +164,7 @@ pub struct SourceTotals {
     /// Moves that were given up, and the key and the reason of the last one.
     pub refusals: u64,
     pub refusal: String,
-    /// What was imported from a versioned source, and has not been deleted since.
+    /// The versions that were imported from a versioned source, and have not been deleted since.
     pub versions: u64,
     pub delete_markers: u64,
     /// When a client first changed a versioned bucket after its cutover.

@@ -5,7 +5,7 @@ use crate::object::VersionEntry;
 use crate::object::lock_changes::LockChange;
 use crate::object::replication_status::MirrorState;
 
-/// An operator can recover a version for so long after its deletion.
+/// An operator can recover a version for this long after its deletion.
 pub const RECOVERY_DAYS: u64 = 7;
 pub const RECOVERY_MS: u64 = RECOVERY_DAYS * 24 * 60 * 60 * 1000;
 

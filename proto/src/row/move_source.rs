@@ -1,12 +1,13 @@
-//! The sources of moves: copies that were released while their blob stayed live.
+//! The rows of *move sources*: the old copies of a blob that was moved and is still live. Until an old copy is
+//! deleted, repair can use it if the new copies are damaged.
 
 use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::{Blob, Location};
 use crate::time::TimeMs;
 
-/// Links a released copy to its version, until garbage collection deletes the copy. A move between
-/// tiers leaves sources, and so do a drain, a compaction and the drop of a surplus copy.
+/// Links an old copy to its version, until garbage collection deletes the copy. Moves between tiers, drains,
+/// compaction and the removal of a surplus copy all leave move sources.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MoveSource {
     /// Garbage, or a former member of a pack that still exists.
@@ -23,7 +24,7 @@ pub struct MoveSource {
     pub corrupt_copies: Vec<Location>,
 }
 
-/// The live blob that has the bytes of a source.
+/// The live blob that has the same bytes as a move source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Successor {
     pub source: MoveSource,

@@ -1,9 +1,10 @@
-//! Keys that clients ask for by name, as they do with AWS's key management service.
+//! Encryption keys that clients select by name (SSE-KMS), as with AWS's key management service.
 
 use crate::row::endpoint::EndpointOptions;
 use crate::time::TimeMs;
 
-/// Numbers of named keys begin here. Those below are the ring's, so a blob names either kind by its number.
+/// Numbers of named keys begin here. Lower ones belong to the cluster's key ring, so one number identifies either
+/// kind.
 pub const NUMBER_MIN: u32 = 1 << 31;
 
 /// What AWS calls the key that it uses if `aws:kms` names none. Here that is the ring's newest.
@@ -14,16 +15,16 @@ pub struct NamedKey {
     pub name: String,
     /// Random, so that a cluster that was rolled back never gives one twice.
     pub number: u32,
-    /// Encrypted with `secrets.key`: the key itself, or what its manager has made of it.
+    /// Encrypted with `secrets.key`: the key itself, or the key as wrapped by its key manager.
     pub encrypted_key: Vec<u8>,
     /// None: the cluster keeps the key.
     pub manager: Option<KeyManager>,
     pub created: TimeMs,
-    /// Its name is free. Its bytes stay, for uploads that were under way and for rows in backups.
+    /// The name can be reused. The key material stays, for uploads that were in progress and for rows in backups.
     pub is_deleted: bool,
 }
 
-/// A service with the interface of Vault's transit engine, without which a key cannot be opened.
+/// A service with the interface of Vault's transit engine, which is required to decrypt the key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyManager {
     /// Where the engine is mounted, such as `https://vault.example.com/v1/transit`.

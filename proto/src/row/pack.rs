@@ -1,4 +1,5 @@
-//! Packs, in which small objects share the fees and the minimum size of a tier.
+//! The settings and usage counters of packs. A pack is one backend object that holds many small blobs, its *members*,
+//! which thus share the per-object fees and the minimum billed size of a tier.
 
 use crate::id::BucketId;
 use crate::id::form::MEMBER_OVERHEAD_BYTES;
@@ -17,17 +18,17 @@ pub struct Packing {
     pub erase_within_ms: Option<u64>,
 }
 
-/// What still lives in one copy of a pack.
+/// The live members of one copy of a pack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PackUsage {
     pub bucket: BucketId,
     pub live_members: u32,
     pub live_bytes: u64,
     pub written: TimeMs,
-    /// When its first member left. None: none has.
+    /// When a member was first deleted or moved. None: none was.
     pub shrunk: Option<TimeMs>,
-    /// No row knew it, so it may have members that no row knows yet. Its row has no checksum, and ends with
-    /// the last member that was found.
+    /// The pack was found on its backend after a rollback, so it may have members that have no row yet. Its row has
+    /// no checksum, and its size ends with the last member that was found.
     pub is_found: bool,
     /// Every member that has left was moved. Recorded from `TrackRetention` on.
     pub has_only_moves: bool,
@@ -38,7 +39,7 @@ impl PackUsage {
         self.shrunk.is_some() && !self.has_only_moves
     }
 
-    /// About the size of a pack that has only what lives in this one.
+    /// The approximate size of a pack with only the live members of this one.
     pub fn needed_bytes(self) -> u64 {
         self.live_bytes + u64::from(self.live_members) * MEMBER_OVERHEAD_BYTES
     }

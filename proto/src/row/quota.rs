@@ -1,4 +1,4 @@
-//! Limits on what is stored. `quota.rs` of this crate shares them out among the shards.
+//! The rows of storage quotas. The crate's top-level `quota.rs` divides each quota into shares for the shards.
 
 use crate::id::BucketId;
 
@@ -11,17 +11,16 @@ pub struct Quota {
     pub objects: Option<u64>,
 }
 
-/// What a shard may have of a bucket.
+/// A shard's share of the quota for one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuotaShare {
-    /// Rises whenever quotas are shared out again, so that a late command of a former round is
-    /// refused.
+    /// Rises whenever quotas are divided again, so that a late command of an earlier round is refused.
     pub round: u64,
     pub size_bytes: u64,
     pub objects: u64,
 }
 
-/// What a shard has of a bucket, and what it may have.
+/// A shard's usage and share for one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeldShare {
     pub bucket: BucketId,

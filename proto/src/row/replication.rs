@@ -1,5 +1,5 @@
-//! Replication as the control group knows it: other regions, the rules of buckets, and how far others
-//! have got with what they send here. What a shard has still to send is in `link.rs`.
+//! The control group's rows for cross-region replication: remotes, the rules of buckets, and the progress reports
+//! (*notes*) of the regions that replicate to this cluster. The outgoing queues are in `link.rs`.
 
 use crate::id::{BucketId, ClusterId, GroupId, LinkId};
 use crate::level::SITES_LEVEL;
@@ -25,7 +25,7 @@ pub struct Remote {
     pub is_paused: bool,
     /// From level 22 on: whether a restore has paused it. Only `apply` sets it.
     pub is_restored: bool,
-    /// What requests are signed for, if it is any S3 service and no cluster of this kind.
+    /// The signing region, if the remote is a plain S3 service and not a Vaultaire cluster.
     pub foreign_region: Option<String>,
     /// For an S3 service, from level 22 on: whether replicas go without encryption headers, and
     /// without tags.
@@ -67,18 +67,18 @@ pub struct ReplicationRule {
     pub filter: LifecycleFilter,
     pub remote: String,
     pub destination: BucketName,
-    /// Names a tier over there. Empty: replicas lie where new objects do.
+    /// A tier of the destination. Empty: replicas are stored in the same tier as new objects.
     pub storage_class: String,
     pub sends_markers: bool,
     /// Whether versions from before the rule are sent too.
     pub sends_existing: bool,
     /// Whether such versions are restored from archives for that.
     pub restores_archives: bool,
-    /// Whether new tags and locks of replicas travel.
+    /// Whether changes of the tags and locks of replicas are replicated too.
     pub sends_replica_changes: bool,
-    /// The rule as the client put it, and wants it back. Empty: an operator's command made it.
+    /// The rule as the client sent it, which is returned unchanged. Empty: an operator's command created the rule.
     pub xml: String,
-    /// The key over there for what a named key encrypts here. Empty: the one with the same id.
+    /// The destination's key for objects that a named key encrypts here. Empty: the key with the same ID.
     pub key_id: String,
     /// From level 22 on: whether SSE-KMS objects stay in this region.
     pub skips_kms: bool,
@@ -149,24 +149,25 @@ impl ShardReplication {
     }
 }
 
-/// The most pairs of a bucket and a destination, since every note names all links to its remote. `apply`
+/// The most pairs of a bucket and a destination, since every progress report names all links to its remote. `apply`
 /// uses it, so a change needs a command level.
 pub const LINKS_MAX: usize = 1000;
 
-/// What a shard keeps of a bucket whose versions have ids for all regions.
+/// A shard's state for a bucket whose version IDs are ordered across regions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SharedBucket {
     /// Whether it had versions of its own when that began.
     pub had_versions: bool,
-    /// The latest time in an id that the clock did not give. After it, no write needs to look at others.
+    /// The latest time in a version ID that was not behind the shard's clock. Once the clock has passed it, a write
+    /// can get its ID without reading other versions.
     pub latest: TimeMs,
-    /// Replicas that were sorted in below a version of this region: both wrote the key.
+    /// Replicas that were inserted below a version of this region, because both regions wrote the key.
     pub crossed: u64,
     /// From level 23 on: sites mirror it, or did so and may do so again.
     pub was_mirrored: bool,
 }
 
-/// What one shard of another region has last said of how far it has got.
+/// The latest progress report from one shard of another region.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoveryPointNote {
     /// The name that this cluster has given to that region.
@@ -184,19 +185,19 @@ pub struct RecoveryPointNote {
     pub lost_at: TimeMs,
     /// When that last changed, by this cluster's clock. 0: never. Only `apply` sets it.
     pub rolled_back_at: TimeMs,
-    /// From level 22 on: the last interruption of the notes, by this cluster's clock. 0: there was none.
-    /// Only `apply` sets them.
+    /// From level 22 on: the last interruption of the progress reports, by this cluster's clock. 0: there was none.
+    /// Only `apply` sets these fields.
     pub silent_from: TimeMs,
     pub silent_until: TimeMs,
 }
 
-/// A sender's notes are interrupted if none arrives for so long.
+/// A sender's progress reports count as interrupted if none arrives for this long.
 pub const SILENCE_MIN_MS: u64 = 5_000;
-/// A node may first read the notes this long after they have resumed.
+/// A node may first read the progress reports this long after they have resumed.
 const RESUMPTION_MS: u64 = 60_000;
 
 impl RecoveryPointNote {
-    /// When the absence began that ends with this note, or is still to end.
+    /// The start of the absence that ends with this report, or is still to end.
     pub fn absent_since(&self) -> TimeMs {
         let has_just_resumed = self.silent_until != TimeMs(0)
             && self.noted_at.since_ms(self.silent_until) < RESUMPTION_MS;
@@ -210,8 +211,8 @@ pub fn rolled_back_at(notes: &[RecoveryPointNote], sender: ClusterId) -> TimeMs 
     of_sender.map(|note| note.rolled_back_at).max().unwrap_or_default()
 }
 
-/// Counts the notes that a region has taken. Its sender shows the last one with the next note. A region
-/// that does not know it has lost what it had acknowledged, and begins another history.
+/// Counts the progress reports that a region has accepted. The sender presents its last receipt with the next report.
+/// A region that does not know the receipt has lost acknowledged data, and begins a new `history`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Receipt {
     /// 0: there is none yet.
@@ -219,31 +220,31 @@ pub struct Receipt {
     pub round: u64,
 }
 
-/// All that was written for a bucket until a time has arrived.
+/// The time up to which all writes to a bucket have arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecoveryPoint {
     /// The bucket that receives.
     pub bucket: BucketId,
     /// None: nothing is promised, since older versions are still on their way.
     pub until: Option<TimeMs>,
-    /// Versions that are failed, held or skipped, and that the recovery point passes over.
+    /// The number of failed, held or skipped versions, which are exceptions to the recovery point.
     pub except: u64,
 }
 
 impl RecoveryPoint {
-    /// What both promise together.
+    /// Combines two recovery points into one that holds for both.
     pub fn and(self, other: Self) -> Self {
         let except = self.except.saturating_add(other.except);
         Self { bucket: self.bucket, until: self.until.min(other.until), except }
     }
 }
 
-/// The recovery points of each region that sends here, from the notes of its shards.
+/// The recovery points of each region that replicates here, from the progress reports of its shards.
 pub fn recovery_points(notes: &[RecoveryPointNote]) -> Vec<(&str, RecoveryPoint)> {
     let mut found = Vec::new();
     for of_sender in notes.chunk_by(|one, next| one.sender == next.sender) {
         let Some(last) = of_sender.iter().max_by_key(|note| note.noted_at) else { continue };
-        // A region that was founded anew may have fewer shards than the one before.
+        // A region that was re-created may have fewer shards than before.
         let current = || of_sender.iter().filter(|note| note.cluster == last.cluster);
         let mut joined =
             std::collections::BTreeMap::<BucketId, (RecoveryPoint, Vec<GroupId>)>::new();
@@ -268,5 +269,5 @@ pub fn recovery_points(notes: &[RecoveryPointNote]) -> Vec<(&str, RecoveryPoint)
 /// The start of the IDs of the replication rules that site replication maintains.
 pub const RULE_PREFIX: &str = "vaultaire-site:";
 
-/// What the names of the users begin with that other regions sign as.
+/// The prefix of the user names with which other regions sign.
 pub const USER_PREFIX: &str = "remote@";

@@ -7,10 +7,10 @@ use crate::time::TimeMs;
 /// A role acts as the user of its name with this in front. No other user's name has a slash.
 pub const USER_PREFIX: &str = "role/";
 
-/// What the ids of temporary keys begin with. So may one that an operator has chosen for a long-term key.
+/// The prefix of the IDs of temporary keys. A long-term key whose ID an operator has chosen may have it too.
 pub const SESSION_PREFIX: &str = "VS";
 
-/// Permissions that others may take on for a while. Its policy is that of its user.
+/// Permissions that other users may assume temporarily. The role's policy is that of its user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Role {
     pub name: String,
@@ -50,7 +50,7 @@ pub struct Session {
     pub expires: TimeMs,
     /// The session may do only what this allows too. Empty: all that its user may.
     pub policy: String,
-    /// The long-term access key that asked for it, and that it ends with. Empty: a provider's token did.
+    /// The long-term access key that requested the session, which ends with that key. Empty: a web identity did.
     pub issuer: String,
     /// Its place in the log. Only `apply` sets it.
     pub issued: u64,

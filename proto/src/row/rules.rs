@@ -1,4 +1,5 @@
-//! Rows and parts of rows that say what is allowed: rules of buckets, and policies of users.
+//! The bucket settings that most requests need, such as encryption, Object Lock and object ownership, and the
+//! policies and groups of users.
 
 use crate::object::guards::RetentionMode;
 use crate::row::key_rules::KeyRules;
@@ -8,7 +9,7 @@ use crate::row::quota::Quota;
 use crate::row::source_bucket::AdoptionMode;
 use crate::time::TimeMs;
 
-/// What a bucket prescribes for its objects.
+/// The settings of a bucket that are stored in its main row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BucketRules {
     /// Whether its owner wants its objects to be encrypted. If not, the cluster decides.
@@ -16,14 +17,14 @@ pub struct BucketRules {
     /// Whether new objects are stored compressed if they shrink.
     pub compresses: bool,
     pub packing: Packing,
-    /// None: nobody has said.
+    /// None: object ownership was never configured.
     pub ownership: Option<ObjectOwnership>,
     /// None: nothing in the bucket can be locked.
     pub lock: Option<ObjectLock>,
     pub lifecycle: LifecycleState,
     /// Whether it has a quota or its owner has, so that its shards have shares of it.
     pub has_quota: bool,
-    /// Whether changes of its objects are or were reported, so that its shards know to whom.
+    /// Whether the bucket has or had event notification rules, which its shards must then receive.
     pub has_reports: bool,
     /// Whether it has or had replication rules, so that its shards know them.
     pub has_replication: bool,
@@ -34,7 +35,7 @@ pub struct BucketRules {
     pub is_mirrored: bool,
     /// Whether some site encrypts all new objects, so that this one has to as well.
     pub encrypts_for_sites: bool,
-    /// Until then clients cannot write, since they are to go on in another region.
+    /// Clients cannot write until this time, because a switchover moves them to another region.
     pub switchover_until: Option<TimeMs>,
     /// The same, by a switchover of the whole site.
     pub site_blocked_until: Option<TimeMs>,
@@ -42,7 +43,7 @@ pub struct BucketRules {
     pub stale_reads_until: Option<TimeMs>,
     /// None: its objects are the cluster's own.
     pub adoption: Option<AdoptionMode>,
-    /// Those of the source that it is or was migrated from.
+    /// The key normalization rules of the source bucket that it is or was migrated from.
     pub keys: KeyRules,
 }
 
@@ -56,32 +57,32 @@ impl BucketRules {
         self.adoption.is_none() && self.keys.is_exact()
     }
 
-    /// Whether the bucket's source bucket says which objects there are, and not its rows.
+    /// Whether requests are forwarded, because the source bucket and not the catalog is authoritative.
     pub fn is_forwarded(&self) -> bool {
         self.adoption.is_some_and(|mode| !mode.is_owned())
     }
 }
 
-/// What a bucket says of the encryption of its objects, beyond asking for it.
+/// The details of a bucket's default encryption.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EncryptionRule {
     /// The named key for objects that ask for none, as the client named it. Empty: `aws:kms` without one.
     pub key_id: Option<String>,
-    /// It changes nothing, since no object costs a request to a key manager. Clients want it back.
+    /// Has no effect, since no object costs a request to a key manager. It is only returned to clients.
     pub has_bucket_key: bool,
     /// As the client named them: `SSE-C` or `NONE`.
     pub blocked_types: Vec<String>,
 }
 
-/// Who owns the objects that others write, and whether access control lists count.
+/// S3's Object Ownership: who owns the objects that other users write, and whether ACLs are enabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ObjectOwnership {
-    /// The bucket's owner does, and lists do not count.
+    /// The bucket's owner owns all objects, and ACLs are disabled.
     #[default]
     BucketOwnerEnforced,
-    /// The bucket's owner does, if the writer gives it full control.
+    /// The bucket's owner owns an object if the writer grants it full control.
     BucketOwnerPreferred,
-    /// The writer does.
+    /// The writer owns the object.
     ObjectWriter,
     /// Like `ObjectWriter`: the bucket's owner has deleted the rule.
     Deleted,
@@ -96,20 +97,20 @@ pub struct DefaultRetention {
     pub years: u32,
 }
 
-/// The bucket's versions can be protected from deletion, and may be so from the beginning.
+/// S3's Object Lock configuration, with an optional default retention.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ObjectLock {
     pub retention: Option<DefaultRetention>,
 }
 
-/// What limits a user beside the rules of buckets. A user that never had a policy or group may use
-/// its own buckets and create others.
+/// The policy, groups and limits of a user. A user that never had a policy or group may use its own buckets and
+/// create others.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserRules {
     /// As it was given. Empty: there is none.
     pub policy: String,
     pub groups: Vec<String>,
-    /// The place in the log of the last change of these two.
+    /// The log position of the last change of the policy or the groups.
     pub changed: u64,
     /// Of all its buckets together.
     pub quota: Quota,

@@ -1,4 +1,5 @@
-//! Links with which anybody can read an object or a folder.
+//! Share links, with which anyone who has the link can read an object or a folder. A link's *guards* are the policies
+//! and the public access setting that are checked at each use. A *legacy* link predates the action `vaultaire:Share`.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -16,10 +17,10 @@ pub const ADMIN_EXEMPTION: u64 = 1;
 pub struct Share {
     /// Visitors read with the permissions that this user has then.
     pub user: UserId,
-    /// A hash of the link's secret, so that no row opens anything.
+    /// A hash of the link's secret, so that the row alone grants no access.
     pub id: String,
     pub bucket: BucketId,
-    /// Of a folder: what its keys begin with.
+    /// The object's key, or the prefix of a folder.
     pub key: String,
     pub is_folder: bool,
     /// As S3 shows it. Empty: whichever is current.

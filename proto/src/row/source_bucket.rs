@@ -1,9 +1,9 @@
-//! Adopted buckets. Their objects are in a bucket at another store, the source bucket, and have no rows here until the
-//! cluster owns it.
+//! The rows of adopted buckets. An adopted bucket serves the objects of a *source bucket* at another provider. Its
+//! objects have no rows in the catalog until a migration indexes them.
 
 use crate::row::endpoint::EndpointOptions;
 
-/// Who has the truth about an adopted bucket, and what clients may do with it.
+/// Whether the source bucket or the catalog is authoritative for an adopted bucket, and what clients may do.
 ///
 /// ```text
 /// ReadOnly, Shared -> Indexing -> Owned -> Returning -> Closing -> Clearing -> Shared
@@ -13,19 +13,19 @@ use crate::row::endpoint::EndpointOptions;
 pub enum AdoptionMode {
     /// The source bucket gets GET and HEAD, and nothing else.
     ReadOnly,
-    /// Clients write and delete, here and there.
+    /// Clients write and delete, both through the cluster and directly in the source bucket.
     Shared,
-    /// The same, while each object gets a row.
+    /// Like `Shared`, while a row is created for each object.
     Indexing,
-    /// The rows are the truth. Clients write to the cluster's backends, and objects can move there.
+    /// The catalog is authoritative. Clients write to the cluster's backends, and objects can move there.
     Owned,
-    /// The same, while the source bucket is brought up to date.
+    /// A rollback: like `Owned`, while changes are written back to the source bucket.
     Returning,
     /// Writes wait, so that the source bucket can catch up with the last of them.
     Closing,
-    /// The source bucket is the truth again, and the rows are being removed.
+    /// The source bucket is authoritative again, and the rows are being removed.
     Clearing,
-    /// All objects have left. The source bucket is emptied, and compared for the last time.
+    /// All objects have been moved. The source bucket is emptied, and compared for the last time.
     Parting,
     /// The rows about the source bucket are being removed.
     Parted,
@@ -55,8 +55,8 @@ impl AdoptionMode {
     }
 }
 
-/// A bucket at another store, the way to it, and what plans need to know of it. It is no backend, so nothing
-/// that sweeps, drains or deletes ever sees it.
+/// A bucket at another provider, with its connection settings and the facts that tiering plans need. It is not a
+/// backend, so sweeps, drains and garbage collection never touch it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SourceBucket {
     /// Scheme, host and port.

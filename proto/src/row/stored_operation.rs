@@ -1,10 +1,10 @@
-//! A stored operation outlasts the admin call that has begun it. Its node saves checkpoints in the control
-//! group, and continues from the last one after a restart.
+//! A *stored operation* is a long-running task, such as a verification, that outlasts the admin call that began it.
+//! Its node saves checkpoints in the control group, and continues from the last one after a restart.
 
 use crate::id::NodeId;
 use crate::time::TimeMs;
 
-/// A result is kept for so long, and so is an operation whose node saves no checkpoint.
+/// A result is kept for this long, and so is an operation whose node saves no checkpoint.
 pub const KEPT_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 /// The most rows. A new operation replaces the oldest result.
@@ -58,7 +58,7 @@ impl StoredOperation {
 }
 
 impl StoredOperationChange {
-    /// The size of its long parts.
+    /// The size of its variable-length fields.
     pub fn variable_bytes(&self) -> usize {
         match self {
             Self::Begin { checkpoint, .. }

@@ -95,7 +95,7 @@ impl Switchover {
 }
 
 impl SwitchoverChange {
-    /// The size of its long parts.
+    /// The size of its variable-length fields.
     pub fn variable_bytes(&self) -> usize {
         match self {
             Self::Begin { plan } => plan.to.len(),

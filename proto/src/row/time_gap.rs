@@ -1,9 +1,10 @@
-//! What was stamped while the cluster's time was behind. After a start, clocks that are far ahead of the
-//! last change are not believed until the time is confirmed. It goes on from the last change until then.
+//! Corrects timestamps from periods in which the cluster's time was behind. After a start, a clock that is far ahead
+//! of the last change is not trusted until the time is confirmed. Until then, the cluster's time continues from the
+//! last change.
 
 use crate::time::TimeMs;
 
-/// What was stamped after `since` and up to `until` was really written `behind_ms` later.
+/// Changes with a timestamp after `since` and up to `until` were really made `behind_ms` later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeGap {
     pub since: TimeMs,
@@ -11,7 +12,7 @@ pub struct TimeGap {
     pub behind_ms: u64,
 }
 
-/// When something was written that has this time stamp.
+/// The real time of a change that has this timestamp.
 pub fn written_at(stamped: TimeMs, gaps: &[TimeGap]) -> TimeMs {
     let gap = gaps.iter().find(|gap| gap.since < stamped && stamped <= gap.until);
     gap.map_or(stamped, |gap| stamped.plus_ms(gap.behind_ms))

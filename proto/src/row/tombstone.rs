@@ -1,5 +1,5 @@
-//! Records of replicated versions and delete markers that were removed by version ID. Without
-//! them, a removed version could not be told from one that never arrived.
+//! Tombstones: records of replicated versions and delete markers that were removed by version ID. Without them, a
+//! removed version could not be distinguished from one that never arrived.
 
 use crate::id::{BucketId, ClusterId, VersionId};
 use crate::name::ObjectKey;
@@ -93,8 +93,8 @@ impl Tombstone {
     }
 }
 
-/// The buckets of other regions that have removed their copy of a version. Passes do not offer the
-/// version to them. The row lasts as long as the version, so their tombstones can expire.
+/// The buckets of other regions that have removed their copy of a version. Replication of existing versions skips the
+/// version for them. The row lasts as long as the version, so their tombstones can expire.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RemovedElsewhere {
     pub buckets: Vec<u64>,

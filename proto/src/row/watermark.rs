@@ -1,11 +1,11 @@
-//! Watermarks: the fill above which a tier passes objects on to another one.
+//! Watermarks: the usage above which a tier's objects are moved to another tier.
 
 use std::iter::successors;
 use std::ops::RangeInclusive;
 
 pub const PERCENTS: RangeInclusive<u32> = 1..=99;
 
-/// A tier is relieved to so many points below its watermark, so that moves come in batches.
+/// Objects are moved until usage is this many percentage points below the watermark, so that moves come in batches.
 pub const RELIEF_POINTS: u32 = 5;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub struct Watermark {
 }
 
 impl Watermark {
-    /// The fill at which moves out of the tier end, and up to which plans may move objects into it.
+    /// The usage at which moves out of the tier end, and up to which tiering plans may move objects into it.
     pub fn relieved_percent(&self) -> u32 {
         self.percent.saturating_sub(RELIEF_POINTS)
     }

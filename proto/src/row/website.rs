@@ -1,6 +1,6 @@
-//! How a bucket answers as a website, as S3's website configuration has it.
+//! The rows of a bucket's S3 static website configuration.
 
-/// Either everything is sent elsewhere, or there is an index document.
+/// Either all requests are redirected, or there is an index document.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Website {
     pub redirect_all: Option<Redirect>,
@@ -8,7 +8,7 @@ pub struct Website {
     pub index_suffix: Option<String>,
     /// The object that is shown with errors.
     pub error_key: Option<String>,
-    /// The first one that fits counts.
+    /// The first matching rule applies.
     pub rules: Vec<RoutingRule>,
 }
 
@@ -16,12 +16,12 @@ pub struct Website {
 pub struct RoutingRule {
     /// None: every key.
     pub prefix: Option<String>,
-    /// It is about requests that end with this status. None: it comes before the object is looked up.
+    /// The rule applies to requests that fail with this status. None: it applies before the object is looked up.
     pub error_status: Option<u32>,
     pub redirect: Redirect,
 }
 
-/// What is not given stays as the request had it.
+/// The target of a redirect. Absent fields keep the values of the request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Redirect {
     pub protocol: Option<String>,

@@ -1,5 +1,6 @@
-//! What one site asks of another. Calls and answers are encrypted with the caller's secret key, so a
-//! load balancer that ends TLS sees no secret.
+//! The calls between sites, which are clusters that share buckets and identities. An *entry* is the replicated state
+//! of one shared identity or bucket. Calls and answers are encrypted with the caller's secret key, so a load balancer
+//! that terminates TLS sees no secret.
 
 use crate::id::{ClusterId, GroupId, VersionId};
 use crate::name::ObjectKey;
@@ -25,7 +26,7 @@ pub enum SiteRequest {
     Describe {
         after: Option<Subject>,
     },
-    /// Could this site join? Changes nothing.
+    /// Checks whether a site could join. Changes nothing.
     Check {
         member: SiteMember,
     },
@@ -44,7 +45,7 @@ pub enum SiteRequest {
     Remove {
         access_key: String,
     },
-    /// Could the site's bucket of this name be included?
+    /// Checks whether the site's bucket of this name could be included in site replication.
     Inspect {
         bucket: String,
     },
@@ -53,7 +54,7 @@ pub enum SiteRequest {
         bucket: String,
         epoch: u64,
     },
-    /// How would the site serve the clients of a switchover?
+    /// Asks whether the site could serve the clients of a switchover.
     GetCondition,
     /// Ends the site's write block. It names the switchover that has set the block, so that a replayed call
     /// cannot end a later one.
@@ -76,9 +77,9 @@ pub enum SiteRequest {
         bucket: String,
         keys: Vec<ObjectKey>,
     },
-    /// What would mirroring change in the site's buckets?
+    /// Asks what mirroring would change in the site's buckets.
     PlanMirroring,
-    /// The sums of a range. The site chooses where the range ends.
+    /// The digests of a range of versions. The site chooses where the range ends.
     Digest {
         range: VersionRange,
     },
@@ -117,7 +118,7 @@ pub enum SiteAnswer {
     Inspected {
         owner: Option<String>,
         obstacle: Option<String>,
-        /// That of the bucket's entry.
+        /// The epoch of the bucket's entry.
         epoch: u64,
         /// The site's copy does not replicate, and only a command at that site includes it.
         is_kept: bool,
@@ -237,7 +238,7 @@ pub struct DatedVersion {
     pub modified: TimeMs,
 }
 
-/// What a join would mean for a bucket at one site.
+/// The effect of a join on a bucket at one site.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BucketSurvey {
     pub name: String,
@@ -253,7 +254,7 @@ pub struct BucketSurvey {
     pub is_linked: bool,
 }
 
-/// What a site has still to send to another.
+/// The backlog from one site to another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SiteDirection {
     pub to: String,

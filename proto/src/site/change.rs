@@ -1,4 +1,5 @@
-//! The command and the queries of site replication, in the control group.
+//! The command and the queries of site replication, in the control group. An *entry* is the replicated state of one
+//! *subject*: a shared identity, bucket or site.
 
 use crate::row::replication::Remote;
 use crate::site::digest::Agreement;
@@ -67,7 +68,7 @@ pub enum SiteChange {
         pulled: Option<u64>,
         acknowledged: Option<u64>,
     },
-    /// From now on, every site keeps the bucket of this name to itself.
+    /// Excludes the bucket of this name from replication at all sites.
     Exclude {
         bucket: String,
     },
@@ -129,7 +130,7 @@ pub enum SiteQuery {
 }
 
 impl SiteChange {
-    /// The size of its long parts.
+    /// The size of its variable-length fields.
     pub fn variable_bytes(&self) -> usize {
         match self {
             Self::Begin { member, known, .. } => {

@@ -15,7 +15,7 @@ pub const SLOTS: usize = 64;
 /// The hash of a version that a site lacks.
 pub const ABSENT: u64 = 0;
 
-/// A place in the listing of a bucket's versions.
+/// A position in the listing of a bucket's versions.
 pub type Position = (ObjectKey, VersionId);
 
 /// The result of the background comparison with another site.
@@ -30,7 +30,7 @@ pub struct Agreement {
     pub key: String,
 }
 
-/// A bucket, and no earlier or later one with its name.
+/// Identifies a bucket, and distinguishes it from earlier or later buckets with its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharedName {
     pub name: String,

@@ -1,9 +1,10 @@
-//! The entry of a shared subject, and how two copies of an entry merge.
+//! The *entry* that sites replicate for each shared identity or bucket (its *subject*), and the merge of two copies
+//! of an entry.
 //!
 //! An entry's *epoch* counts creations and deletions, and the higher epoch replaces the whole entry.
 //! A deletion therefore wins over every concurrent change. Within an epoch, each field is a multi-value
 //! register: a write replaces the values that its site had seen, and concurrent values are all kept.
-//! `field::resolve` derives the effective value from them. No clock decides what a write has seen.
+//! `register::resolve` derives the effective value from them. No clock decides what a write has seen.
 
 use std::collections::BTreeMap;
 

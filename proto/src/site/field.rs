@@ -1,4 +1,4 @@
-//! The fields of entries: their names, their encoding, and which of several concurrent values counts.
+//! The fields of the entries that sites replicate for shared identities and buckets: their names and their encoding.
 //!
 //! Sites run different releases, so the name and the encoding of a field never change. A site stores
 //! and forwards the fields that it does not know.

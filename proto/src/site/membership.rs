@@ -1,4 +1,5 @@
-//! The sites that replicate with each other, and this cluster's place among them.
+//! The membership of site replication: the sites, this cluster's own state as a site, and how far each pair of sites
+//! has exchanged changes.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -83,7 +84,7 @@ pub enum JoinPhase {
 /// How far this site and another have read each other's changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerProgress {
-    /// That of the other site. A site that joins again has a new one, and so starts from 0.
+    /// The access key of the other site. A site that joins again has a new one, and so starts from 0.
     pub access_key: String,
     /// In the other site's sequence.
     pub pulled: u64,

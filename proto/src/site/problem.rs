@@ -1,5 +1,5 @@
-//! Why an entry is not fully in effect at a site. Rows store the cause and not its text, so a release can
-//! reword a text without making the replicas of the control group differ.
+//! The reasons why a replicated identity or bucket setting is not fully in effect at a site. Rows store the cause and
+//! not its text, so a release can reword a text without making the replicas of the control group differ.
 
 use crate::rejection::Rejection;
 use crate::site::subject::Subject;

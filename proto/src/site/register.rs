@@ -1,4 +1,5 @@
-//! The value of one shared field, with the changes that have led to it.
+//! A multi-value register: one field of an identity or bucket that sites share. It keeps all concurrent writes, and
+//! `resolve` derives the effective value from them.
 
 use crate::row::rules::{BucketRules, ObjectOwnership};
 use crate::row::share::ShareSettings;

@@ -1,4 +1,4 @@
-//! The identity or bucket that a shared entry describes.
+//! The *subject* of an entry in site replication: the identity, bucket or site that the entry describes.
 
 use std::fmt;
 
@@ -18,7 +18,7 @@ pub enum SubjectKind {
     BlockedAccount = 7,
 }
 
-/// Subjects go by name, since IDs differ between sites.
+/// Subjects are identified by name, since IDs differ between sites.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Subject {
     pub kind: SubjectKind,

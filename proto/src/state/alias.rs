@@ -1,5 +1,6 @@
-//! The index from aliases to version ids. It has a row for each version that has an alias, so
-//! `version::find` serves every command and query that names one.
+//! The index from aliases to version IDs. An *alias* is the version ID that a migrated version had in its source
+//! bucket, and that clients still use. `version::find` resolves aliases through this index for every command and
+//! query.
 
 use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;

@@ -1,5 +1,5 @@
-//! The latest records of who has changed what. Each group keeps those of its own commands, so a change
-//! and its record are one step. A new record takes the slot of the oldest, which leaves no tombstones.
+//! Stores the latest audit records. Each group keeps the records of its own commands, so a change and its record are
+//! atomic. A new record overwrites the slot of the oldest, which leaves no tombstones in the tables.
 
 use std::ops::Bound::{Excluded, Included};
 

@@ -14,10 +14,10 @@ use crate::state::key::{self, Prefix};
 use crate::state::{cluster_status, generation, member, rows};
 use crate::tables::Reader;
 
-/// More backends than are added while one node is cut off from the others.
+/// The backend IDs of one catalog generation: more than can be added while one node is cut off from the others.
 const BACKENDS: u64 = 1000;
 
-/// Every backend there ever was, ordered by id.
+/// All backends, including removed ones, ordered by ID.
 pub fn all(reader: &dyn Reader) -> Vec<BackendRow> {
     rows::all(reader, &key::all(Prefix::Backend))
 }
@@ -115,8 +115,8 @@ fn find<'rows>(
     of(node).or_else(|| of(None).filter(|_| node.is_some() && node == first))
 }
 
-/// Gives a disk to another node, which has found it in its place. A node that is still a member would
-/// go on using it.
+/// Assigns a disk to the node that it was moved to. The former node must have been removed, or it would keep using
+/// the disk.
 pub(crate) fn move_to(context: &mut Context<'_>, id: BackendId, node: NodeId) -> ApplyResult {
     let former = get(context, id)?;
     if former.node == Some(node) {
@@ -139,7 +139,7 @@ pub(crate) fn move_to(context: &mut Context<'_>, id: BackendId, node: NodeId) ->
     Ok(Response::Backend(row))
 }
 
-/// Lets every shard learn the state of each backend anew, though it may know a later one.
+/// After a recovery, makes every shard accept the state of each backend again, even if it has seen a later one.
 pub(crate) fn renew(context: &mut Context<'_>) {
     for row in all(context.tables) {
         let generation = row.generation.saturating_add(generation::CHANGES);
@@ -173,7 +173,7 @@ pub(crate) fn set_state(
     Ok(Response::Backend(row))
 }
 
-/// Says whether garbage stays there. Whoever deletes any reads this first, so shards need not know.
+/// Suspends or resumes deletions on a backend. Workers read this before they delete, so shards need not know it.
 pub(crate) fn keep_garbage(context: &mut Context<'_>, id: BackendId, kept: bool) -> ApplyResult {
     let row = BackendRow { keeps_garbage: kept, ..get(context, id)? };
     rows::put(context.tables, key::backend(id), &row);

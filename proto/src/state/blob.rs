@@ -1,5 +1,6 @@
-//! The states of a blob: live, garbage, spent. Workers delete what these rows call garbage (I3). A
-//! blob that has a row never becomes live a second time (I2).
+//! The state transitions of a blob's row: live (referenced), garbage (to be deleted) and spent (deleted from its
+//! backend). Workers delete the blobs that these rows mark as garbage (I3). A blob that has a row never becomes live
+//! a second time (I2).
 
 use crate::id::BackendId;
 use crate::object::{Blob, Location};
@@ -67,8 +68,8 @@ pub(super) fn release_into(context: &mut Context<'_>, blob: &Blob, state: &BlobS
     }
 }
 
-/// Turns bytes that were never visible into garbage that can be deleted at once. If their epoch is
-/// closed, they get no row: the sweep deletes them, and a row could outlive the epoch's.
+/// Turns bytes that were never visible into garbage that can be deleted at once. If their write epoch is closed, they
+/// get no row: the epoch's sweep deletes them, and a blob row could outlive the epoch's row.
 pub(crate) fn discard_new(context: &mut Context<'_>, blob: &Blob) {
     let ready_at = retention::due_time_of_unused(context, context.now);
     discard(context, blob, ready_at);

@@ -1,5 +1,5 @@
-//! Buckets in the control group. A change counts only when every shard has applied it. Until then
-//! the row is unsettled, and a worker pushes it again if the node that did so crashed.
+//! Creates, changes and deletes buckets in the control group. A change takes effect only when every shard has applied
+//! it. Until then the row is *unsettled*, and a worker pushes it to the shards again if the proposing node crashes.
 
 use crate::command::NewBucket;
 use crate::command::changes::BucketChange;
@@ -39,7 +39,7 @@ pub fn by_name(reader: &(impl Reader + ?Sized), name: &BucketName) -> Option<Buc
     rows::get(reader, &key::bucket(BucketId(u64::from_be_bytes(id))))
 }
 
-/// What a bucket has besides its row.
+/// The settings of a bucket that are stored separately from its main row.
 pub fn extras(reader: &dyn Reader, id: BucketId) -> BucketExtras {
     rows::get(reader, &key::bucket_extras(id)).unwrap_or_default()
 }
@@ -98,8 +98,7 @@ pub(super) fn add_to_indexes(context: &mut Context<'_>, row: &Bucket) {
     context.tables.put(key::bucket_by_owner(row.owner, row.name.as_str()), id.to_vec());
 }
 
-/// Changes what a bucket prescribes. As in [`set_access`], requests that saw the former rules are
-/// checked again.
+/// Changes a bucket setting. As in [`set_access`], requests that saw the former settings are checked again.
 pub(crate) fn change(
     context: &mut Context<'_>,
     id: BucketId,
@@ -279,7 +278,7 @@ fn former_owners_after_transfer(reader: &dyn Reader, row: &Bucket, owner: UserId
     users
 }
 
-/// Changes what a bucket has besides its row. Shards need not know it.
+/// Changes the settings that are stored separately from the bucket's main row. Shards need not know them.
 pub(crate) fn set_extras(
     context: &mut Context<'_>,
     id: BucketId,
@@ -429,7 +428,7 @@ pub(crate) fn set_copies(
     Ok(Response::Bucket(row))
 }
 
-/// Shards would call an adopted bucket empty.
+/// Begins the deletion of a bucket. An adopted bucket is refused, because the shards would report it as empty.
 pub(crate) fn delete(context: &mut Context<'_>, id: BucketId) -> ApplyResult {
     let row = open_bucket(context, id)?;
     source_bucket::refuse_adopted(&row)?;
@@ -498,7 +497,7 @@ fn note_deletion_of_policy(context: &mut Context<'_>, bucket: &Bucket) {
     }
 }
 
-/// Lets every shard learn the configuration of each bucket anew, though it may know a later one.
+/// After a recovery, makes every shard accept each bucket's configuration again, even if it has seen a later one.
 pub(crate) fn renew(context: &mut Context<'_>) {
     for row in rows::all::<Bucket>(context.tables, &key::all(Prefix::Bucket)) {
         let generation = row.generation.saturating_add(generation::CHANGES);

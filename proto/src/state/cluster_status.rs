@@ -1,4 +1,5 @@
-//! Facts and switches of the whole cluster, in the control group.
+//! Changes cluster-wide state in the control group: the command level, paused deletions and transitions, backup
+//! settings, the maintenance window and corrections of the cluster's time.
 
 use crate::id::BucketId;
 use crate::level::{EVALUATOR_LEVEL, IDENTITY_LEVEL, MIRROR_LEVEL};
@@ -11,17 +12,17 @@ use crate::state::{dedupe, key, remote, rows, site, sso};
 use crate::tables::Reader;
 use crate::time::TimeMs;
 
-/// For how long other groups may go on with the former time after it was confirmed.
+/// How long other groups may keep using the former time after the new time was confirmed.
 const LAGGARDS_MS: u64 = 3_600_000;
 
-/// More gaps than a cluster has that is switched off every other week.
+/// The most time gaps that are kept. This suffices for a cluster that is switched off every other week.
 const GAPS_MAX: usize = 128;
 
 pub fn get(reader: &(impl Reader + ?Sized)) -> ClusterStatus {
     rows::get(reader, &key::cluster_status()).unwrap_or_default()
 }
 
-/// Records that every node can apply these kinds of commands. The number never falls.
+/// Records that every node supports this command level. The level never falls.
 pub(crate) fn raise_command_level(context: &mut Context<'_>, command_level: u32) -> Response {
     let mut status = get(context.tables);
     if status.command_level < EVALUATOR_LEVEL && command_level >= EVALUATOR_LEVEL {
@@ -60,15 +61,15 @@ pub(crate) fn pause_deletions(context: &mut Context<'_>, paused: bool) -> ApplyR
     Ok(put(context, ClusterStatus { deletions_paused_at: paused.then_some(since), ..status }))
 }
 
-/// Nothing is deleted until [`let_unknown_go`]: what the rows do not know may be somebody's object,
-/// acknowledged by a node that is lost.
+/// Suspends deletions until [`let_unknown_go`]: a blob without a row may be an object that a lost node has
+/// acknowledged.
 pub(crate) fn keep_unknown(context: &mut Context<'_>) {
     remote::forget_notes(context);
     let status = get(context.tables);
     put(context, ClusterStatus { unreconciled_since: Some(context.now), ..status });
 }
 
-/// A pause that an operator has set goes on.
+/// Ends the suspension of deletions after a recovery. An operator's pause stays in effect.
 pub(crate) fn let_unknown_go(context: &mut Context<'_>) -> Response {
     let status = get(context.tables);
     put(context, ClusterStatus { unreconciled_since: None, ..status })
@@ -108,8 +109,8 @@ pub(crate) fn pause_transitions(context: &mut Context<'_>, paused: bool) -> Resp
     put(context, ClusterStatus { transitions_paused_at: paused.then_some(since), ..status })
 }
 
-/// Lets time go on from a moment that was confirmed. What was stamped since the start that held it was
-/// really written later.
+/// Advances the cluster's time to a confirmed value, and records the gap: changes that were stamped after `since`
+/// were really made later.
 pub(crate) fn confirm_time(context: &mut Context<'_>, since: TimeMs, now: TimeMs) -> Response {
     let behind_ms = now.since_ms(context.now);
     // Several nodes may confirm it at once.

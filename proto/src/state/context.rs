@@ -1,4 +1,5 @@
-//! What the code of every command works with.
+//! The context in which one command is applied: the group's tables, the time, and the log position from which new IDs
+//! are derived.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,7 @@ use crate::time::TimeMs;
 /// More positions than the log of one generation ever has.
 const POSITIONS: u64 = 1 << 50;
 
-/// Where a command stands in its group's log, and the time its entry carries.
+/// The position of a command in its group's log, and the timestamp of its entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogPosition {
     pub index: u64,
@@ -29,7 +30,7 @@ pub struct LogPosition {
 /// The answer to a command, or why it is refused.
 pub(crate) type ApplyResult = Result<Response, Rejection>;
 
-/// What the code of one command works with: the tables, the time, and ids for new rows.
+/// The inputs for applying one command: the tables, the time, and IDs for new rows.
 pub(crate) struct Context<'a> {
     pub tables: &'a mut dyn Tables,
     pub group: GroupId,
@@ -40,7 +41,7 @@ pub(crate) struct Context<'a> {
     pub settings: Settings,
     /// The level that the command requires. Every replica that applies it knows the rows of this level.
     pub level: u32,
-    /// None: changes are not reported.
+    /// The cause that event notifications state. None: the command sends none.
     pub cause: Option<Cause>,
     /// When an imported change was made in its own region.
     pub origin_time: Option<TimeMs>,
@@ -57,7 +58,7 @@ impl Context<'_> {
         VersionId { generation: self.generation, index, sub }
     }
 
-    /// What gives this command an id for all regions.
+    /// The inputs for a timestamped version ID, which has the same order in all regions.
     pub fn writer(&self) -> Writer {
         Writer {
             cluster: self.cluster,

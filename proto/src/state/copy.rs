@@ -103,7 +103,7 @@ fn edit_in_parts(parts: &mut [Part], copy: Location, edit: CopyEdit<'_>) -> Resu
     edit_in_blob(&mut part.ok_or(Rejection::Superseded)?.blob, copy, edit)
 }
 
-/// Edits the blob in the version or in its manifest rows, and raises the place epoch (I9).
+/// Edits the blob in the version or in its manifest rows, and raises the placement epoch (I9).
 fn edit_in_version(
     context: &mut Context<'_>,
     mut version: Version,

@@ -1,7 +1,7 @@
-//! Copies that are corrupt or missing, and that repair could not replace. The rows keep a known loss in
-//! the cluster's health across restarts and elections.
+//! Records the copies that are corrupt or missing, and that repair could not replace. The rows keep a known loss
+//! visible in the cluster's health across restarts and elections.
 //!
-//! The release of a copy leaves its row, so that deletions pay nothing for this table. Repair removes it.
+//! Releasing a copy leaves its row here, so that this table does not slow down deletions. Repair removes the row.
 
 use std::ops::Bound;
 

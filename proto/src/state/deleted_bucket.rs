@@ -1,5 +1,6 @@
-//! Deleted buckets that may still have versions, in their recovery area or because another site has deleted them.
-//! Each keeps a few settings under the ID of its recovery area, and these rows also index them.
+//! Deleted buckets that may still have versions: in their recovery area, which holds the deleted versions of a
+//! mirrored bucket, or because another site has deleted the bucket. Each keeps a few settings under the ID of its
+//! recovery area, and these rows also serve as the index of such buckets.
 
 use std::ops::Bound;
 
@@ -72,8 +73,8 @@ pub(crate) fn forget(context: &mut Context<'_>, id: BucketId) -> Response {
     Response::Done
 }
 
-/// The bucket returns as a private one, without links or lifecycle rules. Its permissions may have been revoked, and
-/// its rules withdrawn, at the site that has deleted it.
+/// Restores the bucket as a private one, without share links or lifecycle rules. The site that deleted it may have
+/// revoked its permissions and withdrawn its rules.
 pub(crate) fn restore(
     context: &mut Context<'_>,
     id: BucketId,

@@ -1,5 +1,6 @@
-//! The mass-deletion guard of a link. Within one hour, only a limited number of the keys that existed at
-//! the start of that hour may be deleted at the destination. Further deletions wait for an operator.
+//! The mass-deletion guard of a replication link (one bucket and one destination). Within one hour, only a limited
+//! number of the keys that existed at the start of that hour may be deleted at the destination. Further deletions
+//! wait for an operator.
 //!
 //! A key counts once, and only while it stays deleted. Keys that were created during the hour neither count
 //! nor make up for others. Each counted key has a row that expires with the hour, so the limit also bounds
@@ -22,16 +23,16 @@ use crate::tables::{Reader, prefix_end};
 use crate::time::TimeMs;
 
 pub(crate) const HOUR_MS: u64 = 60 * 60 * 1000;
-/// A pass counts the deletions of so long a time. The guard would have admitted those of a longer one.
+/// A pass over existing versions counts the deletions of this period. The guard would have admitted older ones.
 pub(crate) const LOOKBACK_MS: u64 = 24 * HOUR_MS;
-/// So many objects of a bucket may be deleted within an hour, however small it is.
+/// This many objects of a bucket may be deleted within an hour, however small the bucket is.
 const DELETIONS_MIN: u64 = 1000;
 /// Keys are not spread evenly, so each shard gets a quarter more than its share of these, and this many.
 const DELETIONS_SLACK: u64 = 30;
 /// The allowance while the guard is suspended or switched off.
 const UNLIMITED: u64 = u64::MAX;
 
-/// The lane for a change that deletes a key at the destination. Call it before a marker gets its row.
+/// Chooses the queue for a change that deletes a key at the destination. Call it before a marker gets its row.
 pub(crate) fn admit(context: &mut Context<'_>, link: &mut Link, key: &ObjectKey) -> Lane {
     admit_if(context, link, key, key::guarded_key, |context, link| {
         existed_at(context, link, key, start_of_hour(link))

@@ -1,7 +1,7 @@
-//! Write epochs, which make it possible to find bytes that were uploaded but never committed. Once
-//! an epoch is closed, none of its blobs can be referenced for the first time. So blobs without a
-//! reference are garbage for ever, and a sweep may delete them. This costs one LIST per thousand
-//! PUTs instead of a log entry before each upload.
+//! Write epochs, which make it possible to find blobs that were uploaded but never committed. An epoch is a span of
+//! one node's uploads to one shard, and is part of each blob's key. Once it is closed, none of its blobs can be
+//! referenced for the first time, so a *sweep* may list the epoch and delete the blobs without a row. This costs one
+//! LIST per thousand PUTs instead of a log entry before each upload. A *spent* row is that of a deleted blob.
 
 use crate::id::{BackendId, BlobKey, EpochId, NodeId};
 use crate::object::Location;
@@ -40,7 +40,7 @@ pub(crate) fn open(context: &mut Context<'_>, node: NodeId, incarnation: u64) ->
     if epochs.iter().any(|epoch| epoch.incarnation > incarnation) {
         return Err(Rejection::EpochClosed);
     }
-    // An epoch that was forgotten and adopted may have the id of a position that the log reaches again.
+    // An epoch that was found after a rollback may have the ID of a position that the log reaches again.
     let mut id = next_id(context);
     while epochs.iter().any(|epoch| epoch.id == id) {
         id = EpochId(id.0.saturating_add(1));

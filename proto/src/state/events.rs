@@ -1,6 +1,6 @@
-//! Reports changes of objects to webhooks. The report is a row that is written with the change, so
-//! none is lost; a worker sends it and then removes the row. Rows of one webhook are in the order of
-//! the log, and so are those of each key.
+//! Queues S3 event notifications for webhooks. A notification is a row that is written in the same commit as the
+//! change, so a crash loses none; a worker sends it and then removes the row. The rows of one webhook are in log
+//! order, and so are those of each key.
 
 use std::collections::BTreeSet;
 
@@ -17,13 +17,13 @@ use crate::state::key::{self, Prefix};
 use crate::state::rows;
 use crate::tables::{Reader, scan};
 
-/// How many reports wait for a webhook in one shard at most. Later ones are lost, and counted.
+/// The most queued notifications for one webhook in one shard. Later ones are dropped, and counted.
 pub const WAITING_MAX: u64 = 100_000;
 
-/// The most reports that one command removes.
+/// The most notifications that one command removes.
 const REMOVED_MAX: usize = 1000;
 
-/// The name by which AWS calls its own work, where others have an address.
+/// The value that AWS gives as the source address for its own actions.
 const OWN_WORK: &str = "s3.amazonaws.com";
 
 /// Why a command is carried out.
@@ -86,7 +86,7 @@ impl Cause {
     }
 }
 
-/// Writes the reports of a change to a version, one for each webhook that wants to know.
+/// Queues the notifications for a change of a version, one for each webhook whose rules select it.
 pub(crate) fn report(
     context: &mut Context<'_>,
     bucket: BucketId,
@@ -138,8 +138,8 @@ fn add(context: &mut Context<'_>, webhook: &str, event: &PendingEvent) {
     rows::put(context.tables, row_key, &outbox);
 }
 
-/// Removes reports that were sent, oldest first and a limited number. After the last possible one,
-/// nothing is known of the webhook any more.
+/// Removes a limited number of sent notifications, oldest first. If `until` is `u64::MAX` and none is left, the
+/// webhook's counters are deleted too.
 pub(crate) fn sent(context: &mut Context<'_>, webhook: &str, until: u64) -> Response {
     let mut row_keys: Vec<_> = scan(context.tables, &key::pending_events(webhook))
         .map(|(row_key, _)| row_key)
@@ -160,7 +160,7 @@ pub(crate) fn sent(context: &mut Context<'_>, webhook: &str, until: u64) -> Resp
     Response::Pruned { more }
 }
 
-/// Stores to whom changes are reported. Older rules are ignored, as in `shard.rs`.
+/// Stores a bucket's notification rules. Older rules are ignored, as in `shard.rs`.
 pub(crate) fn configure(
     context: &mut Context<'_>,
     bucket: BucketId,
@@ -176,7 +176,7 @@ pub(crate) fn configure(
     Response::Done
 }
 
-/// How many reports wait, by webhook.
+/// The number of queued notifications, by webhook.
 pub fn outboxes(reader: &dyn Reader) -> Vec<(String, Outbox)> {
     scan(reader, &key::all(Prefix::Outbox))
         .filter_map(|(row_key, value)| {
@@ -186,7 +186,7 @@ pub fn outboxes(reader: &dyn Reader) -> Vec<(String, Outbox)> {
         .collect()
 }
 
-/// The oldest reports for a webhook.
+/// The oldest queued notifications for a webhook.
 pub fn pending(reader: &dyn Reader, webhook: &str, limit: usize) -> Vec<(u64, PendingEvent)> {
     scan(reader, &key::pending_events(webhook))
         .filter_map(|(row_key, value)| {
@@ -215,7 +215,7 @@ pub(crate) fn put_webhook(context: &mut Context<'_>, webhook: &Webhook) -> Apply
     Ok(Response::Done)
 }
 
-/// Records how a database is doing, if it is still there.
+/// Records the status of a database, if it still exists.
 pub(crate) fn note_database(
     context: &mut Context<'_>,
     name: &str,
@@ -230,7 +230,7 @@ pub(crate) fn note_database(
     Response::Done
 }
 
-/// Deletes a webhook that no bucket reports to.
+/// Deletes a webhook to which no bucket sends notifications.
 pub(crate) fn delete_webhook(context: &mut Context<'_>, name: &str) -> ApplyResult {
     let row_key = key::webhook(name);
     context.tables.get(&row_key).ok_or(Rejection::NoSuchWebhook)?;

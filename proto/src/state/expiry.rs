@@ -1,5 +1,5 @@
-//! Expires the versions that lifecycle rules select. The rules are read by a worker, whose clock may be wrong: the
-//! group's time decides whether anything is due, and what has changed since stays.
+//! Applies the expirations and transitions of lifecycle rules. A worker evaluates the rules, and its clock may be
+//! wrong. So the group's time decides whether an action is due, and a version that has changed since is kept.
 
 use crate::command::{
     DeleteMode, DeleteVersion, Expire, Expiring, Preconditions, RuleCondition, SendToTier, Target,
@@ -49,7 +49,7 @@ fn check_sent(context: &Context<'_>, target: &Target, id: VersionId) -> Result<(
     if is_needed { Err(Rejection::Superseded) } else { Ok(()) }
 }
 
-/// A version that is not the newest one: that may have become current again.
+/// Selects a noncurrent version to expire. Fails if it has become the newest version again.
 fn older(
     context: &Context<'_>,
     expire: &Expire,
@@ -101,7 +101,7 @@ pub(crate) fn send(
     Ok(sent)
 }
 
-/// Fails if somebody has taken a tag off since the rule was read: often to keep the object.
+/// Fails if a tag was removed since the rule was evaluated, which is often done to keep the object.
 fn check_tags(version: &Version, wanted: &[(String, String)]) -> Result<(), Rejection> {
     match wanted.iter().all(|tag| version.attributes.tags.contains(tag)) {
         true => Ok(()),
@@ -109,7 +109,7 @@ fn check_tags(version: &Version, wanted: &[(String, String)]) -> Result<(), Reje
     }
 }
 
-/// A delete marker that is all there is of its key.
+/// Selects a delete marker to expire. Fails unless it is the only version of its key.
 fn lone_marker(
     context: &Context<'_>,
     expire: &Expire,

@@ -1,7 +1,6 @@
-//! Generations of a cluster. One node goes on alone with what it has, after the others were lost or
-//! from a backup. It may lack changes that the others have acknowledged, and the others may come back.
-//! So nothing that they know or still write is taken for something of the new generation: the ids of
-//! each generation come from a range of its own, and their write epochs are closed.
+//! Begins a new generation of the catalog after a disaster, in which one node continues alone or from a backup. That
+//! node may lack changes that the others have acknowledged, and the others may come back. To keep the two apart, each
+//! generation takes its IDs from a separate range, and all earlier write epochs are closed.
 
 use crate::id::NodeId;
 use crate::level::DEFAULT_BACKUPS_LEVEL;
@@ -14,14 +13,14 @@ use crate::state::{backend, bucket, cluster_status, epoch, key, member, remote, 
 /// More changes than a bucket or backend sees while one node is cut off from the others.
 pub(crate) const CHANGES: u64 = 1 << 32;
 
-/// So many generations have a range of ids each.
+/// The number of generations that have their own range of IDs.
 const GENERATIONS_MAX: u32 = 1 << 13;
 
 /// More changes than a restore can lose of one bucket.
 const LOST_CHANGES_MAX: u64 = 1 << 14;
 
-/// How far a change raises the generation of a bucket. Labels identify a configuration by that number,
-/// so a change after a restore must not get the number of a lost one, even of an earlier restore.
+/// How far a change raises the generation of a bucket. The labels stored with blobs identify a configuration by that
+/// number, so a change after a restore must not get the number of a lost one, even of an earlier restore.
 pub(crate) fn bucket_step(context: &Context<'_>) -> u64 {
     let status = cluster_status::get(context.tables);
     if status.unreconciled_since.is_none() || status.command_level < DEFAULT_BACKUPS_LEVEL {
@@ -31,7 +30,7 @@ pub(crate) fn bucket_step(context: &Context<'_>) -> u64 {
     LOST_CHANGES_MAX.saturating_add(context.now.0 % LOST_CHANGES_MAX)
 }
 
-/// The number before the first id of a generation, if each has room for so many.
+/// The number before the first ID of a generation, if each generation has `room` IDs.
 pub(crate) fn first(generation: u32, room: u64) -> u64 {
     u64::from(generation.saturating_sub(1)).saturating_mul(room)
 }

@@ -1,5 +1,5 @@
-//! The founding data and settings of a group, and what commands must pass before they change
-//! anything: the bucket and backends as this group knows them (I10), and S3's preconditions.
+//! Initialises a group and stores its settings. Also holds the checks that commands must pass before they change
+//! anything: the state of the bucket and the backends as this group knows it (I10), and S3's preconditions.
 
 use crate::command::{ETagCondition, InitCluster, Preconditions, Target};
 use crate::id::form::BlobForm;
@@ -83,9 +83,8 @@ pub(crate) fn bucket(
     }
 }
 
-/// Whether new bytes may be referenced for the first time: their backends accept writes and their
-/// epoch is open (I7). Refused bytes get no row: they are proposed again, or the sweep deletes
-/// them.
+/// Whether new bytes may be referenced for the first time: their backends accept writes and their write epoch is open
+/// (I7). Refused bytes get no row: they are proposed again, or the epoch's sweep deletes them.
 pub(crate) fn new_bytes(context: &Context<'_>, blob: &Blob) -> Result<(), Rejection> {
     new_bytes_of_form(context, blob, BlobForm::Single)
 }
@@ -115,8 +114,8 @@ pub(super) fn new_bytes_of_form(
     Ok(())
 }
 
-/// Whether bytes that were found may be referenced for the first time. Where their epoch is open, somebody
-/// may be writing them.
+/// Whether a blob that was found on a backend may be referenced for the first time. If its write epoch is open, a
+/// node may still be writing it.
 pub(crate) fn found_bytes(context: &Context<'_>, copy: &Location) -> Result<(), Rejection> {
     if copy.key.shard != context.group
         || copy.key.generation > context.generation

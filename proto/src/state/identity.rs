@@ -1,4 +1,5 @@
-//! Applies `ChangeIdentity`: checks what its caller may ask for, and passes the change on.
+//! Applies `ChangeIdentity`, which changes users, access keys and share links. It checks the caller, and dispatches
+//! the change to the module for its subject.
 
 use crate::command::identity::{ChangeIdentity, IdentityChange};
 use crate::rejection::Rejection;

@@ -1,8 +1,13 @@
-//! Invariants of a group's rows, one function each. Property tests, the model checker and the
-//! simulation check them. They read whole tables, so they are for small states only.
+//! Consistency checks on the rows of one group, which property tests, the model checker and the simulation run. They
+//! read whole tables, so they are for small states only.
 //!
-//! I5 (linearizable per key) and I6 (exactly once) are about histories: the model in the property
-//! tests and the harness check them. I8 is `snapshot::state_hash` at equal index.
+//! The numbered functions check row-level consequences of the invariants in `.github/ARCHITECTURE.md`, not their full
+//! statements, so passing a check does not prove its invariant. For example, `i2_…` checks that a live blob has one
+//! owner, `i4_…` that the garbage index is exact, and `i7_…` that no row of a deleted blob outlives its write epoch.
+//! Only I12 is entirely about rows. The other functions check indexes, counters and relations between rows.
+//!
+//! I5 (linearizable per key) and I6 (exactly once) concern sequences of operations: the model in the property tests
+//! and the harness check them. I8 is checked by comparing `snapshot::state_hash` at equal log indexes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +33,7 @@ use crate::time::TimeMs;
 /// An invariant that does not hold, with the row that shows it.
 pub type Violation = String;
 
-/// Every check; the first violation of each.
+/// Runs every check, and returns the first violation of each.
 pub fn check(reader: &dyn Reader) -> Vec<Violation> {
     [
         i1_references_are_live(reader),
@@ -175,7 +180,8 @@ pub fn i4_garbage_index_is_exact(reader: &dyn Reader) -> Result<(), Violation> {
     }
 }
 
-/// A source lies in garbage or in a live pack, so its rows are deleted with those bytes.
+/// A move source (the old copy of a moved blob) is garbage or part of a live pack, so its rows are deleted with those
+/// bytes. The index of move sources matches their rows.
 pub fn move_sources_are_stored_and_indexed(reader: &dyn Reader) -> Result<(), Violation> {
     let sources: Vec<MoveSource> = rows::all(reader, &key::all(Prefix::MoveSource));
     for source in &sources {
@@ -195,7 +201,8 @@ pub fn move_sources_are_stored_and_indexed(reader: &dyn Reader) -> Result<(), Vi
     Ok(())
 }
 
-/// I7: when an epoch's row is gone, so are its spent blob rows, which nothing else would delete.
+/// I7: when a write epoch's row is gone, so are the rows of its deleted (`Spent`) blobs, which nothing else would
+/// remove.
 pub fn i7_swept_epochs_own_nothing_spent(reader: &dyn Reader) -> Result<(), Violation> {
     let epochs: Vec<Epoch> = rows::all(reader, &key::all(Prefix::Epoch));
     let known = |blob: &BlobKey| {
@@ -217,7 +224,7 @@ pub fn i7_swept_epochs_own_nothing_spent(reader: &dyn Reader) -> Result<(), Viol
     Ok(())
 }
 
-/// I9: place epochs start at 1. Rows alone cannot show that they only rise.
+/// I9: placement epochs start at 1. Rows alone cannot show that they only rise.
 pub fn i9_place_epochs_are_positive(reader: &dyn Reader) -> Result<(), Violation> {
     match versions(reader).iter().find(|(_, _, version)| version.place_epoch == 0) {
         Some((_, key, version)) => Err(format!("I9: {key} {} has no place epoch", version.id)),
@@ -235,8 +242,8 @@ pub fn i10_objects_have_their_bucket(reader: &dyn Reader) -> Result<(), Violatio
     Ok(())
 }
 
-/// I11: no original waits to be deleted, every object that its source bucket lacks has a pending write-back, and
-/// all are counted.
+/// I11: no original (an object whose data is in the source bucket) waits to be deleted there, every object that the
+/// source bucket lacks has a pending write-back, and the totals are exact.
 pub fn i11_pending_write_backs_are_exact(reader: &dyn Reader) -> Result<(), Violation> {
     for (bucket, row) in shard_buckets(reader) {
         let Some(mode) = row.adoption else { continue };
@@ -271,7 +278,8 @@ pub fn i11_pending_write_backs_are_exact(reader: &dyn Reader) -> Result<(), Viol
     Ok(())
 }
 
-/// I12: a member is live and lies in a pack that counts it. Only a pack that was found outlives its members.
+/// I12: every packed blob is live, and its pack counts it. Only a pack that was found on a backend after a rollback
+/// may have no live members without being garbage.
 pub fn i12_packs_count_their_members(reader: &dyn Reader) -> Result<(), Violation> {
     let mut uncounted: BTreeMap<Location, (u32, u64)> = BTreeMap::new();
     for (location, row) in blob_rows(reader) {
@@ -400,8 +408,8 @@ pub fn restores_are_of_versions(reader: &dyn Reader) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Each row that waits for another region has its version or tombstone, and is found by it. The counts of its link are
-/// exact, and changes wait in the order of their times: the recovery point relies on both.
+/// Each row in a replication queue has its version or tombstone, and is indexed under it. The counts of its link are
+/// exact, and changes are queued in time order: the recovery point relies on both.
 pub fn unsent_rows_are_of_versions(reader: &dyn Reader) -> Result<(), Violation> {
     let mut found = 0_usize;
     for link in link::of_bucket(reader, None) {
@@ -446,8 +454,8 @@ pub fn unsent_rows_are_of_versions(reader: &dyn Reader) -> Result<(), Violation>
     }
 }
 
-/// A name and a node identify one backend, and a pool is of one kind: a node finds its disks by
-/// that when it starts.
+/// A name and a node identify one backend, and all backends of one name have the same kind: a starting node relies on
+/// that to find its disks.
 pub fn backends_are_told_apart(reader: &dyn Reader) -> Result<(), Violation> {
     let mut known = BTreeSet::new();
     let mut kinds = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Inventory configurations, in the control group. They go with their bucket.
+//! S3 inventory configurations, in the control group. They are deleted with their bucket.
 
 use crate::id::{BucketId, UserId};
 use crate::rejection::Rejection;
@@ -9,10 +9,10 @@ use crate::state::key::{self, Prefix};
 use crate::state::{bucket, rows};
 use crate::tables::Reader;
 
-/// How many one bucket has at most. Each reads all of it every night.
+/// The most inventories of one bucket. Each reads the whole bucket every night.
 pub const INVENTORIES_MAX: usize = 20;
 
-/// Those of one bucket, or all.
+/// The inventories of one bucket, or of all buckets.
 pub fn of(reader: &dyn Reader, bucket: Option<BucketId>) -> Vec<Inventory> {
     match bucket {
         Some(_) => rows::all(reader, &key::inventory(bucket, "")),

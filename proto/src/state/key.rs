@@ -48,14 +48,14 @@ pub enum Prefix {
     Node = 0x18,
     /// Hash of a join token's secret -> whether it may still be used.
     JoinToken = 0x19,
-    /// Facts and switches of the whole cluster, one row.
+    /// Cluster-wide state, one row.
     ClusterStatus = 0x1a,
     /// Name of a tier -> its storage class and price.
     Tier = 0x1b,
     /// The text of the price book, one row.
     PriceBook = 0x1c,
     Tiering = 0x1d,
-    /// Bucket -> what it has besides its row.
+    /// Bucket -> the settings that are stored separately from its main row.
     BucketExtras = 0x1e,
     /// Number -> a key that objects are encrypted with.
     RingKey = 0x1f,
@@ -63,13 +63,13 @@ pub enum Prefix {
     UserRules = 0x30,
     /// Name -> a group of users.
     UserGroup = 0x31,
-    /// Name -> where reports go to.
+    /// Name -> a webhook for event notifications.
     Webhook = 0x32,
     /// Name -> another region.
     Remote = 0x37,
-    /// (sender, its shard) -> how far it has got with what it sends here.
+    /// (sender, its shard) -> its latest replication progress report.
     RecoveryPointNote = 0x38,
-    /// This cluster's place among the sites, one row.
+    /// This cluster's membership in site replication, one row.
     SiteMembership = 0x60,
     /// (kind, name) -> what the sites share of a subject.
     SiteEntry = 0x61,
@@ -108,13 +108,13 @@ pub enum Prefix {
     Transition = 0x2c,
     /// How many versions are moving, and their size, one row.
     Underway = 0x2d,
-    /// Bucket -> how it uses tiers, and how much its moves have risked in this shard.
+    /// Bucket -> its tiering configuration, and how much of the budget its moves have used in this shard.
     ShardTiering = 0x2e,
-    /// Bucket -> to whom changes of its objects are reported.
+    /// Bucket -> its event notification rules.
     ShardEvents = 0x2f,
-    /// (webhook, number) -> a report that waits to be sent.
+    /// (webhook, number) -> a queued event notification.
     PendingEvent = 0x33,
-    /// Webhook -> how many reports wait for it.
+    /// Webhook -> the number of its queued notifications.
     Outbox = 0x34,
     /// Number -> a version that is being restored.
     Restore = 0x35,
@@ -122,9 +122,9 @@ pub enum Prefix {
     Restored = 0x36,
     /// Bucket -> its replication rules.
     ShardReplication = 0x39,
-    /// (bucket, link) -> how much waits for one destination.
+    /// (bucket, link) -> the replication backlog for one destination.
     Link = 0x3a,
-    /// Remote -> what was last heard of it.
+    /// Remote -> the result of the last contact.
     Contact = 0x3b,
     /// (bucket, link, lane, number) -> a version that waits to be sent.
     Unsent = 0x3c,
@@ -132,7 +132,7 @@ pub enum Prefix {
     UnsentPlaces = 0x3d,
     /// (bucket, key) -> the id of a removed version whose time has not passed yet.
     RemovedAhead = 0x3e,
-    /// (bucket, source) -> the last row that was taken from a link of another region.
+    /// (bucket, source) -> the last queue row that was received from a replication link of another region.
     Taken = 0x3f,
     /// Name -> a role.
     Role = 0x40,
@@ -148,13 +148,13 @@ pub enum Prefix {
     PendingWriteBack = 0x45,
     /// (bucket, due, key) -> the row key of a pending write-back that has something to delete.
     StaleObject = 0x46,
-    /// (bucket, key) -> what somebody has done at the source bucket directly.
+    /// (bucket, key) -> a change that was made directly in the source bucket.
     OutOfBandWrite = 0x47,
-    /// Slot -> who has changed what, in every group.
+    /// Slot -> an audit record, in every group.
     AuditRecord = 0x48,
-    /// How many of these there have been, one row.
+    /// The number of audit records ever written, one row.
     AuditCount = 0x49,
-    /// (user, id) -> a shared link.
+    /// (user, id) -> a share link.
     Share = 0x4a,
     /// (issuer, subject) -> the user of an account at an identity provider.
     Account = 0x4b,
@@ -164,11 +164,11 @@ pub enum Prefix {
     ChangeRecord = 0x4d,
     /// Id -> a deleted user, whom audit records and objects still name.
     DeletedUser = 0x4e,
-    /// (backend, blob) -> the version of which this released copy is a source.
+    /// (backend, blob) -> the version to which this old copy of a moved blob belonged.
     MoveSource = 0x4f,
     /// (bucket, version, place, backend, blob): an index of those rows.
     MoveSourceByBlob = 0x50,
-    /// One row, in shards that record the sources of moves.
+    /// One row, in shards that record the old copies of moved blobs.
     MoveSourcesTracked = 0x51,
     /// (bucket, key, inverted version) -> a replicated version or delete marker that was removed.
     Tombstone = 0x52,
@@ -290,7 +290,7 @@ pub fn outbox(webhook: &str) -> Vec<u8> {
     joined(Prefix::Outbox, &[webhook.as_bytes()])
 }
 
-/// The prefix of all reports that wait for a webhook. Names have no zero byte.
+/// The prefix of all queued notifications for a webhook. Names have no zero byte.
 pub fn pending_events(webhook: &str) -> Vec<u8> {
     joined(Prefix::PendingEvent, &[webhook.as_bytes(), &[0]])
 }
@@ -299,7 +299,7 @@ pub fn pending_event(webhook: &str, number: u64) -> Vec<u8> {
     joined(Prefix::PendingEvent, &[webhook.as_bytes(), &[0], &number.to_be_bytes()])
 }
 
-/// The number of a report in its row key.
+/// The number of a notification in its row key.
 pub fn split_pending_event(key: &[u8]) -> Option<u64> {
     let (_, number) = key.split_last_chunk::<8>()?;
     Some(u64::from_be_bytes(*number))
@@ -423,7 +423,7 @@ pub fn contact(remote: &str) -> Vec<u8> {
     joined(Prefix::Contact, &[remote.as_bytes()])
 }
 
-/// The prefix of all rows that wait in a lane.
+/// The prefix of all rows in one queue of a replication link.
 pub fn lane(bucket: BucketId, link: LinkId, lane: Lane) -> Vec<u8> {
     let lane = match lane {
         Lane::New => 0,
@@ -772,17 +772,17 @@ pub fn move_source(location: Location) -> Vec<u8> {
     location.key.append_to(joined(Prefix::MoveSource, &[&location.backend.0.to_be_bytes()]))
 }
 
-/// The prefix of the sources in a stored blob: the blob itself, or the former members of a pack.
+/// The prefix of the move sources in a stored blob: the blob itself, or the former members of a pack.
 pub fn move_sources_in(stored: Location) -> Vec<u8> {
     move_source(stored.with_form(BlobForm::Single))
 }
 
-/// The prefix of the index rows of the sources of all blobs of a version.
+/// The prefix of the index rows for the move sources of all blobs of a version.
 pub fn move_sources_of_version(bucket: BucketId, version: VersionId) -> Vec<u8> {
     joined(Prefix::MoveSourceByBlob, &[&bucket.0.to_be_bytes(), &version.to_bytes()])
 }
 
-/// The prefix of the index rows of one blob's sources.
+/// The prefix of the index rows for one blob's move sources.
 pub fn move_sources_of(bucket: BucketId, version: VersionId, place: u32) -> Vec<u8> {
     let fields = [&bucket.0.to_be_bytes()[..], &version.to_bytes(), &place.to_be_bytes()];
     joined(Prefix::MoveSourceByBlob, &fields)

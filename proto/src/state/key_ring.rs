@@ -1,4 +1,4 @@
-//! The keys that objects are encrypted with, in the control group. They are encrypted themselves
+//! The key ring: the cluster's keys for encrypting objects, in the control group. The keys are themselves encrypted
 //! before they are proposed. None is ever deleted, since stored objects need it.
 
 use crate::rejection::Rejection;
@@ -28,7 +28,7 @@ pub(crate) fn add(context: &mut Context<'_>, number: u32, encrypted_key: &[u8]) 
     Ok(Response::Done)
 }
 
-/// Records that somebody has a copy of all keys up to `number`, as far as there are so many.
+/// Records that all existing keys up to `number` have been exported.
 pub(crate) fn note_export(context: &mut Context<'_>, number: u32) -> Response {
     let newest = all(context.tables).last().map_or(0, |row| row.number);
     let status = cluster_status::get(context.tables);

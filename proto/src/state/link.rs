@@ -1,4 +1,5 @@
-//! The links of a shard: rules make them, and the sender reports what has become of their rows.
+//! Maintains a shard's replication links. A *link* holds the queues (*lanes*) from one bucket to one destination.
+//! Replication rules create links, and the sending worker reports which queued rows were delivered or refused.
 
 use crate::command::replication::{Delivery, LinkChange, ReplicasSent};
 use crate::id::{BucketId, LinkId};
@@ -73,7 +74,7 @@ fn of_rule(context: &Context<'_>, bucket: BucketId, rule: &ReplicationRule) -> L
         destination: rule.destination.clone(),
         destination_id: None,
         is_removed: false,
-        // Above the numbers of a former link to the same destination, of which news may still come.
+        // Above the numbers of a former link to the same destination, whose delivery results may still arrive.
         next: context.position_number(),
         new: Backlog::default(),
         existing: Backlog::default(),
@@ -106,7 +107,7 @@ pub(crate) fn forget_bucket(context: &mut Context<'_>, bucket: BucketId) {
     context.tables.delete(&key::shard_replication(bucket));
 }
 
-/// Records the answer to a note, and what had arrived before it.
+/// Records the remote's response to a progress report, and the deliveries before it.
 pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
     let row_key = key::contact(&sent.contact.remote);
     let known: Option<Contact> = rows::get(context.tables, &row_key);
@@ -120,7 +121,7 @@ pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
         let has_lost_own = new.rolled_back_at > former.rolled_back_at;
         new.rolled_back_at = new.rolled_back_at.max(former.rolled_back_at);
         match new.receipt.history == former.receipt.history && !has_lost_own {
-            // The news of a former leader may come late.
+            // The result from a former leader may arrive late.
             true if new.receipt.round < former.receipt.round => *new = former,
             true => {}
             false => refill_all(context, &sent.contact.remote),
@@ -153,8 +154,8 @@ pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
     Response::Done
 }
 
-/// Whether a link never had a row that its destination has taken. All that was written since the shard was put
-/// back still waits, so that number is either not given yet or another version's.
+/// Whether the destination has received a row that this link never had, which shows that the shard was rolled back.
+/// All writes since the rollback are still queued, so that number is either unused or another version's.
 fn is_forgotten(reader: &dyn Reader, link: &Link, taken: &Taken) -> bool {
     let row = |lane| {
         let place = UnsentPlace { link: link.id, lane, number: taken.number };
@@ -176,7 +177,8 @@ pub(crate) fn reserve_number(
     Ok(Response::NumberReserved { number: number.ok_or(Rejection::Superseded)? })
 }
 
-/// Only a contact tells the configured share. An hour that began before the first one has had the least.
+/// The guard's configured percentage arrives only with a contact. An hour that began before the first contact had the
+/// minimum allowance, so this raises it.
 fn widen_deletion_guards(context: &mut Context<'_>, contact: &Contact) {
     for mut link in of_bucket(context.tables, None) {
         let bucket = rows::get::<ShardBucket>(context.tables, &key::shard_bucket(link.bucket));
@@ -199,7 +201,8 @@ fn refill_all(context: &mut Context<'_>, remote: &str) {
     }
 }
 
-/// Removes or parks a row, unless its version has changed since it was read.
+/// Removes a delivered row, or moves a refused one to the lane `Failed`, unless its version has changed since it was
+/// read.
 fn deliver(context: &mut Context<'_>, link: &mut Link, delivery: &Delivery) {
     let place = UnsentPlace { link: link.id, lane: delivery.lane, number: delivery.number };
     let row: Option<Unsent> = rows::get(context.tables, &key::unsent(link.bucket, place));
@@ -322,7 +325,7 @@ pub fn of_bucket(reader: &dyn Reader, bucket: Option<BucketId>) -> Vec<Link> {
     rows::all(reader, &prefix)
 }
 
-/// The same with how far they have got.
+/// The same, with the progress of each link.
 pub fn progress(reader: &dyn Reader, bucket: Option<BucketId>) -> Links {
     let with_oldest = |link: Link| {
         let queued_at = |lane| {

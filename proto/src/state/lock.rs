@@ -1,5 +1,5 @@
-//! Retention and legal holds: while one protects a version, no command removes or replaces it. They
-//! end by the group's time, which follows the clocks of most voters.
+//! Enforces Object Lock: while a retention or a legal hold protects a version, no command removes or replaces it.
+//! Retention ends by the group's time, which follows the clocks of most voters.
 
 use crate::command::Target;
 use crate::command::changes::{Guard, SetGuard};
@@ -15,7 +15,7 @@ use crate::state::guard::{self, Intent};
 use crate::state::{object, original, unsent, upgrade, version};
 use crate::time::TimeMs;
 
-/// Whether a version may be removed, by somebody who may or may not bypass the governance mode.
+/// Checks whether a version may be removed, by a caller who may or may not bypass GOVERNANCE retention.
 pub(crate) fn check_removal(
     version: &Version,
     now: TimeMs,
@@ -32,7 +32,7 @@ pub(crate) fn check_removal(
     }
 }
 
-/// Whether a write may replace what it would replace. `head` is the current object.
+/// Checks that no lock protects the version that a write would replace. `head` is the current object.
 pub(crate) fn check_overwrite(
     context: &Context<'_>,
     target: &Target,
@@ -43,7 +43,7 @@ pub(crate) fn check_overwrite(
     replaced.map_or(Ok(()), |version| check_removal(&version, context.now, false))
 }
 
-/// Changes one guard of a version; nothing else of it changes.
+/// Changes the ACL, the retention or the legal hold of a version, and nothing else.
 pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> ApplyResult {
     let bucket = guard::bucket(context, &set.target, Intent::Add)?;
     let mut changed = object::selected(context, &set.target, set.version)?;

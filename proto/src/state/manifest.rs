@@ -1,4 +1,4 @@
-//! The parts of large multipart versions, in rows beside the version's own.
+//! Manifests: the part lists of large multipart versions, which are stored in rows separate from the version's row.
 //!
 //! A manifest has small rows and an index, so a read or a move touches only the rows of its parts.
 //! One from before `MANIFEST_INDEX_LEVEL` has no index, and a single row until its first move splits it.

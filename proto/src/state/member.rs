@@ -15,10 +15,10 @@ use crate::state::key::{self, Prefix};
 use crate::state::{cluster_status, generation, rows, user_rules};
 use crate::tables::{Reader, scan};
 
-/// More nodes than join while one is cut off from the others.
+/// The node IDs of one catalog generation: more than can join while one node is cut off from the others.
 const NODES: u64 = 1000;
 
-/// Every node there ever was, ordered by id.
+/// All nodes, including removed ones, ordered by ID.
 pub fn all(reader: &dyn Reader) -> Vec<NodeRow> {
     rows::all(reader, &key::all(Prefix::Node))
 }
@@ -147,7 +147,7 @@ fn withdraw(context: &mut Context<'_>, which: impl Fn(&JoinToken) -> bool) {
     }
 }
 
-/// Removes every node but one, which gets a vote. Nobody can know which invitations were used up.
+/// Removes every node but one, which becomes a voter. The recovered catalog cannot know which join tokens were used.
 pub(crate) fn keep_only(
     context: &mut Context<'_>,
     recovered_node: NodeId,

@@ -1,5 +1,6 @@
-//! The steps by which the control group takes an adopted bucket over, and gives it back. It cannot see the shards, so
-//! whoever proposes a step has asked them under a settled generation, and names that.
+//! Applies the steps of a bucket migration and its rollback in the control group. The control group cannot read the
+//! shards, so the proposer checks them first, and names the bucket generation that all shards had applied. An *audit*
+//! is a pass that compares the source bucket with the rows.
 
 use crate::command::migration::MigrationChange;
 use crate::id::BucketId;
@@ -144,7 +145,7 @@ fn enter(
     bucket::put_changed(context, row)
 }
 
-/// What `vaultaire migrate` has checked holds only for a finish that runs to its end with the source.
+/// The source check of `vaultaire migrate` is valid only if the migration then finishes with the source available.
 fn forget_source_check(context: &mut Context<'_>, id: BucketId) {
     bucket::change_extras(context, id, |extras| {
         if let Some(record) = &mut extras.import {

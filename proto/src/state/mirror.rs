@@ -1,8 +1,8 @@
-//! Mirrored buckets in a shard. Sites keep the same versions, so every deletion replicates.
+//! Mirrored buckets in a shard. All sites keep the same versions of such a bucket, so every deletion replicates.
 //!
-//! A version and its deletion are ordered by a counter: the version wins if it has more revivals than the
-//! deletion names. A site that must keep a deleted version, for a lock or for an operator, raises the
-//! counter and sends the version again. So all sites reach one result, in whichever order changes arrive.
+//! A version and its deletion are ordered by a counter of *revivals*: the version wins if its counter is higher than
+//! that of the deletion. A site that must keep a deleted version, for a lock or for an operator, raises the counter
+//! and sends the version again. So all sites reach one result, in whichever order changes arrive.
 
 pub(crate) mod removal;
 pub(crate) mod recovery;

@@ -1,5 +1,5 @@
-//! Links the source of a move to its blob. Garbage collection checks the blob before it deletes the
-//! source, and repair copies the source if the blob has no intact copy.
+//! Tracks *move sources*: the old copies of a moved blob, until they are deleted. Garbage collection checks the live
+//! blob before it deletes a source, and repair copies the source if the blob has no intact copy.
 //!
 //! Sources are recorded from `TrackMoveSources` on, so replicas of all releases apply the entries
 //! before it alike.
@@ -108,7 +108,7 @@ pub(super) fn position(reader: &dyn Reader, copy: Location) -> Option<(BlobOwner
     Some((owner, u32::try_from(place).ok()?))
 }
 
-/// The live blobs of which this garbage holds a source. A source of a deleted version has none.
+/// The live blobs that were moved away from these garbage copies. A source of a deleted version has none.
 pub fn successors(reader: &dyn Reader, garbage: &[Location]) -> Vec<Successor> {
     let sources_in = |stored: &Location| rows::all(reader, &key::move_sources_in(*stored));
     let with_blob = |source| Some(Successor { blob: live_blob(reader, &source)?, source });

@@ -1,4 +1,5 @@
-//! Keys that clients ask for by name, in the control group. As in the ring, none ever loses its bytes.
+//! Encryption keys that clients select by name (SSE-KMS), in the control group. As in the key ring, key material is
+//! never deleted.
 
 use crate::rejection::Rejection;
 use crate::response::Response;
@@ -9,7 +10,7 @@ use crate::state::key::{self, Prefix};
 use crate::state::rows;
 use crate::tables::Reader;
 
-/// All keys that there ever were, or the one that has a name now.
+/// All keys, including deleted ones, or the key that currently has this name.
 pub fn named(reader: &dyn Reader, name: Option<&str>) -> Vec<NamedKey> {
     let Some(name) = name else { return rows::all(reader, &key::all(Prefix::NamedKey)) };
     let mut keys: Vec<NamedKey> = rows::all(reader, &key::named_keys(name));
@@ -17,13 +18,13 @@ pub fn named(reader: &dyn Reader, name: Option<&str>) -> Vec<NamedKey> {
     keys
 }
 
-/// Whether a key id means a key.
+/// Whether a key ID refers to an existing key.
 pub(crate) fn exists(reader: &dyn Reader, id: &str) -> bool {
     let name = named_key::name_of(id);
     name == OF_RING || !named(reader, Some(name)).is_empty()
 }
 
-/// Adds a key. Of one that is there, only the way to its manager changes.
+/// Adds a key. For an existing key, only the connection settings of its key manager change.
 pub(crate) fn put(context: &mut Context<'_>, new: &NamedKey) -> ApplyResult {
     if new.name.is_empty() || new.number < NUMBER_MIN || new.encrypted_key.is_empty() {
         return Err(Rejection::Malformed);
@@ -42,7 +43,8 @@ pub(crate) fn put(context: &mut Context<'_>, new: &NamedKey) -> ApplyResult {
     Ok(Response::Done)
 }
 
-/// Frees the name of a key that no bucket asks for. Its proposer has looked for objects that it encrypts.
+/// Frees the name of a key that no bucket is configured to use. The proposer has searched for objects that it
+/// encrypts.
 pub(crate) fn delete(context: &mut Context<'_>, name: &str) -> ApplyResult {
     let row = named(context.tables, Some(name)).pop().ok_or(Rejection::NoSuchNamedKey)?;
     let extras: Vec<BucketExtras> = rows::all(context.tables, &key::all(Prefix::BucketExtras));

@@ -1,4 +1,4 @@
-//! PUT, DELETE and tags of objects.
+//! Applies PUT, DELETE and tag changes to the objects of a shard, according to the bucket's versioning.
 
 use crate::command::profile::CommandScope;
 use crate::command::{DeleteMode, DeleteVersion, Operation, PutVersion, Target};

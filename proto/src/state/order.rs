@@ -1,5 +1,5 @@
-//! Gives new versions their IDs. In a versioned bucket, an ID has a time and is greater than that of every
-//! version that the key has or had here, so the order by cause is the same in all regions.
+//! Assigns IDs to new versions. In a versioned bucket, an ID contains a time and is greater than that of every
+//! version that the key has or had here, so all regions see the same causal order.
 
 use crate::command::Target;
 use crate::id::order::CLOCK_MAX;
@@ -52,7 +52,7 @@ fn unreplicated_id(context: &mut Context<'_>, bucket: &ShardBucket, target: &Tar
     context.writer().id_after(version::newest_id(context.tables, target.bucket, &target.key))
 }
 
-/// From now on the bucket's versions get ids for all regions.
+/// From now on, the bucket's version IDs are ordered across regions.
 pub(crate) fn share(context: &mut Context<'_>, bucket: BucketId) {
     let row: Option<ShardBucket> = rows::get(context.tables, &key::shard_bucket(bucket));
     let Some(row) = row.filter(|row| row.shared.is_none()) else { return };
@@ -61,7 +61,7 @@ pub(crate) fn share(context: &mut Context<'_>, bucket: BucketId) {
     rows::put(context.tables, key::shard_bucket(bucket), &ShardBucket { shared, ..row });
 }
 
-/// Notes an id whose time the clock did not give.
+/// Records an ID whose time is not behind the shard's clock, so that later writes sort after it.
 pub(crate) fn note_seen(context: &mut Context<'_>, bucket: BucketId, id: VersionId) {
     let Some(time) = id.time().filter(|time| *time >= context.now.min(CLOCK_MAX)) else { return };
     change_shared(context, bucket, |shared| shared.latest = shared.latest.max(time));

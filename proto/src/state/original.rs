@@ -1,5 +1,6 @@
-//! Objects of a migrating bucket whose bytes are at its source bucket: they get rows, leave for a tier, and come home.
-//! Nothing is deleted or replaced at the source bucket that the rows do not explain (I11).
+//! Applies migration commands to *originals*: objects of a migrating bucket whose data is still in the source bucket.
+//! The commands index them, move them to a tier, and write changes back in a rollback. Nothing is deleted or replaced
+//! in the source bucket unless the rows account for it (I11).
 
 mod observation;
 mod moves;
@@ -128,7 +129,8 @@ pub(crate) fn change(
     Ok(Response::Done)
 }
 
-/// Refuses while an object would be lost with its row, or with the way to its source bucket.
+/// Deletes a page of a migration's rows. Refuses while an object would be lost with its row, or with the connection
+/// to its source bucket.
 pub(crate) fn purge(context: &mut Context<'_>, bucket: BucketId) -> ApplyResult {
     let (row, totals) =
         (shard_bucket(context, bucket)?, pending_write_back::totals(context.tables, bucket));
@@ -188,7 +190,8 @@ pub(crate) fn purge(context: &mut Context<'_>, bucket: BucketId) -> ApplyResult 
     Ok(Response::Pruned { more })
 }
 
-/// Counts a version as an original no more, and returns what the source bucket has of it. None: it was none.
+/// Removes a version from the count of originals, and returns its fingerprint in the source bucket. None: it was not
+/// an original.
 pub(crate) fn forget(
     context: &mut Context<'_>,
     bucket: BucketId,
@@ -204,7 +207,7 @@ pub(crate) fn forget(
     Some(original)
 }
 
-/// Turns the parts into garbage that the move of an original has fetched so far.
+/// Turns the parts that the move of an original has copied so far into garbage.
 pub(crate) fn drop_parts(
     context: &mut Context<'_>,
     bucket: BucketId,
@@ -224,7 +227,8 @@ impl KeyRows<'_> {
         self.head.as_ref().is_some_and(Version::is_original)
     }
 
-    /// Makes the key what the source bucket has. `moved` says whether that has the bytes of the present object.
+    /// Makes the key's rows match the source bucket. `moved` says whether the source bucket has the data of the
+    /// current object.
     fn follow(&self, context: &mut Context<'_>, found: Option<&Fingerprint>, moved: bool) {
         let Self { bucket, owner, key, .. } = *self;
         if let Some(former) = &self.head {
@@ -284,7 +288,7 @@ fn check_shard(context: &Context<'_>, bucket: BucketId, key: &ObjectKey) -> Resu
         .ok_or(Rejection::Malformed)
 }
 
-/// The mode decides about these commands, and not the bucket's generation.
+/// These commands are validated against the migration mode, and not against the bucket's generation.
 fn target(bucket: BucketId, key: &ObjectKey) -> Target {
     Target { bucket, bucket_generation: 0, key: key.clone() }
 }

@@ -1,5 +1,6 @@
-//! Packs. Each is a write-once blob of an epoch like any other, so sweeps and the collector treat it so. Its
-//! row counts the members that are live, and it becomes garbage when the last one leaves (I12).
+//! Maintains the rows of packs, which each hold many small blobs, their *members*. A pack is a write-once blob of a
+//! write epoch, so sweeps and garbage collection treat it like any other. Its row counts the live members, and it
+//! becomes garbage when none is left (I12).
 
 use crate::command::placement::PlacementChange;
 use crate::id::BucketId;
@@ -61,7 +62,7 @@ fn extent_in(pack: &Blob, member: &PlacementChange) -> Option<Extent> {
     moved.new_copies().eq(expected).then_some(extent)
 }
 
-/// Counts a member that has become live. A pack without a row was found after the rows were rolled back.
+/// Counts a member that has become live. A pack without a row was found on its backend after a catalog rollback.
 pub(super) fn enter(
     context: &mut Context<'_>,
     (pack, extent): (Location, Extent),
@@ -78,8 +79,8 @@ pub(super) fn enter(
     rows::put(context.tables, key::blob(pack), &row);
 }
 
-/// Counts a member that is no longer live. After the last one, the pack becomes this `garbage`. One that was
-/// found waits for [`drop_empty`] instead, since more of its members may be found.
+/// Counts a member that is no longer live. After the last one, the pack gets the state `garbage`. A pack that was
+/// found after a rollback waits for [`drop_empty`] instead, since more of its members may be found.
 pub(super) fn leave(
     context: &mut Context<'_>,
     (pack, extent): (Location, Extent),
@@ -117,8 +118,8 @@ pub(crate) fn drop_empty(context: &mut Context<'_>, pack: Location) -> ApplyResu
     Ok(Response::Done)
 }
 
-/// Whether a member of this pack may be adopted: no row knows the pack, or none did. Members of any other
-/// one have been live before (I2).
+/// Whether a member that was found on a backend may become live: its pack has no row, or was itself found after a
+/// rollback. Members of any other pack have been live before (I2).
 pub(super) fn takes_found(context: &Context<'_>, pack: Location) -> bool {
     context.tables.get(&key::blob(pack)).is_none()
         || find(context, pack).is_some_and(|(_, usage)| usage.is_found)

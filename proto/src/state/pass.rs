@@ -1,5 +1,6 @@
-//! Passes over a bucket: they queue versions from before a rule, and all versions again for a region that has
-//! lost some. Tombstones follow the versions. A pass goes in pages, and stays only a little ahead of what is sent.
+//! Replication *passes*, which scan a bucket and queue its existing versions, then its tombstones, for one
+//! destination. A pass sends the versions that predate a rule. A *refill* is a pass that offers all versions again to
+//! a region that has lost some. A pass works in pages, and stays only a little ahead of the sender.
 
 use crate::catalog::{ListItem, ListVersions, ListedVersion};
 use crate::name::ObjectKey;
@@ -19,12 +20,12 @@ use crate::time::TimeMs;
 
 /// Versions that one command looks at.
 const PAGE: usize = 250;
-/// A pass pauses while so many of its versions wait.
+/// A pass pauses while this many of its versions are queued.
 pub const AHEAD_MAX: u64 = 10_000;
 /// A younger version still has its tombstone wherever it was removed, with two days left for the transfer.
 pub(super) const RECENT_MS: u64 = RETENTION_MS - 2 * 24 * 60 * 60 * 1000;
 
-/// Starts at the first key. A refill that has not ended stays one, also if its last versions are failed.
+/// Starts at the first key. An unfinished refill remains a refill, even if only failed versions are left.
 pub(crate) fn begin(link: &mut Link) {
     let was_refill = link.pass.as_ref().is_some_and(|pass| pass.is_refill);
     let is_refill = was_refill && (link.is_copying() || link.failed.count > 0);
@@ -237,7 +238,7 @@ fn is_recent_deletion(context: &Context<'_>, link: &Link, row: &Tombstone) -> bo
         && version::head(context.tables, link.bucket, &row.key).is_none()
 }
 
-/// What other regions wrote is sent too: they may be lost.
+/// Whether a pass sends this entry. Replicas are sent too, because the regions that wrote them may be lost.
 fn wants(rule: &ReplicationRule, entry: &VersionEntry) -> bool {
     let (can_travel, needs_restore) = match entry {
         VersionEntry::Object(version) => (!rule.excludes(entry), version.archived.is_some()),

@@ -1,5 +1,5 @@
-//! The rows that say how the source bucket of a migrating bucket differs from what clients see, and their totals.
-//! They are written together with the change itself, so no crash can lose what is owed to the source bucket.
+//! Pending write-backs: the rows that record how the source bucket of a migrating bucket differs from what clients
+//! see, and their totals. They are written in the same commit as the change, so no crash can lose a write-back.
 
 use std::ops::Bound;
 
@@ -46,7 +46,7 @@ pub fn page<T: Stored>(
     found.take(limit).map(|(row_key, value)| rows::decode(&row_key, &value)).collect()
 }
 
-/// The pending write-backs whose remains may be deleted at a time, the oldest first.
+/// The pending write-backs whose stale source objects may be deleted at a time, the oldest first.
 pub fn due(
     reader: &dyn Reader,
     bucket: BucketId,

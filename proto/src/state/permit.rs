@@ -1,7 +1,8 @@
-//! Write permits: the shards' record of the writes that nodes are forwarding to a source bucket.
+//! Write permits: the shards' record of the writes that nodes are forwarding to the source bucket of an adopted
+//! bucket.
 //!
-//! The rows of a bucket may become the truth only when they show every write that a client could
-//! have seen. A permit outlives its node, so a cutover also learns of writes that nobody finished.
+//! In a migration, the rows may become authoritative only when they reflect every write that a client could have
+//! seen. A permit outlives its node, so the cutover also learns of unfinished writes.
 
 use std::collections::BTreeSet;
 

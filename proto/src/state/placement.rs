@@ -1,5 +1,6 @@
-//! Applies `SetPlacement`. The new copies are on their backends already, and a concurrent overwrite or
-//! deletion wins. A change of tier ends in [`store`], which writes copies, tier and archive state together.
+//! Applies `SetPlacement`, which adds, removes or moves the copies of blobs. The new copies are on their backends
+//! already, and a concurrent overwrite or deletion wins. A change of tier ends in [`store`], which writes copies,
+//! tier and archive state together.
 
 pub(super) mod legacy;
 
@@ -191,7 +192,7 @@ pub(super) fn store(
     version::update(context, bucket, key, version);
 }
 
-/// Sets the tier and the archive state of a version whose copy was found, in any tier.
+/// Sets the tier and the archive state of a version whose copy was found on a backend after a recovery, in any tier.
 fn follow_found_copy(
     context: &mut Context<'_>,
     owner: BlobOwner,

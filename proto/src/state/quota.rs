@@ -1,5 +1,5 @@
-//! Quotas of buckets and users. Each shard has a share of them, and decides by it alone whether a
-//! write fits. `quota.rs` of this crate shares them out.
+//! Enforces the quotas of buckets and users. Each shard has a share of a quota, and decides from that share alone
+//! whether a write fits. The crate's top-level `quota.rs` computes the shares.
 
 use crate::command::{ShareQuota, Target};
 use crate::id::{BucketId, UserId};
@@ -38,8 +38,8 @@ pub(crate) fn mark_buckets(context: &mut Context<'_>, user: UserId) {
     }
 }
 
-/// Begins a round, which is numbered by its place in the log. A user's quota is shared by all of
-/// its buckets.
+/// Begins a round of dividing quotas, which is numbered by its log position. A user's quota covers all of its
+/// buckets.
 pub(crate) fn begin_sharing(context: &mut Context<'_>, id: BucketId) -> ApplyResult {
     let row: Bucket = rows::get(context.tables, &key::bucket(id)).ok_or(Rejection::NoSuchBucket)?;
     let user = user_rules::of(context.tables, row.owner).quota;

@@ -1,5 +1,6 @@
-//! Stops a region from sending after a long absence, when other regions may have forgotten what they
-//! removed. Failed attempts count as presence, so the region that stayed up continues to send.
+//! Stops a region from replicating after a long outage. The other regions' tombstones may have expired by then, so it
+//! could bring back versions that they have removed. A failed attempt to reach a remote counts as being up, so the
+//! region that stayed up continues to send.
 
 use crate::response::Response;
 use crate::row::link::{Contact, Presence};

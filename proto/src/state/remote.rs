@@ -1,4 +1,5 @@
-//! Other regions in the control group: those that buckets replicate to, and the notes of those that send here.
+//! Cross-region replication in the control group: the remotes that buckets replicate to, and the progress reports
+//! (*notes*) of the regions that replicate to this cluster.
 
 use crate::level::MIRROR_LEVEL;
 use crate::rejection::Rejection;
@@ -55,7 +56,7 @@ pub(crate) fn pause(context: &mut Context<'_>, name: &str, is_paused: bool) -> A
     Ok(Response::Done)
 }
 
-/// A backup that somebody tries out on another machine must not write into other regions.
+/// Pauses all remotes after a recovery: a backup that is restored as a test must not write to other regions.
 pub(crate) fn pause_all(context: &mut Context<'_>) {
     for row in all(context.tables) {
         rows::put(context.tables, key::remote(&row.name), &Remote { is_paused: true, ..row });
@@ -72,15 +73,16 @@ pub(crate) fn mark_paused_as_restored(context: &mut Context<'_>) {
     }
 }
 
-/// The rows may lack what was acknowledged. Without their notes, senders learn of that with the next one.
+/// Deletes all progress reports, because the catalog may have lost acknowledged replicas. Each sender detects that
+/// from the response to its next report.
 pub(crate) fn forget_notes(context: &mut Context<'_>) {
     for note in notes(context.tables) {
         context.tables.delete(&key::recovery_point_note(&note.sender, note.shard));
     }
 }
 
-/// Takes the recovery points of a sender that shows a receipt which this cluster remembers. Another sender is told of
-/// the history here, and offers everything again before its recovery points count.
+/// Stores the recovery points of a sender that presents a receipt which this cluster knows. Any other sender gets a
+/// receipt with a different `history`, and must offer all versions again before its recovery points count.
 pub(crate) fn note_recovery_points(
     context: &mut Context<'_>,
     note: &RecoveryPointNote,
@@ -95,7 +97,7 @@ pub(crate) fn note_recovery_points(
     let row_key = key::recovery_point_note(&note.sender, note.shard);
     let former = rows::get::<RecoveryPointNote>(context.tables, &row_key);
     let (lost_at, rolled_back_at) = match &former {
-        // The sender lacks versions that it wrote and sent here, although it may have all that it took.
+        // The sender has lost versions that it wrote and sent here, although it may have all that it received.
         Some(row) if ![TimeMs(0), row.lost_at].contains(&note.lost_at) => {
             (note.lost_at, context.now.max(row.rolled_back_at.plus_ms(1)))
         }
@@ -133,7 +135,7 @@ pub(crate) fn note_recovery_points(
     Ok(Response::Noted { receipt: row.receipt })
 }
 
-/// A note may have been in progress when its site was removed, and must not bring back that site's recovery points.
+/// A report may have been in flight when its site was removed, and must not bring back that site's recovery points.
 fn has_lost_access(reader: &dyn Reader, sender: &str) -> bool {
     let user = user::by_name(reader, &format!("{USER_PREFIX}{sender}"));
 
@@ -141,7 +143,7 @@ fn has_lost_access(reader: &dyn Reader, sender: &str) -> bool {
         && user.is_some_and(|user| access_key::of_user(reader, user.id).is_empty())
 }
 
-/// The last interruption of a sender's notes, if the next note arrives now.
+/// The last interruption of a sender's progress reports, if the next one arrives now.
 fn last_silence(context: &Context<'_>, former: &RecoveryPointNote) -> (TimeMs, TimeMs) {
     let is_resuming = context.now.since_ms(former.noted_at) >= SILENCE_MIN_MS;
     if is_resuming && revision::is_enabled(context.tables) {

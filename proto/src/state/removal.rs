@@ -1,8 +1,8 @@
-//! Replicates removals by version ID.
+//! Replicates deletions by version ID to other regions.
 //!
-//! A removal leaves a tombstone, which makes this region drop later replicas of the version, and an
-//! unsent row on each link. Other regions remove a delete marker too. They keep a data version, and
-//! only record that it must not be sent back.
+//! A removal leaves a tombstone, which makes this region drop later replicas of the version, and a queued row on each
+//! replication link. Other regions remove a delete marker too (an *undelete*). They keep a data version, and only
+//! record that it must not be sent back. A *purge* removes a marker and then all versions behind it.
 //!
 //! The removal of a delete marker that uncovers nothing stays local. Its tombstone only delivers the
 //! marker to a region that lacks it.

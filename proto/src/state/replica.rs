@@ -1,5 +1,6 @@
-//! Versions that arrive from other regions. Each keeps its id, which says where it is sorted in. So they
-//! may arrive in any order and any number of times. A version with a tombstone is dropped.
+//! Stores the versions that arrive from other regions. Each keeps its ID, which determines its position among the
+//! key's versions, so replicas may arrive in any order and any number of times. A version with a tombstone is
+//! dropped.
 
 use crate::command::replication::{BeginReplica, PutReplica, ReplicaBytes, upload_of_replica};
 use crate::command::{SendToTier, Target};
@@ -79,8 +80,8 @@ fn upload_id(context: &Context<'_>, target: &Target, version: VersionId) -> Uplo
     upload_of_replica(context.group, target.bucket, &target.key, version)
 }
 
-/// The version, if it has arrived before. Ordinary ids of two clusters can be the same, and a key has only
-/// one null version: what is here is never replaced by another one.
+/// The version, if it has arrived before. IDs without a timestamp can collide between clusters, and a key has only
+/// one null version: an existing version is never replaced by a different one.
 fn known(context: &Context<'_>, put: &PutReplica) -> Result<Option<VersionEntry>, Rejection> {
     let find =
         |selector| version::find(context.tables, put.target.bucket, &put.target.key, selector);
@@ -256,7 +257,7 @@ pub(crate) fn sort_in(
     newer
 }
 
-/// The version with its bytes here, which are live from now on. Changes nothing if it fails.
+/// The version with its local blobs, which become live. Changes nothing if it fails.
 fn with_bytes(
     context: &mut Context<'_>,
     put: &PutReplica,

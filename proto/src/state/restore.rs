@@ -1,5 +1,5 @@
-//! Restores of archived versions. Each has a row until the archive has made the copy, and then one
-//! that is found when the copy expires. Workers ask the archives, and report what they say.
+//! Tracks the restores of archived versions. A restore has one row while the archive makes the copy, and then a row
+//! that is indexed by the copy's expiry. Workers poll the archives, and commit the results.
 
 use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::object::archived::Restore;

@@ -1,5 +1,6 @@
-//! Records which garbage scheduled backups need. The copies of a deleted version name each other and their
-//! bucket, so that repair can maintain them. Bytes that never belonged to a version are not retained.
+//! Records which garbage is retained for scheduled backups; Object Lock retention is in `lock.rs`. The copies of a
+//! deleted version name each other and their bucket, so that repair can maintain them. Bytes that never belonged to a
+//! version are not retained.
 //!
 //! Both apply from `TrackRetention` on, so replicas of all releases apply the entries before it alike.
 
@@ -26,7 +27,7 @@ pub(super) fn track(context: &mut Context<'_>) -> Response {
     Response::Done
 }
 
-/// When bytes are due that no client could ever read.
+/// The deletion time for bytes that no client could ever read.
 pub(super) fn due_time_of_unused(context: &Context<'_>, untracked: TimeMs) -> TimeMs {
     if is_tracked(context.tables) { EXPIRED } else { untracked }
 }

@@ -21,7 +21,7 @@ pub(crate) enum Event {
 
 /// The revision of an entity. 0: it does not exist.
 pub fn of(reader: &dyn Reader, entity: &Entity) -> u64 {
-    // What has not changed since the upgrade has no record.
+    // An entity that has not changed since the upgrade has no record.
     let unrecorded = match entity {
         Entity::User(name) | Entity::UserPolicy(name) | Entity::UserGroups(name) => {
             user::by_name(reader, name).map(|user| user_rules::of(reader, user.id).changed)

@@ -1,5 +1,5 @@
-//! Roles and sessions, in the control group. Every request of a session reads its row, so it ends at once
-//! on all nodes. New sessions of a user remove its ended ones, so no worker has to.
+//! IAM roles and STS sessions, in the control group. Every request of a session reads its row, so a revocation takes
+//! effect at once on all nodes. Creating a session removes ended sessions of the same user, so no worker has to.
 
 use std::ops::Bound;
 
@@ -259,7 +259,8 @@ fn rules_of_account(reader: &(impl Reader + ?Sized), session: &Session) -> Optio
     Some(user_rules::of(reader, user.id))
 }
 
-/// No secret is encrypted twice alike, whereas two keys can have one time.
+/// Identifies a key by its encrypted secret. Ciphertexts are unique, whereas two keys can have the same creation
+/// time.
 fn digest_of(issuer: &AccessKey) -> u64 {
     xxh3_64(&issuer.encrypted_secret)
 }

@@ -1,5 +1,5 @@
-//! A shard's own copy of what it must know of the control group (I10). Older generations are
-//! ignored, so a late push cannot undo a newer one.
+//! A shard's own copy of the bucket and backend configuration from the control group (I10). Each push carries a
+//! generation counter, and older generations are ignored, so a late push cannot undo a newer one.
 
 use crate::command::ConfigureBucket;
 use crate::id::{BackendId, BucketId};

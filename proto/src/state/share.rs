@@ -1,4 +1,5 @@
-//! Shared links, in the control group. Every visit reads the row, so a link ends at once on all nodes.
+//! Share links, in the control group. Every use of a link reads its row, so a revocation takes effect at once on all
+//! nodes.
 
 use crate::id::{BucketId, UserId};
 use crate::rejection::Rejection;
@@ -65,7 +66,8 @@ pub(crate) fn delete_of_bucket(context: &mut Context<'_>, bucket: BucketId) {
     }
 }
 
-/// Exempts a legacy link from the guards as they are now.
+/// Exempts a link that predates `vaultaire:Share` from the current policies and public access setting, until they
+/// change.
 pub(crate) fn restore(context: &mut Context<'_>, user: UserId, id: &str) -> ApplyResult {
     let row_key = key::share(user, id);
     let row: Share = rows::get(context.tables, &row_key).ok_or(Rejection::NoSuchShare)?;

@@ -1,4 +1,5 @@
-//! Site replication in the control group. `crate::site` describes the entries.
+//! Site replication in the control group. Sites replicate an *entry* for each shared identity or bucket, which is the
+//! entry's *subject*. `crate::site` describes the entries.
 //!
 //! Code that changes a shared subject calls [`touch`]. At the end of the command, `capture` compares
 //! each touched subject with its entry, so no change is committed without its entry. `merge` takes the

@@ -1,5 +1,6 @@
-//! Counts the versions that a link's rules select, and that will not be sent: the recovery point has to
-//! name them as exceptions. They have no rows, so that lifecycle rules and tiering treat them as usual.
+//! Counts the versions that replication rules select but that will not be sent, for example because the rule is
+//! disabled. The recovery point must report them as exceptions. They get no queue rows, so that lifecycle rules and
+//! tiering treat them as usual.
 
 use crate::id::BucketId;
 use crate::object::VersionEntry;
@@ -11,7 +12,7 @@ use crate::state::context::Context;
 use crate::state::{unsent, upgrade};
 use crate::tables::Reader;
 
-/// Counts one version. Replicas of older releases would not.
+/// Counts one version, but only from command level 22 on, because replicas of older releases would not count it.
 pub(crate) fn count(context: &Context<'_>, link: &mut Link) {
     if upgrade::is_complete(context.tables) {
         link.skipped = link.skipped.saturating_add(1);
@@ -46,7 +47,7 @@ pub(crate) fn is_visible_there(reader: &dyn Reader, remote: &str, removal: Remov
     removal.is_of_marker() || removal == Removal::Erased && unsent::is_foreign(reader, remote)
 }
 
-/// Whether a pass was asked for a version, and leaves it out since it is in an archive.
+/// Whether replication of existing versions selects this version, but skips it because it is archived.
 pub(crate) fn is_left_in_archive(rule: &ReplicationRule, entry: &VersionEntry) -> bool {
     let is_archived = matches!(entry, VersionEntry::Object(version) if version.archived.is_some());
     is_archived

@@ -1,5 +1,6 @@
-//! Adopted buckets in the control group. A bucket is adopted from its first moment, so one that a request finds
-//! ordinary stays so. `migration.rs` has the modes in which its objects have rows.
+//! Adopted buckets, which serve a source bucket at another provider, in the control group. A bucket can be adopted
+//! only at its creation, so an ordinary bucket stays ordinary. `migration.rs` has the modes in which objects have
+//! rows.
 
 use crate::command::NewBucket;
 use crate::command::changes::BucketChange;
@@ -14,7 +15,7 @@ use crate::row::source_bucket::{AdoptionMode, SourceBucket};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::{bucket, cluster_status};
 
-/// Access control lists never count, since those of objects name accounts of the source bucket.
+/// Creates an adopted bucket. ACLs are disabled, since those of its objects name accounts of the source's provider.
 pub(crate) fn adopt(
     context: &mut Context<'_>,
     (name, owner): (&BucketName, UserId),
@@ -34,7 +35,7 @@ pub(crate) fn adopt(
     Ok(Response::Bucket(created))
 }
 
-/// The shards have nothing of it, so its deletion always succeeds.
+/// Deletes an adopted bucket. The shards have no rows for it, so the deletion always succeeds.
 pub(crate) fn forget(context: &mut Context<'_>, id: BucketId) -> ApplyResult {
     let row = bucket::open_bucket(context, id)?;
     if row.rules.adoption.ok_or(Rejection::NotAdopted)?.has_rows() {
@@ -43,7 +44,7 @@ pub(crate) fn forget(context: &mut Context<'_>, id: BucketId) -> ApplyResult {
     Ok(bucket::begin_deletion(context, row))
 }
 
-/// Refuses for an adopted bucket what only objects of the cluster's own can have.
+/// Rejects a feature that adopted buckets do not support.
 pub(crate) fn refuse_adopted(row: &Bucket) -> Result<(), Rejection> {
     row.rules.adoption.map_or(Ok(()), |_| Err(Rejection::Adopted))
 }

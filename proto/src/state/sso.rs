@@ -27,7 +27,8 @@ pub fn page(reader: &dyn Reader, after: Option<&SsoAccount>, limit: usize) -> Ve
     bindings.take(limit).collect()
 }
 
-/// An account never gets a user that exists: people choose their names at the provider.
+/// Finds or creates the user of an account. An account is never bound to an existing user by name, because people
+/// choose their own names at the provider.
 pub(crate) fn enrol(
     context: &mut Context<'_>,
     (issuer, subject): (&str, &str),

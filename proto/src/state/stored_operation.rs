@@ -1,4 +1,5 @@
-//! The rows of stored operations. An operation that has ended never changes again.
+//! Applies the changes of stored operations: long-running admin tasks, such as a verification, that save checkpoints
+//! in the control group. An operation that has ended never changes again.
 
 use crate::rejection::Rejection;
 use crate::response::Response;

@@ -1,5 +1,6 @@
-//! The phases of a switchover. Each one changes the write block in the same command, so a switchover
-//! cannot succeed after its block was ended or replaced.
+//! Applies the phases of a switchover, a planned move of clients to another region during which writes are blocked.
+//! Each phase changes the write block in the same command, so a switchover cannot succeed after its block was ended
+//! or replaced.
 
 use crate::id::BucketId;
 use crate::rejection::Rejection;

@@ -1,5 +1,5 @@
-//! Tiers in the control group: their storage classes, prices and watermarks. A tier is made up of the
-//! backends that name it.
+//! Tiers in the control group: their storage classes, prices and watermarks (the usage above which objects move to
+//! another tier). A tier consists of the backends that name it.
 
 use crate::rejection::Rejection;
 use crate::response::Response;

@@ -1,7 +1,6 @@
-//! How buckets use tiers: which ones their objects may be in, and how much moving them may lose.
-//! Each planned move says how much more it may cost than staying, its risk. It is refused if the
-//! risks of all moves would add up to more than the bucket's allowance. Shards only add up: prices
-//! are the planner's concern.
+//! Stores the tiering configuration of buckets, and enforces its budget. Each planned move states its *risk*: how
+//! much more it may cost than leaving the object in place. A move is refused if the summed risk would exceed the
+//! bucket's allowance. Shards only add up risks; the tiering planner computes them from prices.
 
 use crate::command::{ConfigureTiering, SetTiering};
 use crate::id::BucketId;
@@ -42,7 +41,7 @@ pub(crate) fn set(context: &mut Context<'_>, set: &SetTiering) -> ApplyResult {
     Ok(Response::Done)
 }
 
-/// Lets every shard learn the tiering of each bucket anew, though it may know a later one.
+/// After a recovery, makes every shard accept each tiering configuration again, even if it has seen a later one.
 pub(crate) fn renew(context: &mut Context<'_>) {
     for (bucket, row) in all(context.tables) {
         let generation = row.generation.saturating_add(generation::CHANGES);

@@ -1,5 +1,5 @@
-//! Stores and expires tombstones, and the records of versions that other regions have removed.
-//! `removal.rs` decides which removals get them.
+//! Stores and expires tombstones, which record that a replicated version was removed here, and the records of
+//! versions that other regions have removed. `removal.rs` decides which removals get them.
 
 use std::ops::Bound;
 

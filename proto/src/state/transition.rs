@@ -36,7 +36,7 @@ pub(crate) fn send(context: &mut Context<'_>, send: &SendToTier) -> ApplyResult 
         };
     }
     if let Some(risk) = send.risk_nano_usd {
-        // It is about to be read for another region, which no plan has reckoned with.
+        // The version is about to be read for replication, a cost that no tiering plan has included.
         if unsent::waits(context.tables, *bucket, key, version.id) {
             return Err(Rejection::Superseded);
         }
@@ -109,7 +109,7 @@ fn placement_after<'a>(
     Placement {
         tier: Some(tier),
         archive: moved.archive.as_deref().or(former).map(str::to_owned),
-        // What was restored are the former copies.
+        // A restore applies only to the former copies.
         keeps_restore: !moved.finished || blobs.is_empty(),
     }
 }

@@ -1,5 +1,6 @@
-//! The rows of versions that wait to be sent. Each is written in the same commit as its change, so none is
-//! lost. A version has at most one for each link, and only the row of its removal outlives it.
+//! The replication queues of a shard. Each queued version is a row that is written in the same commit as its change,
+//! so none is lost. A *link* connects a bucket to one destination, and has several queues (*lanes*). A version has at
+//! most one row for each link, and only the row of its removal outlives it.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -68,8 +69,8 @@ pub(crate) fn queue_written(
     status
 }
 
-/// Queues a replica that is about to become the newest version of its key, for plain S3 services only.
-/// They order writes by arrival, so this region may just have overwritten there what the replica's region sent.
+/// Queues a replica that is about to become the newest version of its key, for plain S3 services only. They order
+/// writes by arrival, so this region may just have overwritten the object that the replica's region sent there.
 pub(crate) fn queue_arrived(
     context: &mut Context<'_>,
     bucket: BucketId,
@@ -177,7 +178,7 @@ pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'
         let (is_whole, revision) = (row.is_whole || is_whole, row.revision.saturating_add(1));
         let reports_absence = reports_absence || row.reports_absence;
         let row = Unsent { is_whole, revision, reports_absence, restores, ..row };
-        // The recovery point does not wait for what a pass has found, and has to wait for this change.
+        // The recovery point does not wait for rows in the lane `Existing`, but has to wait for this change.
         if (place.lane, lane) != (Lane::Existing, Lane::New) {
             return insert(context.tables, link, place.lane, &row);
         }
@@ -292,7 +293,7 @@ pub fn places(
     row.unwrap_or_default().0
 }
 
-/// Whether a version waits for some region. Rules and plans leave it alone until it has arrived.
+/// Whether a version is queued for some region. Lifecycle rules and tiering plans skip it until it is delivered.
 pub fn waits(reader: &dyn Reader, bucket: BucketId, key: &ObjectKey, version: VersionId) -> bool {
     reader.get(&key::unsent_places(bucket, key, version)).is_some()
 }

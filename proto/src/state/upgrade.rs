@@ -1,4 +1,4 @@
-//! Tells `apply` in a shard when it may write the rows and fields of command level 22.
+//! Determines when a shard may write the rows and fields of command level 22 during a rolling upgrade.
 
 use crate::state::move_source;
 use crate::tables::Reader;

@@ -52,8 +52,8 @@ pub(crate) fn put_part(context: &mut Context<'_>, put: &PutPart) -> ApplyResult 
     }
     find(context.tables, &put.target, put.upload)
         .inspect_err(|_| blob::discard_new(context, &put.blob))?;
-    // Parts count once their upload is complete. One that would not fit as an object never can, so
-    // nobody sends the rest in vain.
+    // Parts count towards the quota only once their upload is complete. A part that alone exceeds the quota is
+    // rejected now, so that the client does not send the rest in vain.
     let head = version::head(context.tables, put.target.bucket, &put.target.key);
     if !put.ignores_quota {
         quota::check(context, &put.target, &bucket, head.as_ref(), put.blob.content_bytes())?;

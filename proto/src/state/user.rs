@@ -120,7 +120,7 @@ pub(crate) fn delete(context: &mut Context<'_>, id: UserId) -> ApplyResult {
         site::touch_account(context, &SsoAccount { issuer: sso_issuer, subject: sso_subject });
     }
 
-    // Without a row of rules, whatever still holds the id would count as unrestricted.
+    // Without a row of rules, a credential that still has this ID would count as unrestricted.
     let changed = context.position_number();
     user_rules::put(context, id, |_| UserRules {
         is_disabled: true,

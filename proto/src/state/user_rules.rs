@@ -1,5 +1,5 @@
-//! Policies and groups of users, in the control group. A user that never had either is limited by
-//! the rules of buckets alone.
+//! Policies and groups of users, in the control group. A user that never had either is limited only by the policies
+//! and ACLs of buckets.
 
 use crate::command::changes::UserRulesChange;
 use crate::id::UserId;
@@ -26,8 +26,8 @@ pub fn groups_of(reader: &(impl Reader + ?Sized), rules: &UserRules) -> Vec<User
     rules.groups.iter().filter_map(|name| rows::get(reader, &key::user_group(name))).collect()
 }
 
-/// An access key, with the last change of its user's policies. Whoever authenticates a request reads
-/// this, so no later request is allowed by former policies.
+/// An access key, with the last change of its user's policies. Authentication reads this for every request, so no
+/// later request is allowed by former policies.
 pub fn access_key(reader: &(impl Reader + ?Sized), id: &str) -> Option<AccessKey> {
     // Every request comes here, so the likelier table is first.
     let mut tables = [key::access_key, key::session];

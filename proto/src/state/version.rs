@@ -132,7 +132,7 @@ pub(crate) fn update(
     }
 }
 
-/// The same for what may be a delete marker, and has a row.
+/// The same for an entry that has a version row, and may be a delete marker.
 pub(crate) fn update_entry(
     context: &mut Context<'_>,
     bucket: BucketId,
@@ -209,7 +209,7 @@ pub(crate) fn body_of_parts(context: &mut Context<'_>, parts: Vec<Part>) -> Body
     Body::Manifest { parts: count }
 }
 
-/// What the row of a new version must say of the manifest rows that this command has written.
+/// The manifest ID that a new version's row must store for the manifest rows that this command has written.
 pub(crate) fn manifest_name(
     context: &Context<'_>,
     id: VersionId,

@@ -1,4 +1,5 @@
-//! The recovery area of a bucket: its deleted and expired versions. Clients cannot reach them.
+//! The recovery area of a mirrored bucket, which keeps deleted and expired versions so that an operator can recover
+//! them. Clients cannot reach them.
 //!
 //! It keeps delete markers too, so that a recovery does not reveal the objects that they have hidden.
 

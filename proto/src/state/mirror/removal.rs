@@ -1,4 +1,5 @@
-//! Sends deletions by version ID and expirations to the other sites, and applies theirs.
+//! Replicates deletions by version ID and lifecycle expirations between the sites of a mirrored bucket: queues the
+//! local ones, and applies those of other sites.
 
 use super::{as_queued, find, for_each_site, is_on, leads_to_site, queue_for_sites, recovery};
 use crate::command::Target;
@@ -171,7 +172,7 @@ fn revive(context: &mut Context<'_>, target: &Target, entry: VersionEntry, sent:
     queue_for_sites(context, target, &entry);
 }
 
-/// Stores the tombstone, and tells the regions that are no sites what they would learn of a local removal.
+/// Stores the tombstone, and queues the removal for regions that are not sites, as for a local removal.
 fn record(
     context: &mut Context<'_>,
     Target { bucket, key, .. }: &Target,

@@ -1,5 +1,5 @@
-//! Lets one worker at a time change a key at the source bucket. If nobody learns what came of its request, the next one
-//! waits until that can no longer be on its way.
+//! Claims, which allow only one worker at a time to change a key in the source bucket of a migration. If the outcome
+//! of a worker's request is unknown, the next worker waits until that request can no longer be in flight.
 
 use super::KeyRows;
 use crate::command::migration::CLAIM_MS_MIN;
@@ -42,7 +42,7 @@ impl KeyRows<'_> {
         let due = context.now.plus_ms(context.settings.drain_ms.max(CLAIM_MS_MIN));
         pending_write_back::update(context, self.bucket, self.key, |row| {
             (row.claim, row.due) = (Some(revision), due);
-            // Only the tags of an original go home.
+            // For an object whose data is still in the source bucket, only the tags are written back.
             if !self.is_original() {
                 (row.stale_object, row.returning) = (found.cloned(), returning);
             }

@@ -1,4 +1,4 @@
-//! Creates and removes the rows of versions that are imported from a versioned source.
+//! Creates and removes the rows of the versions that a migration imports from a versioned source bucket.
 //!
 //! Such a source is never changed after the cutover, so there are no pending write-backs. The shard only records
 //! that clients have changed something, which ends the possibility of a rollback, and which imported
@@ -70,7 +70,8 @@ pub(super) fn check_history(versions: &[SourceVersion]) -> Result<(), Rejection>
 }
 
 impl Import<'_> {
-    /// Replaces the key's entries by a history. The oldest entries stay as far as they agree with it.
+    /// Replaces the key's entries by the source's list of versions. The oldest entries stay as far as they agree with
+    /// it.
     pub fn replace(
         &self,
         context: &mut Context<'_>,

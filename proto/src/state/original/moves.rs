@@ -1,4 +1,5 @@
-//! The move of an original to a tier. As in `transition.rs`, an overwrite or a DELETE meanwhile wins.
+//! Applies the move of an *original*, an object whose data is still in the source bucket of a migration, to one of
+//! the cluster's tiers. As in `transition.rs`, a concurrent overwrite or DELETE wins.
 
 use super::{KeyRows, drop_parts, forget, target};
 use crate::command::CreateUpload;
@@ -53,7 +54,7 @@ impl KeyRows<'_> {
         Ok(())
     }
 
-    /// The moving original with all that was read of it at the source bucket, but for its bytes.
+    /// The moving original with all metadata that was read from the source bucket, but without its data.
     pub(super) fn described(
         &self,
         transition: u64,
@@ -115,7 +116,7 @@ impl KeyRows<'_> {
         Ok(())
     }
 
-    /// Makes the bytes the version's. Changes nothing if it fails.
+    /// Attaches the copied data to the version. Changes nothing if it fails.
     fn body(
         &self,
         context: &mut Context<'_>,
@@ -126,7 +127,7 @@ impl KeyRows<'_> {
         let owner = BlobOwner::Version { bucket, key: key.clone(), version: original.id };
         if let Some(part) = whole {
             blob::make_live(context, &part.blob, &owner);
-            // Copies and checks take the ETag of a whole body for its MD5.
+            // Copying and verification treat the ETag of a single-part body as its MD5.
             return Ok(match part.md5 == original.etag.md5 {
                 true => Body::Whole(part.blob.clone()),
                 false => Body::Parts(vec![part.clone()]),

@@ -1,4 +1,6 @@
-//! What becomes of an object that was seen at the source bucket, or missed there.
+//! Reconciles the rows of one key of a migrating bucket with the object that was found, or was missing, in the source
+//! bucket. The result is an updated row, a stale source object to delete, or an out-of-band write for an operator. An
+//! *original* is an object whose data is still in the source bucket.
 
 use super::KeyRows;
 use crate::command::migration::Occasion;
@@ -44,7 +46,8 @@ impl KeyRows<'_> {
         Ok(())
     }
 
-    /// The former bytes of an original are gone, so its row follows at once. Anything else is left as it is.
+    /// Handles a suspected difference. The former data of a changed original is gone, so its row is updated at once.
+    /// Any other object is left as it is.
     fn doubt(&self, context: &mut Context<'_>, found: Option<&Fingerprint>) {
         if self.explains(found) {
             return self.refresh_class(context, found);
@@ -71,8 +74,8 @@ impl KeyRows<'_> {
         }
     }
 
-    /// A write that began before the bucket was owned may end after that. If the key has changed here by then, the
-    /// write is not acknowledged, and its object goes.
+    /// A forwarded write that began before the cutover may end after it. If the key has changed here by then, the
+    /// write is not acknowledged, and its object in the source bucket becomes stale.
     fn take_forwarded(
         &self,
         context: &mut Context<'_>,
@@ -124,7 +127,8 @@ impl KeyRows<'_> {
         Ok(())
     }
 
-    /// The decision counts only for the object that was reported.
+    /// Applies an operator's decision on an out-of-band write. The decision applies only to the object that was
+    /// reported.
     fn resolve(
         &self,
         context: &mut Context<'_>,

@@ -1,4 +1,5 @@
-//! Applies what was seen of one key at a versioned source.
+//! Reconciles the rows of one key of a migrating bucket with its *history*: the versions and delete markers that the
+//! versioned source bucket has for the key. An *original* is a version whose data is still in the source bucket.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Applies the commands that `SetPlacement` succeeds, by converting them to it. The resulting rows must
-//! equal those of earlier releases.
+//! Applies the older commands that `SetPlacement` supersedes, by converting them to it. The resulting rows must equal
+//! those of earlier releases.
 
 use super::{Removal, apply};
 use crate::command::disks::MoveCopy;

@@ -1,5 +1,5 @@
-//! Reads the rows of a list forwards, and skips those that it does not show. A seek costs as much as ten
-//! rows in fresh tables and as fifty after a large deletion, so what is near is stepped to.
+//! A cursor that reads the rows of a listing in order, and skips those that it does not show. A seek costs as much as
+//! ten rows in fresh tables and as fifty after a large deletion, so the cursor steps to nearby rows instead.
 
 use std::iter::Peekable;
 use std::ops::Bound;
@@ -32,7 +32,7 @@ impl<'a> Cursor<'a> {
         self.rows.peek()
     }
 
-    /// The next row, if its key begins so.
+    /// The next row, if its key has this prefix.
     pub fn next_with(&mut self, prefix: &[u8]) -> Option<TableRow> {
         self.rows.next_if(|(key, _)| key.starts_with(prefix))
     }
@@ -46,7 +46,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Goes on beyond the former end, after all rows before that were read.
+    /// Extends the range, after all rows before the former end were read.
     pub fn extend_to(&mut self, end: Vec<u8>) {
         let from = std::mem::take(&mut self.from).max(std::mem::take(&mut self.end));
         *self = Self::new(self.reader, from, end);
@@ -67,7 +67,7 @@ pub fn after(mut key: Vec<u8>) -> Vec<u8> {
     key
 }
 
-/// The smallest key after all that begin so. The first byte of a row's key is never the last there is.
+/// The smallest key after all keys with this prefix. The first byte of a row key is never 0xff.
 pub fn past(prefix: &[u8]) -> Vec<u8> {
     prefix_end(prefix).unwrap_or_default()
 }

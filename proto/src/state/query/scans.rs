@@ -1,4 +1,4 @@
-//! Pages over a shard's rows for workers and `verify`: epochs, garbage, blobs, versions.
+//! Paged scans of a shard's rows for workers and `verify`: write epochs, garbage, blobs and versions.
 
 use std::ops::Bound;
 

@@ -132,9 +132,9 @@ fn with_null(mut found: Vec<VersionEntry>, null: Option<VersionEntry>) -> Vec<Ve
     found
 }
 
-/// Finds the keys of a page, one after the other. A key has a head, rows of versions, or both. Deleted
-/// rows stay in the tables for a while, and every search passes them. So the search among the heads stays
-/// near that among the versions. Otherwise a page of delete markers would cost as much as all of them.
+/// Finds the keys of a page, one after the other. A key has a head row (its current object), version rows, or both.
+/// Deleted rows stay in the tables for a while, and every scan must skip them. So the scan of head rows stays near
+/// that of version rows. Otherwise a page of delete markers would cost as much as all of them.
 struct NextKeys<'a> {
     shard: &'a dyn Reader,
     list: &'a ListVersions,

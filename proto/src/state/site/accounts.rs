@@ -1,5 +1,5 @@
-//! The SSO accounts that deleted users block. Each has an entry of its own, since the entry of a user
-//! passes to the next user of that name.
+//! Replicates between sites which SSO accounts are blocked because their user was deleted. Each such account has its
+//! own replicated entry, since the entry of a user passes to the next user of that name.
 
 use crate::row::identity::SsoAccount;
 use crate::site::entry::SiteEntry;

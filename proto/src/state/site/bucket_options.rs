@@ -1,4 +1,5 @@
-//! The commands with which an operator excludes or includes a bucket, and chooses what the sites share of it.
+//! Applies the commands with which an operator excludes a bucket from site replication, includes it again, or chooses
+//! which of its settings the sites share.
 
 use crate::rejection::Rejection;
 use crate::site::field;

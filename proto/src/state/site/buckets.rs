@@ -1,6 +1,6 @@
-//! Puts the entries of buckets into effect. No entry destroys data: a mirrored
-//! bucket that another site has deleted keeps its versions for recovery, and any other is deleted here only
-//! if all shards find it empty.
+//! Applies a bucket's *entry*, the state that sites replicate, to the local bucket. No entry destroys data: a
+//! mirrored bucket that another site has deleted keeps its versions for recovery, and any other is deleted here only
+//! if all shards find it empty. An entry's *epoch* counts the creations and deletions of the name.
 
 use crate::command::NewBucket;
 use crate::name::BucketName;

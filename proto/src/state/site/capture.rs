@@ -1,4 +1,5 @@
-//! Turns local changes of a subject into writes to its entry.
+//! Records local changes of a shared identity or bucket (the *subject*) in its *entry*, the state that other sites
+//! pull. An entry's *epoch* counts the creations and deletions of the subject.
 
 use std::collections::BTreeSet;
 

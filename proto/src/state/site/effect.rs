@@ -1,4 +1,5 @@
-//! The result of putting an entry into effect at this site.
+//! The result of applying a replicated identity or bucket entry at this site: success, or the problem that prevents
+//! it.
 
 use crate::site::problem::Problem;
 use crate::site::subject::Subject;

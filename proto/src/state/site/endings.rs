@@ -1,6 +1,7 @@
-//! A bucket can outlast its epoch: an excluded one at every site, and a deleted one where it is not empty.
-//! The entry therefore keeps the last state of that epoch, so that a revocation which preceded the
-//! exclusion or deletion, or was concurrent with it, still takes effect.
+//! Merges the replicated entry of a bucket that was deleted or excluded from site replication. Either ends the
+//! entry's *epoch*, one lifetime of the name, but the bucket can remain: an excluded one at every site, and a deleted
+//! one where it is not empty. The entry therefore keeps the last state of that epoch, so that an earlier or
+//! concurrent revocation still takes effect.
 
 use crate::site::entry::SiteEntry;
 use crate::site::field;

@@ -1,5 +1,5 @@
-//! Ends the epoch of a bucket's entry, by a deletion or an exclusion. An epoch is one lifetime of a name.
-//! The entry keeps the last state of the ended epoch as its predecessor.
+//! Ends the epoch of a bucket's replicated entry, when the bucket is deleted or excluded from site replication. An
+//! *epoch* is one lifetime of a name. The entry keeps the last state of the ended epoch as its *predecessor*.
 
 use crate::site::entry::{LocalState, SiteEntry};
 use crate::site::field;

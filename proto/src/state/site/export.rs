@@ -1,4 +1,5 @@
-//! Reads a local user, key, group, role or bucket as the fields that mean the same at every site.
+//! Converts a local user, key, group, role or bucket to the fields that site replication shares. The fields mean the
+//! same at every site.
 
 use crate::id::UserId;
 use crate::name::BucketName;
@@ -126,7 +127,7 @@ fn of_role(reader: &dyn Reader, name: &str) -> Option<Fields> {
     Some(fields)
 }
 
-/// What the node encrypts the bearer token of an identity provider for.
+/// The purpose string with which a node encrypts the bearer token of an identity provider.
 pub(super) fn token_purpose(issuer: &str) -> String {
     format!("ticket/issuer/{issuer}")
 }

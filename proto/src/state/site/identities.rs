@@ -1,4 +1,5 @@
-//! Puts the entries of groups, users, keys and roles into effect, through the code of local changes.
+//! Applies the *entries* that sites replicate for groups, users, keys and roles to the local identities. It uses the
+//! same code as local changes.
 
 use crate::command::changes::UserRulesChange;
 use crate::id::UserId;
@@ -48,8 +49,8 @@ pub(super) fn apply_group(context: &mut Context<'_>, entry: &mut SiteEntry) -> E
     Ok(())
 }
 
-/// Its members were added concurrently with the deletion. Each is quarantined, unless the removal of
-/// its membership is still to arrive.
+/// Deletes a group. Any remaining members were added concurrently with the deletion. Each is quarantined (denied all
+/// access), unless the removal of its membership is still to arrive.
 fn delete_group(context: &mut Context<'_>, name: &str) -> Effect {
     for user in rows::all::<User>(context.tables, &key::all(Prefix::User)) {
         let mut groups = user_rules::of(context.tables, user.id).groups;

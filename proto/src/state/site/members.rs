@@ -1,4 +1,5 @@
-//! Sites join and leave. Every other site has a user `remote@NAME` with the site's key, and a remote.
+//! Applies the joins and removals of sites in site replication. For every other site, this cluster has a user
+//! `remote@NAME` with that site's access key, and a remote to replicate to.
 
 use crate::region::REMOTE_POLICY;
 use crate::rejection::Rejection;
@@ -291,7 +292,8 @@ fn leave(context: &mut Context<'_>) {
     }
 }
 
-/// Notes without a remote show that a cluster has outlasted the other regions. A site that leaves them has not.
+/// Progress reports without a remote show that a cluster has outlasted the other regions. That is not true of a site
+/// that leaves, so it deletes them.
 fn forget_former_senders(context: &mut Context<'_>) {
     for note in remote::notes(context.tables) {
         if note.recovery_points.is_empty()

@@ -1,4 +1,5 @@
-//! Merges the entry of another site, and puts the result into effect.
+//! Merges another site's *entry*, the replicated state of a shared identity or bucket, into the local entry, and
+//! changes that identity or bucket to match.
 
 use crate::level::MIRROR_LEVEL;
 use crate::row::identity::Entity;
@@ -90,7 +91,7 @@ pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
     };
     entry.local.problem = effect.err();
 
-    // What has just been written is no local change.
+    // The values that the merge has just written must not count as a local change.
     let fields = export::fields(context.tables, &entry).filter(|_| entry.local.epoch > 0);
     entry.local.digests = fields.as_ref().map(capture::digests).unwrap_or_default();
     context.touched.insert(entry.subject.clone());

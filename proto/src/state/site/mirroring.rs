@@ -1,5 +1,6 @@
-//! Whether sites mirror their buckets. Each site's entry has a flag, and all must have it. So an upgrade
-//! changes nothing by itself, and neither does a site that an earlier release has joined.
+//! Decides whether sites mirror their buckets, which means that all deletions replicate. Each site publishes a flag,
+//! and all must have it. So an upgrade changes nothing by itself, and neither does a site that an earlier release has
+//! joined.
 
 use crate::site::entry::SiteEntry;
 use crate::site::subject::SubjectKind;

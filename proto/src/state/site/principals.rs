@@ -1,5 +1,6 @@
-//! Binds the names in a bucket policy to the users and roles that they meant where the policy was set, so
-//! that no permission passes to another one of that name.
+//! Binds the names in a replicated bucket policy to the users and roles that they meant at the site where the policy
+//! was set, so that no permission passes to another identity of that name. A binding is the name's *epoch*, which
+//! counts its creations and deletions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,7 +66,8 @@ fn bindings_of(
     bound
 }
 
-/// The policy that a bucket has here. It grants nothing to a local user whom it does not mean.
+/// The policy that a bucket has here. It grants nothing to a local user who only has the same name as the intended
+/// one.
 pub(super) fn policy_in_effect(reader: &dyn Reader, entry: &SiteEntry) -> (String, Effect) {
     let policy = String::from_utf8_lossy(&entry.value(field::POLICY)).into_owned();
     let named = users::named(&policy);

@@ -1,6 +1,6 @@
-//! A group can deny access, so the loss of a membership can grant some. A user who has lost a membership
-//! through concurrent changes is put into a group that denies everything, until an operator sets the
-//! user's groups.
+//! Quarantines a user who has lost a group membership through concurrent changes at different sites. A group can deny
+//! access, so losing a membership can grant some. The user is therefore put into a group that denies everything,
+//! until an operator sets the user's groups.
 
 use crate::command::changes::UserRulesChange;
 use crate::row::rules::UserGroup;

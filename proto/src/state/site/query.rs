@@ -1,4 +1,4 @@
-//! Answers the queries about sites.
+//! Answers the queries of site replication: the membership, and the replicated entries of identities and buckets.
 
 use crate::site::change::{SiteQuery, value_bytes};
 use crate::site::entry::SiteEntry;

@@ -1,4 +1,5 @@
-//! Tells a role from a deleted one of the same name, in the owners, grants and policies of buckets.
+//! Distinguishes a role from a deleted one of the same name, in the owners, grants and policies of buckets that sites
+//! share. The *epoch* of a name counts its creations and deletions.
 //!
 //! A role that is created from level 23 on is *distinct*: references to it carry its epoch, and no earlier
 //! reference means it. Any other role has kept the grants of its predecessors, as it did at its own site.

@@ -1,4 +1,5 @@
-//! The rows of site replication: the membership, the entries, and their two indexes.
+//! Reads and writes the rows of site replication: the membership, the replicated entries of identities and buckets,
+//! and the indexes of changed entries and of entries that need attention.
 
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -1,4 +1,5 @@
-//! Site tokens end with the operator who has created them, as the tokens of nodes do.
+//! Revokes site tokens, which admit a joining site, when their creator loses access. Join tokens of nodes do the
+//! same.
 //!
 //! A token is an access key. Its description names the creator, because user IDs differ between sites.
 
