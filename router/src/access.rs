@@ -1,6 +1,6 @@
 //! Access control. A bucket's owner may do everything that no policy denies, and everybody else only
-//! what a policy or an ACL allows. A restricted user may do only what policies allow, in its own
-//! buckets too. The policy of a key or a session narrows all that.
+//! what a policy or an ACL allows. A restricted user, one to whom user or group policies apply, may do only
+//! what policies allow, in its own buckets too. The policy of an access key or a session can only narrow that.
 //!
 //! Every operation on a bucket begins here. A decision can depend on the object's ACL or tags, so
 //! operations get versions only from [`object`], which returns the version that it authorized.
@@ -33,7 +33,7 @@ use crate::error::code::Code;
 use crate::operation::S3Operation;
 use crate::{acl, alias, functions, limits};
 
-/// What a request needs permission for: actions on its bucket, or on one of the bucket's objects.
+/// The permissions that a request needs: actions on its bucket, or on one of the bucket's objects.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted<'a> {
     pub call: &'a Call,
@@ -54,7 +54,7 @@ pub struct Wanted<'a> {
 /// The object whose ACL and tags a decision uses.
 #[derive(Clone, Copy, Debug)]
 pub enum Existing<'a> {
-    /// It is read if a rule needs it. Such a decision admits a request, but authorizes no version.
+    /// The object is read if a policy or ACL needs it. Such a decision admits a request, but authorizes no version.
     Unread,
     /// None: there is no such object.
     Version(Option<&'a Version>),
@@ -63,7 +63,7 @@ pub enum Existing<'a> {
 }
 
 impl<'a> Wanted<'a> {
-    /// What the operation of a request needs.
+    /// The permissions that the request's operation needs.
     pub fn of(call: &'a Call) -> Self {
         let (key, version) = (call.key.as_ref(), call.query.get("versionId"));
         let operation = match call.operation {
@@ -84,7 +84,7 @@ impl<'a> Wanted<'a> {
         }
     }
 
-    /// What it needs to learn whether a key has an object.
+    /// The permission that a request needs in order to learn whether a key has an object.
     pub fn listing(call: &'a Call, key: Option<&'a str>) -> Self {
         Self {
             actions: &["s3:ListBucket"],
@@ -103,8 +103,8 @@ impl<'a> Wanted<'a> {
         Self { existing: Existing::Version(version), ..self }
     }
 
-    /// The actions, and those for what the headers of a write give to the new object. Otherwise who
-    /// may only write could lock objects for ever, or show them to everyone.
+    /// The actions, plus those for the settings that a write's headers give to the new object. Otherwise a
+    /// user who may only write could lock objects for ever, or make them public.
     fn with_headers(self) -> impl Iterator<Item = &'static str> {
         let headers = &self.call.headers;
         let of_headers = self.writes().then(|| actions::of_new_object(headers));
@@ -135,7 +135,7 @@ pub enum Refusal {
     PublicAccessBlocked,
 }
 
-/// The bucket that the request names, if its sender may do there what it asks for.
+/// Returns the bucket that the request names, if the sender is authorized for the operation.
 pub async fn bucket(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
     let bucket = named_bucket(ctx, call).await?;
     admit(ctx, call, &bucket).await?;
@@ -182,7 +182,7 @@ pub async fn reload(ctx: &Context, name: &BucketName, wanted: Wanted<'_>) -> Res
     Ok(bucket)
 }
 
-/// The bucket's row, whoever owns it.
+/// Reads the bucket's row without checking access.
 pub async fn read(ctx: &Context, name: &BucketName) -> Result<Option<Bucket>, Error> {
     let row = queries::bucket(&*ctx.catalog, Consistency::Linearizable, name.clone()).await?;
     auth::remember_region(row.as_ref());
@@ -194,8 +194,8 @@ fn existing_bucket(row: Option<Bucket>, name: &BucketName) -> Result<Bucket, Err
         .ok_or_else(|| Error::new(Code::NoSuchBucket).detail("BucketName", name.as_str()))
 }
 
-/// Checks that the sender may do everything that is wanted. What denies it wins over all that allows
-/// it; which statement that was is logged, and never told to the client.
+/// Checks that the sender may perform all wanted actions. A Deny overrides every Allow. The denying
+/// statement is logged, and never revealed to the client.
 pub async fn check(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) -> Result<(), Error> {
     refusal(ctx, bucket, wanted).await?.map_or(Ok(()), |_| Err(denied(wanted)))
 }
@@ -220,7 +220,7 @@ pub async fn refusal(
         return Ok(None);
     }
 
-    // Boxed, so that other requests do not carry its size.
+    // Boxed, to keep the future of other requests small.
     Box::pin(evaluation::refusal(ctx, bucket, wanted)).await
 }
 
@@ -264,7 +264,7 @@ pub async fn confirm(
     check(ctx, bucket, Wanted { identity: &identity, ..Wanted::of(call) }).await
 }
 
-/// The same after a slow document. Later checks, such as those of each key of DeleteObjects, use the
+/// Like `confirm`, after a slow XML body. Later checks, such as those of each key of DeleteObjects, use the
 /// current identity too.
 pub async fn confirm_after_document(
     ctx: &Context,
@@ -334,13 +334,13 @@ pub async fn allows_on_cluster(ctx: &Context, call: &Call, action: &str) -> Resu
         return Ok(is_allowed);
     }
 
-    // An operator views everything, so a Deny of that removes both.
+    // Operating includes viewing everything, so a Deny of the view action removes both permissions.
     let refusal = account::refusal(ctx, call, AccountAction::new(VIEW, "*")).await?;
     Ok(!matches!(refusal, Some(Refusal::Denied { .. })))
 }
 
-/// Hides whether an object exists from those who may not list its key. Visitors of a website learn it of
-/// every key that they may read.
+/// Hides whether an object exists from senders who may not list its key. Visitors of a website may learn
+/// that for every key that they may read.
 pub async fn hide_absence(
     ctx: &Context,
     bucket: &Bucket,

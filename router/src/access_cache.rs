@@ -1,4 +1,4 @@
-//! What access control has read before: the policies of buckets and the names of users.
+//! Caches the inputs of access control: the parsed policies of buckets, users and sessions, and user names.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -15,7 +15,7 @@ use vaultaire_proto::{BucketId, UserId};
 
 use crate::limits;
 
-/// Who may use a bucket, and what else its requests must know.
+/// A bucket's access settings, and the other rules that its requests need.
 #[derive(Debug)]
 pub struct Rules {
     pub policy: Option<Policy>,
@@ -30,17 +30,17 @@ pub struct Rules {
     pub website: Option<Website>,
 }
 
-/// A policy of a user, with what the log calls it.
+/// A policy of a user, with its name for the log.
 #[derive(Debug)]
 pub struct UserPolicy {
     pub source: String,
     pub policy: Policy,
 }
 
-/// Values with the change that they are of, by their owners.
+/// Cached values by owner, each with the change number for which it is valid.
 type Changing<K, V> = Mutex<HashMap<K, (u64, Arc<V>)>>;
 
-/// A bucket's rules are known under its generation, which rises with them, and a user's policies
+/// A bucket's rules are cached under its generation, which increases when they change, and a user's policies
 /// under their last change. A user's name never changes.
 #[derive(Debug, Default)]
 pub struct AccessCache {

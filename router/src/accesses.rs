@@ -1,5 +1,5 @@
-//! The interface to the access log. Operations report what clients did with objects after they have
-//! succeeded, and do not wait.
+//! The interface to the access log, from which tiering decisions and savings are computed. Operations report
+//! each successful read, write or deletion of an object, and do not wait for it to be stored.
 
 use std::fmt::Debug;
 
@@ -13,15 +13,15 @@ pub trait AccessLog: Send + Sync + Debug {
     fn note_arrival(&self, arrival: Arrival<'_>);
 }
 
-/// An object has come from another region, and is the current one. That is no access.
+/// A replica from another region has become the current version of its key. This does not count as an access.
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival<'arrival> {
     pub at: TimeMs,
     pub bucket: &'arrival BucketName,
     pub key: &'arrival ObjectKey,
-    /// Whether it was written earlier, so that the log has no PUT of it.
+    /// Whether the object was written earlier, so that the access log has no PUT of it.
     pub is_first_copy: bool,
-    /// None: it lies where new objects do.
+    /// None: the object is in the tier of new objects.
     pub tier: Option<&'arrival str>,
 }
 
@@ -33,7 +33,7 @@ pub struct Access<'access> {
     pub kind: AccessKind,
 }
 
-/// Sizes are those that tiers charge for, since the ledger prices them.
+/// Sizes are the billed ones, since the savings ledger computes costs from them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AccessKind {
     Put {
@@ -48,7 +48,7 @@ pub enum AccessKind {
 }
 
 impl AccessKind {
-    /// A read of so many of the client's bytes. Those of a compressed version count by its average.
+    /// A read of `content_bytes` of the object's content. For a compressed version, they are scaled by its ratio.
     pub fn read_of(version: &Version, content_bytes: u64) -> Self {
         let size_bytes = version.billed_bytes();
         let share = u128::from(content_bytes) * u128::from(size_bytes);

@@ -1,5 +1,5 @@
-//! Access control lists, for buckets whose owners let them count. They are read from headers and
-//! XML here, and shown as S3 does; `access` asks what they allow.
+//! Access control lists (ACLs), for buckets whose Object Ownership setting enables them. This file parses them
+//! from headers and XML, formats them as S3 does, and tells `access` which actions they allow.
 
 use http::HeaderMap;
 use http::header::HeaderValue;
@@ -28,17 +28,17 @@ const GRANTS: [(&str, Permission); 5] = [
     ("x-amz-grant-write-acp", Permission::WriteAcl),
 ];
 
-/// Canned lists that say what is so anyway where lists do not count.
+/// The canned ACLs that are accepted while ACLs are disabled, because they change nothing.
 const WITHOUT_EFFECT: [&str; 3] = ["private", "bucket-owner-full-control", "bucket-owner-read"];
 
-/// Who owns a new object, and what its list is.
+/// The owner and the ACL of a new object.
 #[derive(Debug)]
 pub struct NewOwner {
     pub owner: UserId,
     pub acl: Option<Acl>,
 }
 
-/// The rule of a bucket, or the default of this cluster.
+/// The bucket's Object Ownership setting, or the cluster's default.
 pub fn ownership(ctx: &Context, bucket: &Bucket) -> ObjectOwnership {
     bucket.rules.ownership.unwrap_or(ctx.defaults().object_ownership)
 }
@@ -57,7 +57,7 @@ pub fn are_enabled(ctx: &Context, bucket: &Bucket) -> bool {
     ownership(ctx, bucket) != ObjectOwnership::BucketOwnerEnforced
 }
 
-/// The owner and the list of an object that the request writes.
+/// The owner and the ACL of an object that the request writes.
 pub async fn of_new(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<NewOwner, Error> {
     if !are_enabled(ctx, bucket) {
         refuse_effect(&call.headers)?;
@@ -114,7 +114,7 @@ pub async fn refuse_former_owners(
     Ok(())
 }
 
-/// Refuses lists that would be ignored.
+/// Refuses ACL headers that would be ignored because ACLs are disabled.
 pub fn refuse_effect(headers: &HeaderMap) -> Result<(), Error> {
     match has_effect(headers) {
         false => Ok(()),
@@ -127,7 +127,7 @@ pub fn is_named(headers: &HeaderMap) -> bool {
     headers.contains_key(CANNED) || has_effect(headers)
 }
 
-/// Whether headers give somebody a right who has none yet.
+/// Whether headers grant a permission that the grantee would not have anyway.
 pub fn has_effect(headers: &HeaderMap) -> bool {
     let is_idle =
         |value: &HeaderValue| WITHOUT_EFFECT.iter().any(|name| value.as_bytes() == name.as_bytes());
@@ -135,7 +135,7 @@ pub fn has_effect(headers: &HeaderMap) -> bool {
         || GRANTS.iter().any(|(name, _)| headers.contains_key(*name))
 }
 
-/// Refuses a list that gives something to everyone, if the bucket's public access block says so.
+/// Refuses a public ACL if the bucket's Block Public Access settings forbid it.
 pub async fn refuse_public(ctx: &Context, bucket: &Bucket, acl: Option<&Acl>) -> Result<(), Error> {
     if !acl.is_some_and(Acl::is_public) {
         return Ok(());
@@ -149,7 +149,7 @@ pub async fn refuse_public(ctx: &Context, bucket: &Bucket, acl: Option<&Acl>) ->
     }
 }
 
-/// The list that headers ask for: a canned one, or single grants.
+/// The ACL that headers ask for: a canned one, or individual grants.
 pub async fn of_headers(
     ctx: &Context,
     headers: &HeaderMap,
@@ -243,7 +243,7 @@ fn bounded(grants: Vec<Grant>) -> Result<Acl, Error> {
     }
 }
 
-/// Reads the XML of a list. It cannot change the owner.
+/// Parses the XML of an ACL. It cannot change the owner.
 pub async fn of_xml(
     ctx: &Context,
     policy: dto::AccessControlPolicy,
@@ -280,7 +280,7 @@ pub async fn of_xml(
     bounded(grants)
 }
 
-/// The list as S3 shows it, groups first.
+/// The ACL's grants as S3 shows them, groups first.
 pub async fn shown(ctx: &Context, acl: &Acl) -> Result<Vec<dto::Grant>, Error> {
     let (mut groups, mut users) = (Vec::new(), Vec::new());
     for grant in &acl.grants {
@@ -308,14 +308,14 @@ pub async fn shown(ctx: &Context, acl: &Acl) -> Result<Vec<dto::Grant>, Error> {
     Ok(groups)
 }
 
-/// Which list an action needs a permission in.
+/// The permission that an action needs, and whether it must be in the bucket's ACL or in the object's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Needed {
     OfBucket(Permission),
     OfObject(Permission),
 }
 
-/// What an action needs. `None`: no list can allow it.
+/// The ACL permission that an action needs. `None`: no ACL can allow the action.
 pub fn needed(action: &str) -> Option<Needed> {
     Some(match action {
         "s3:ListBucket" | "s3:ListBucketVersions" | "s3:ListBucketMultipartUploads" => {
@@ -334,7 +334,7 @@ pub fn needed(action: &str) -> Option<Needed> {
     })
 }
 
-/// Whether a list gives a user a permission.
+/// Whether an ACL gives a user a permission.
 pub fn allows(acl: &Acl, user: Option<UserId>, needed: Permission, ignores_public: bool) -> bool {
     acl.grants.iter().any(|grant| {
         let is_named = match grant.grantee {
@@ -346,7 +346,7 @@ pub fn allows(acl: &Acl, user: Option<UserId>, needed: Permission, ignores_publi
     })
 }
 
-/// Whether a list gives a permission to everyone who signs a request.
+/// Whether an ACL gives a permission to all authenticated users.
 pub fn allows_all_signers(acl: &Acl, needed: Permission) -> bool {
     let is_public = |grant: &Grant| matches!(grant.grantee, Grantee::Everyone | Grantee::Signers);
     acl.grants.iter().any(|grant| is_public(grant) && gives(grant, needed))

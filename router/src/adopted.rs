@@ -1,7 +1,9 @@
-//! Adopted buckets, whose objects stay at another store. The cluster's key there may reach more than any client
-//! should, so no request is passed on as it came: its permissions are checked here, and a new one is made of the parts
-//! that are known. The source bucket answers every request, even if the bytes are `cached`, so nothing can be
-//! stale. Only a bucket that is `owned` is served from rows.
+//! Handles requests to *adopted* buckets, whose objects stay in a *source bucket* at another provider.
+//!
+//! The cluster's access key there may allow more than any client should have, so no request is forwarded as it
+//! came: its permissions are checked here, and a new request is built from its known parts. The source bucket
+//! answers every request, even if the bytes are `cached`, so no response is stale. Only after the *cutover* of a
+//! migration is the bucket `owned`, and served from the catalog's rows.
 
 pub mod table;
 pub mod clients;
@@ -48,7 +50,7 @@ use crate::ops::get_acl;
 use crate::reply::Reply;
 use crate::{access, extraction, functions, object_lock, s3};
 
-/// False for most requests to other buckets, which so pay nothing for adoption.
+/// Whether the request may involve an adopted bucket. Most others skip this module by this cheap test.
 pub fn may_concern(call: &Call) -> bool {
     let is_own = call.row.as_ref().is_some_and(|row| row.rules.is_ordinary());
     match table::way(call.operation) {
@@ -82,7 +84,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         Way::Copy => Box::pin(copy::handle(ctx, call)).await,
         _ if row.rules.adoption.is_none() => s3::serve_own(ctx, call).await,
         Way::Here => s3::serve_own(ctx, call).await,
-        // Who asks for a redacted object must not get the original.
+        // A client that asks for a function's result, such as a redaction, must not get the unprocessed object.
         Way::Read if let Some(name) = call.query.get(functions::request::FUNCTION) => {
             let refusal = functions::unknown(name);
             access::bucket(ctx, &mut call).await.and(Err(refusal))
@@ -149,7 +151,7 @@ async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<R
     Ok(reply)
 }
 
-/// Asks the source bucket only for the HEAD of a version, which is what precedes a rename.
+/// Whether the source bucket may have Object Lock. It is asked only for the HEAD of a version, which precedes a rename.
 async fn may_have_locks(call: &Call, source_bucket: &SourceConnection, reply: &Reply) -> bool {
     if call.operation != S3Operation::HeadObject
         || !reply.headers().contains_key("x-amz-version-id")
@@ -239,12 +241,12 @@ fn needs_permit_now(source_bucket: &SourceConnection, call: &Call) -> Result<boo
     })
 }
 
-/// Serves a write that a cutover has overtaken before anything was sent or read.
+/// Dispatches a write again if the cutover happened before anything was sent or read.
 async fn after_cutover(ctx: &Arc<Context>, call: Call) -> Result<Reply, Error> {
     s3::dispatch(ctx, Call { row: None, ..call }).await
 }
 
-/// The tags of an object, for a policy that asks for them. One that is not there has none.
+/// The tags of an object, for a policy with conditions on tags. A missing object has none.
 pub async fn tags(
     ctx: &Context,
     bucket: &Bucket,
@@ -260,7 +262,7 @@ pub async fn tags(
     }
     let version = row.as_ref().and_then(Version::source_id).or(version);
 
-    // An odd key may lead out of the bucket, and has not been checked yet.
+    // A key with `..` may resolve to a path outside the bucket, and has not been checked yet.
     permissions::other_readings(key.as_str())?;
     let source_bucket = ctx.source_buckets.of(ctx, bucket).await?;
     Ok(source_tags(&source_bucket, key, version).await?.0)

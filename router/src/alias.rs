@@ -1,4 +1,5 @@
-//! Keeps `InvalidArgument` for a version id that only looks like the alias of a migrated version.
+//! Validates version IDs that are not in this cluster's format. A migrated version keeps its ID from the source bucket
+//! as an *alias*. Any other ID in a foreign format gets `InvalidArgument`.
 
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{Bucket, Versioning};

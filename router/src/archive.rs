@@ -1,6 +1,6 @@
-//! Objects in archives: what reads of them do, and what clients are told. An object is restored for
-//! its reader if its bucket says so and the reader may ask for it; otherwise the reader gets the
-//! same error as at AWS.
+//! Reads and restores of objects in archive tiers, and their restore status in headers and listings. A read
+//! restores the object automatically if its bucket is configured so and the reader may request a restore.
+//! Otherwise the reader gets the same error as at AWS.
 
 use http::HeaderMap;
 use http::header::{HeaderName, HeaderValue};
@@ -25,7 +25,7 @@ use crate::{http_date, limits};
 
 const RESTORE: HeaderName = HeaderName::from_static("x-amz-restore");
 
-/// What a client may ask a listing for.
+/// The optional attribute that a client can request in a listing.
 const RESTORE_STATUS: &str = "RestoreStatus";
 
 /// The bytes of a version that was made readable, or none if it always was.
@@ -132,13 +132,13 @@ fn invalid_state(archived: &Archived, message: &'static str) -> Error {
     Error::with(Code::InvalidObjectState, message).detail("StorageClass", &*archived.storage_class)
 }
 
-/// The restore of a version, if clients are told of it. Its copy may have expired.
+/// The version's restore, if it is visible to clients. The restored copy may have expired.
 fn shown(version: &Version, now: TimeMs) -> Option<Restore> {
     let restore = version.archived.as_ref()?.restore?;
     (restore.is_underway || restore.is_readable(now)).then_some(restore)
 }
 
-/// Tells whether an archived version is being restored, or until when it can be read.
+/// Sets the header that says whether an archived version is being restored, or until when it can be read.
 pub fn describe(headers: &mut HeaderMap, version: &Version, now: TimeMs) {
     let Some(restore) = shown(version, now) else { return };
     let text = match restore.readable_until.filter(|until| now < *until) {
@@ -152,14 +152,14 @@ pub fn describe(headers: &mut HeaderMap, version: &Version, now: TimeMs) {
     }
 }
 
-/// The time at which a listing says what is restored. None: the client does not ask for that.
+/// The time at which a listing evaluates restore status. None: the client has not asked for that status.
 pub fn listed_at(ctx: &Context, call: &Call) -> Option<TimeMs> {
     let asked = call.header("x-amz-optional-object-attributes").unwrap_or_default();
     let asks = asked.split(',').any(|name| name.trim().eq_ignore_ascii_case(RESTORE_STATUS));
     asks.then(|| ctx.clock.now())
 }
 
-/// What [`describe`] tells, for a line of a listing.
+/// The same status as [`describe`] sets, for an entry of a listing.
 pub fn status(version: &Version, now: Option<TimeMs>) -> Option<dto::RestoreStatus> {
     let now = now?;
     let restore = shown(version, now)?;

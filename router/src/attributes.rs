@@ -1,4 +1,4 @@
-//! What a client stores with an object besides its bytes: content headers, metadata, tags, class.
+//! Parses the attributes that a client stores with an object: content headers, user metadata, tags and storage class.
 
 use http::{HeaderMap, HeaderValue};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -36,7 +36,7 @@ pub fn of(headers: &HeaderMap) -> Result<Attributes, Error> {
     Ok(Attributes { storage_class: storage_class(headers)?, ..attributes })
 }
 
-/// The same without the class, since other stores have classes of their own.
+/// The same without the storage class, since other stores have classes of their own.
 pub fn of_any_class(headers: &HeaderMap) -> Result<Attributes, Error> {
     Ok(Attributes {
         headers: content_headers(headers)?,

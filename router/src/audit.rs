@@ -1,4 +1,5 @@
-//! What audit records say about a request that changes a bucket, a lock or an ACL, or deletes an object.
+//! Adds audit information (user, address, action and subject) to the commands of S3 requests that change a bucket,
+//! a lock or an ACL, or delete an object.
 
 mod details;
 
@@ -15,10 +16,10 @@ use crate::error::Error;
 use crate::local;
 use crate::principal::Principal;
 
-/// The way in of requests from within the process.
+/// The `via` field of audit records for requests from the web console.
 pub const CONSOLE: &str = "console";
 
-/// A change of the bucket that a request names, as it has to be proposed.
+/// Wraps a command on the request's bucket with its audit information.
 pub async fn of_bucket(ctx: &Context, call: &Call, command: Command) -> Result<Command, Error> {
     let subject = format!("buckets/{}", call.bucket.as_ref().map_or("", BucketName::as_str));
     let attribution = attribution(ctx, call, subject, &command).await?;

@@ -35,7 +35,7 @@ pub const TOKEN: &str = "x-amz-security-token";
 pub struct Secret(SecretKey);
 
 impl Secret {
-    /// Wraps an decrypted secret, which is wiped from memory when dropped.
+    /// Wraps a decrypted secret, which is wiped from memory when dropped.
     pub fn new(text: String) -> Self {
         Self(SecretKey::from(text))
     }
@@ -52,7 +52,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Encrypts and opens the secrets of access keys, and the keys of objects. The key for that belongs to the node.
+/// Encrypts and decrypts the secrets of access keys, and decrypts master keys. The key for that belongs to the node.
 #[async_trait]
 pub trait Secrets: Send + Sync + fmt::Debug {
     fn encrypt(&self, access_key: &str, secret: &Secret) -> Vec<u8>;
@@ -66,7 +66,7 @@ pub trait Secrets: Send + Sync + fmt::Debug {
     /// The secret of the cluster's key at a source bucket. None: it has no key of its own there.
     fn decrypt_source_secret_key(&self, row: &SourceBucket) -> Result<Option<Secret>, Error>;
 
-    /// It may have to ask the key's manager.
+    /// Decrypts an SSE-KMS key, which may need a call to its key manager.
     async fn open_named_key(&self, row: &NamedKey) -> Result<[u8; 32], Error>;
 }
 
@@ -79,9 +79,9 @@ pub struct Identity {
     pub user: Option<UserId>,
     /// When the policies of the user changed last. 0: the user is not restricted.
     pub policies_changed: u64,
-    /// Whether a form was signed by SigV2. What else is signed tells it by itself.
+    /// Whether a POST form was signed with SigV2. Other requests show their signature version themselves.
     pub is_v2_form: bool,
-    /// Whether the request was made within the process, for somebody who has signed in there.
+    /// Whether the request was made within the process, as the console does for a signed-in user.
     pub is_local: bool,
     /// None: the key is a long-term one.
     pub session: Option<Arc<Session>>,
@@ -89,7 +89,7 @@ pub struct Identity {
     pub limits: Option<Arc<KeyLimits>>,
     /// The last use of the key, as the catalog has it.
     pub last_used: Option<TimeMs>,
-    /// The link through which a visitor reads with the user's permissions.
+    /// The share link through which a visitor reads with the user's permissions.
     pub link: Option<Arc<Share>>,
     /// The user is disabled or deleted. Its keys are not found, so only identities without one have this.
     pub is_revoked: bool,
@@ -140,7 +140,7 @@ impl Identity {
         Ok(Self { policies_changed, is_revoked, ..self.clone() })
     }
 
-    /// Checks the session token and the expiry of verified credentials, and notes their use.
+    /// Checks the session token and the expiry of verified credentials, and records their use.
     pub fn admit(&self, ctx: &Context, token: Option<&[u8]>) -> Result<(), Error> {
         let has_right_token = match (&self.session, token) {
             (None, token) => token.is_none(),
@@ -186,7 +186,7 @@ impl Identity {
         self.narrowing_policies().next().is_some()
     }
 
-    /// Whether anything limits it in a bucket that its user owns, besides the bucket's own rules.
+    /// Whether a policy can limit this identity in a bucket that its user owns, besides the bucket's own policy.
     pub(crate) fn has_rules(&self) -> bool {
         self.is_restricted() || self.is_narrowed() || self.link.is_some()
     }
@@ -197,7 +197,7 @@ impl Identity {
         self.user.map(|user| principal(user).in_audit()).unwrap_or_default()
     }
 
-    /// The user, for operations that nobody else may do.
+    /// The signing user, for operations that anonymous requests may not perform.
     pub fn signer(&self) -> Result<UserId, Error> {
         self.user.ok_or_else(|| {
             Error::with(Code::AccessDenied, "Access Denied: sign the request with an access key.")
@@ -205,7 +205,7 @@ impl Identity {
     }
 }
 
-/// What authentication reads from the catalog, kept for the rest of the request.
+/// The rows that authentication reads from the catalog, kept for the rest of the request.
 #[derive(Debug, Default)]
 pub struct AuthLookup {
     /// The bucket that the request names. Its row is read together with the access key.

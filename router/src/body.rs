@@ -1,4 +1,4 @@
-//! Bodies of requests and responses as streams. Operations decide what the bytes mean.
+//! Streaming of request and response bodies: reading, verifying and storing incoming bytes, and reading stored ones.
 
 pub mod replicate;
 mod elements;

@@ -1,8 +1,8 @@
-//! Condition keys that come from the XML body of a request: its retention, legal hold or tags.
+//! Extracts the policy condition keys that come from the XML body of a request: its retention, legal hold or tags.
 //!
-//! Before any check of access, they are put into the headers that a PutObject has them in, whatever
-//! the client has sent there. The body stays in place. An invalid one gives no keys, and the operation
-//! refuses it later.
+//! Before any access check, the values are put into the headers that carry them in a PutObject, replacing whatever
+//! the client has sent there. The body stays in place. An invalid body gives no keys, and the operation refuses it
+//! later.
 
 use http::{HeaderMap, HeaderValue};
 use s3s::{Body, dto};

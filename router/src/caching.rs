@@ -1,5 +1,5 @@
-//! Decides which reads may use the read cache. It serves clients, and never the cluster's own work: a
-//! worker that reads an object takes that as proof that its store has it.
+//! Decides which reads may use the read cache. It serves clients, and never the cluster's background workers: a
+//! worker takes a successful read as proof that the backend has the object.
 
 use crate::call::Call;
 

@@ -1,4 +1,4 @@
-//! One authenticated request as the operations see it, and the state that all requests share.
+//! `Call` is one authenticated request as the operations see it. `Context` is the state that all requests share.
 
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ pub struct Context {
     pub budget_in: Arc<Semaphore>,
     /// Limits the memory for bodies of responses, which slow readers may hold for long.
     pub budget_out: Arc<Semaphore>,
-    /// What small reads of one backend hold of that.
+    /// Limits the share of `budget_out` that small reads of one backend hold.
     pub read_shares: ReadShares,
     pub frame_tables: FrameTables,
     /// Limits the memory for XML bodies. They are kept whole while they wait for `budget_in`, so
@@ -109,7 +109,7 @@ impl Context {
         }
     }
 
-    /// What applies to buckets whose owners have not said it.
+    /// The cluster's defaults for the settings that a bucket does not have.
     pub fn defaults(&self) -> Arc<Defaults> {
         self.settings.defaults.get()
     }
@@ -121,7 +121,8 @@ impl Context {
         }
     }
 
-    /// What a client's read of this version is charged to. None: promotion does not apply to it.
+    /// The account to which a client's read of this version is charged, to decide its promotion to the hot tier.
+    /// None: promotion does not apply to it.
     pub fn read_account(
         &self,
         bucket: &Bucket,
@@ -140,7 +141,7 @@ impl Context {
 /// One authenticated request.
 #[derive(Debug)]
 pub struct Call {
-    /// What the answer and the log call the request.
+    /// The request ID in the response and the log.
     pub id: String,
     pub operation: S3Operation,
     pub bucket: Option<BucketName>,

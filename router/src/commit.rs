@@ -1,6 +1,6 @@
-//! Commits commands within one deadline. If the bucket's configuration changes meanwhile, access is
-//! checked again and the command repeated. Only the catalog retries commands without a leader or a
-//! known outcome.
+//! Commits the commands of S3 requests to the catalog, within one deadline. If the bucket's configuration changes
+//! meanwhile, access is checked again and the command is repeated. Retries after a missing leader or an unknown
+//! outcome are left to the catalog.
 
 use tokio::time::{Instant, timeout_at};
 use vaultaire_proto::catalog::{WAIT_MAX, queries};
@@ -75,7 +75,7 @@ async fn commit_by(
 pub struct ObjectCommand<'a> {
     pub bucket: &'a Bucket,
     pub key: &'a ObjectKey,
-    /// What is checked again if the bucket changes meanwhile.
+    /// The permissions that are checked again if the bucket changes meanwhile.
     pub wanted: Wanted<'a>,
     pub request: ScopedRequestId,
     /// The bytes that it adds, which have to fit into quotas.
@@ -126,7 +126,7 @@ pub async fn on_object_by(
             timeout_at(deadline, guarded).await.map_err(|_| Rejection::StaleConfig)??;
         let proposed = audit::of_object(ctx, &bucket, command.wanted, proposed).await?;
         let proposed = reports::with_initiator(ctx, &bucket, command.wanted, proposed);
-        // Otherwise the planner would take the unchanged data for new data in the hot tier.
+        // Otherwise the tiering planner would take the unchanged data for new data in the hot tier.
         let is_logged = !matches!(proposed.innermost(), Operation::ReplaceMetadata(_));
         match commit_by(ctx, deadline, shard, command.request, proposed).await? {
             Response::Rejected(Rejection::QuotaExceeded) => {
@@ -189,7 +189,7 @@ pub async fn control(
     }
 }
 
-/// Whether every node knows the rules of buckets. Until then, a request for what is so anyway
+/// Whether every node's release supports bucket rules. Until then, a request that only confirms the default
 /// succeeds without being stored, as before the upgrade.
 pub async fn can_store_rules(ctx: &Context) -> Result<bool, Error> {
     let status = queries::cluster_status(&*ctx.catalog, Consistency::Linearizable).await?;

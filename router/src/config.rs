@@ -1,4 +1,4 @@
-//! The settings of the running S3 front. The node reads them from its configuration.
+//! The router's settings, and its interfaces to other parts of the node. The node builds them from its configuration.
 
 use std::sync::Arc;
 
@@ -19,16 +19,16 @@ use crate::reports::Webhooks;
 use crate::sites::Sites;
 use crate::targets::BackendSelector;
 
-/// What applies to buckets whose owners have not said it, and the proxies in front.
+/// The cluster's defaults for the settings that a bucket does not have, and the trusted proxies.
 #[derive(Clone, Debug)]
 pub struct Defaults {
-    /// What may be public.
+    /// The default Block Public Access settings.
     pub public_access: PublicAccessBlock,
-    /// Who owns what others write.
+    /// The default Object Ownership setting.
     pub object_ownership: ObjectOwnership,
     /// The proxies whose `X-Forwarded-For` names the client.
     pub trusted_proxies: Vec<Network>,
-    /// The rules for scripts of other websites.
+    /// The default CORS rules.
     pub cors: Vec<CorsRule>,
 }
 
@@ -43,7 +43,7 @@ impl Default for Defaults {
     }
 }
 
-/// The defaults of now. An operator may change them while the router runs.
+/// The current defaults. An operator may change them while the router runs.
 #[derive(Debug, Default)]
 pub struct SharedDefaults(RwLock<Arc<Defaults>>);
 
@@ -76,7 +76,7 @@ pub struct Settings {
     pub website_domain: Option<String>,
     /// None: no role can be assumed with a token.
     pub providers: Option<Arc<dyn IdentityProviders>>,
-    /// None: no webhook is greeted.
+    /// None: no test event is sent to webhooks.
     pub webhooks: Option<Arc<dyn Webhooks>>,
     /// None: no function can run.
     pub functions: Option<Arc<dyn Functions>>,

@@ -1,4 +1,4 @@
-//! The source of a copy: finds the version, checks access to it, and streams its bytes.
+//! The source of CopyObject and UploadPartCopy: finds the version, checks access to it, and streams its bytes.
 
 pub mod spaces;
 

@@ -18,8 +18,8 @@ use crate::{access, gate, limits};
 /// The methods that rules may name.
 pub const METHODS: [&str; 5] = ["GET", "HEAD", "PUT", "POST", "DELETE"];
 
-/// What scripts may read beside the body where the configuration allows an origin: uploads in parts
-/// need the ETag, and people who report an error need its request id.
+/// The response headers that scripts may read where the configuration allows an origin. Multipart uploads
+/// need the ETag, and people who report an error need its request ID.
 const EXPOSED_BY_DEFAULT: [&str; 8] = [
     "ETag",
     "Content-Range",

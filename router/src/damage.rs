@@ -1,5 +1,5 @@
-//! Copies that a read found damaged or missing. Requests report them, and the repair worker checks
-//! and replaces them. A report is only a hint: whoever takes it looks at the rows and the bytes again.
+//! Collects the reports of blob copies that a read found damaged or missing, for the repair worker, which checks and
+//! replaces them. A report is only a hint: the worker examines the catalog and the stored bytes again.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use vaultaire_proto::BackendId;
 use vaultaire_proto::object::Location;
 
-/// The most copies that wait for the repair worker. A scrub finds what is beyond.
+/// The most copies that wait for the repair worker. The scrub finds any others.
 const REPORTS_MAX: usize = 10_000;
 
 /// A few refused copies are enough to tell whether a backend still refuses reads.
@@ -30,7 +30,7 @@ pub struct DamagedCopies {
 }
 
 impl DamagedCopies {
-    /// Reports a copy. Returns whether it is news.
+    /// Reports a copy. Returns whether the report is new.
     pub fn report(&self, copy: Location) -> bool {
         insert_bounded(&self.unrecorded, copy);
         self.suspect(copy.backend);

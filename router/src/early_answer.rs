@@ -1,6 +1,6 @@
-//! Answers a copy that takes long before it is done: a 200 at first, then white space, and at last the
-//! XML of the result or of an error. Clients and load balancers give up a connection on which
-//! nothing arrives for a minute, and a client that repeats a copy doubles the work.
+//! Begins the response to a slow copy before the copy is done: first a 200, then white space, and finally the
+//! XML of the result or of an error. Clients and load balancers close a connection on which nothing arrives
+//! for a minute, and a client that repeats a copy doubles the work.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::limits;
 use crate::markup;
 use crate::reply::Reply;
 
-/// What the XML of an error says about its request. A request that has this extension may be
+/// The values with which the XML of an error identifies its request. A request that has this extension may be
 /// answered early.
 #[derive(Clone, Debug)]
 pub struct RequestLabels {
@@ -27,7 +27,7 @@ pub struct RequestLabels {
     pub path: String,
 }
 
-/// Waits for the reply, but not for long: until then an error has its own status.
+/// Waits briefly for the result before it begins the response, so that an early error keeps its own status.
 pub async fn answer(
     ctx: Arc<Context>,
     labels: RequestLabels,

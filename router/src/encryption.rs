@@ -1,6 +1,6 @@
-//! Server-side encryption, with a key of the cluster's ring (SSE-S3), with one that the client names
-//! (SSE-KMS), or with one that it sends along (SSE-C). This module decides whose key an object gets and
-//! which requests may read it; the bytes are encrypted and decrypted in `body`.
+//! Server-side encryption, with a master key of the cluster's key ring (SSE-S3), a *named* key that the client
+//! selects (SSE-KMS), or a key that the client sends (SSE-C). This module decides which key an object gets and
+//! which requests may read it. The bytes are encrypted and decrypted in `body`.
 
 pub mod context;
 pub mod customer;
@@ -28,7 +28,7 @@ use crate::limits;
 pub const ALGORITHM: &str = "x-amz-server-side-encryption";
 pub const KMS_KEY: &str = "x-amz-server-side-encryption-aws-kms-key-id";
 
-/// What a bucket calls encryption with keys of clients, if it blocks that.
+/// The name of SSE-C among a bucket's blocked encryption types.
 pub const CUSTOMER_TYPE: &str = "SSE-C";
 
 /// Which of the cluster's keys a request asks for.
@@ -41,12 +41,12 @@ enum Asked<'a> {
 #[derive(Clone, Debug)]
 pub struct NewEncryption {
     pub key: MasterKey,
-    /// What its row says of it.
+    /// The encryption as the version's row records it.
     pub kind: Encryption,
 }
 
-/// How the request wants its new object to be encrypted. Without a wish, the bucket decides, and
-/// without a rule there the cluster. `None`: not at all.
+/// The encryption of the request's new object: as the request asks, or else the bucket's default, or else the
+/// cluster's. `None`: the object is not encrypted.
 pub async fn of_new(
     ctx: &Context,
     call: &Call,
@@ -94,7 +94,7 @@ pub async fn check_customer_keys_allowed(ctx: &Context, bucket: &Bucket) -> Resu
     Ok(())
 }
 
-/// How new objects of a bucket are encrypted if nobody asks for it.
+/// The encryption of a bucket's new objects if the request asks for none.
 pub async fn of_bucket(ctx: &Context, bucket: &Bucket) -> Result<Option<NewEncryption>, Error> {
     if bucket.rules.encrypts
         && let Some(id) = &rules::of(ctx, bucket).await?.encryption.key_id
@@ -106,7 +106,8 @@ pub async fn of_bucket(ctx: &Context, bucket: &Bucket) -> Result<Option<NewEncry
         return with_ring(ctx).await.map(Some);
     }
 
-    // An encrypted bucket may be owned right after an export, which the cached ring shows seconds later.
+    // A migration of an encrypted bucket may cut over right after the keys were exported, which the cached
+    // key ring shows only seconds later.
     if bucket.rules.adoption.is_some()
         && queries::cluster_status(&*ctx.catalog, Consistency::Stale).await?.exported_ring_key != 0
     {
@@ -173,7 +174,7 @@ pub fn key_id(text: &[u8]) -> Result<&str, Error> {
     id.ok_or_else(|| Error::argument(KMS_KEY, "must be the name, the alias or the ARN of a key"))
 }
 
-/// An object would not be protected by what the name stands for.
+/// Refuses dual-layer encryption, since the object would not get the protection that the name promises.
 pub fn no_second_layer() -> Error {
     Error::with(
         Code::NotImplemented,
@@ -181,7 +182,7 @@ pub fn no_second_layer() -> Error {
     )
 }
 
-/// The key for a part. The upload has said whose it is, and a client's key comes with each part.
+/// The key for a part. The upload determines the kind of key, and an SSE-C key comes with each part.
 pub async fn of_part(
     ctx: &Context,
     call: &Call,
@@ -225,7 +226,7 @@ pub fn to_read(ctx: &Context, call: &Call, version: &Version) -> Result<Option<M
     customer_key(ctx, call, version, &OF_OBJECT)
 }
 
-/// Fails before an answer begins if a manager does not open the key of an object.
+/// Fails before the response begins if the key manager does not decrypt the object's key.
 pub async fn check_key(ctx: &Context, version: &Version) -> Result<(), Error> {
     match version.attributes.guards.encryption {
         Some(Encryption::Named { number: number @ 1.., .. }) => {
@@ -276,7 +277,7 @@ fn not_applicable() -> Error {
     )
 }
 
-/// Tells how an object is encrypted. What names a client's key is repeated from its request.
+/// Sets the headers that describe an object's encryption. Those of an SSE-C key are repeated from the request.
 pub fn describe(answer: &mut HeaderMap, request: &HeaderMap, encryption: Option<&Encryption>) {
     match encryption {
         None => {}

@@ -1,6 +1,7 @@
-//! The write epochs of this node, one open per shard. Every new blob gets its key from one (I2). An
-//! epoch that is full or old takes no new uploads, and is closed after its last upload ended.
-//! Whatever is unreferenced in a closed epoch is garbage, which node's sweep deletes.
+//! Allocates the write-once keys of new blobs (I2). Each key belongs to a *write epoch*: a span of one node's uploads
+//! to one shard. This node has one open epoch per shard. An epoch that is full or old is *retired*: it takes no new
+//! uploads, and is closed after its last upload has ended. A blob of a closed epoch that the catalog does not refer
+//! to is garbage, which a background search (the *sweep*) deletes.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,7 +24,7 @@ use crate::error::map::unexpected;
 use crate::limits;
 use crate::request_id;
 
-/// How many used epochs one upload skips.
+/// The most epochs that one upload skips because they were used before a rollback of the metadata.
 const SKIPPED_MAX: usize = 16;
 
 /// The write epochs of this process.
@@ -46,7 +47,7 @@ pub trait FormerUse: Send + Sync + std::fmt::Debug {
     async fn is_used(&self, key: &BlobKey) -> bool;
 }
 
-/// The replicas on the node itself.
+/// The Raft replicas on this node.
 pub trait OwnLog: Send + Sync + std::fmt::Debug {
     /// The last entry of a shard that is applied here, and so outlasts a crash.
     fn applied(&self, shard: GroupId) -> u64;
@@ -209,8 +210,8 @@ impl Epochs {
         KeyLease { key, began: Instant::now(), open: open.clone() }
     }
 
-    /// Notes the log index of a change that was acknowledged. The next keys tell it, so that a store shows
-    /// whether the rows were rolled back to an earlier moment.
+    /// Records the log index of an acknowledged change. Later blob keys contain it, so the keys on a backend
+    /// reveal whether the metadata was rolled back to an earlier moment.
     pub fn acknowledge(&self, shard: GroupId, index: u64) {
         if let Some(open) = self.shards.lock().get(&shard).and_then(|epochs| epochs.open.as_ref()) {
             open.acknowledged.fetch_max(index, Ordering::Relaxed);

@@ -70,7 +70,7 @@ impl Error {
         }
     }
 
-    /// An error as another store has answered it.
+    /// An error that another store has returned.
     pub fn relayed(code: &str, status: StatusCode, message: String, headers: HeaderMap) -> Self {
         let mut error = Self::assemble(Cow::Owned(code.to_owned()), status, Cow::Owned(message));
         error.0.headers = headers;
@@ -133,7 +133,7 @@ impl Error {
         &self.0.message
     }
 
-    /// What else the answer tells, such as `BucketName`.
+    /// The additional XML elements of the response, such as `BucketName`.
     pub fn details(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.details.iter().map(|(name, value)| (*name, value.as_str()))
     }

@@ -1,5 +1,5 @@
-//! Refuses MinIO's extraction of tar archives in buckets that come from another store. Their
-//! applications expect the files, and must not get a success for a stored archive instead.
+//! Refuses uploads that ask for MinIO's automatic extraction of tar archives, in buckets that come from another
+//! store. Their applications expect the extracted files, so storing the archive must not be reported as a success.
 
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;

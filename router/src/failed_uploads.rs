@@ -1,5 +1,5 @@
-//! The backends that refuse uploads although they pass the probes, which write one small file in one place.
-//! Such a backend may lack the permissions for a directory, or lie behind a proxy that limits request sizes.
+//! Tracks the backends that refuse uploads although they pass the health probes, which write one small file in one
+//! place. Such a backend may lack the permissions for a directory, or be behind a proxy that limits request sizes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use vaultaire_storage::error::{Class, Error};
 /// One failure may be an accident.
 const FAILURES_MIN: u32 = 2;
 
-/// The cause may have been fixed, and no client uploads anything.
+/// How long a failure is reported. Its cause may have been fixed while no client uploads anything.
 const REPORTED_FOR: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Default)]
@@ -50,7 +50,7 @@ impl FailedUploads {
         all.insert(backend, failures);
     }
 
-    /// A disk has no limit on sizes, but only a cloud that has taken as large an upload has proved anything.
+    /// Any success clears the failures of a disk. A cloud backend must accept an upload as large as a failed one.
     pub fn note_success(&self, backend: BackendId, is_cloud: bool, size_bytes: u64) {
         let is_disproved = |failures: &Failures| !is_cloud || size_bytes >= failures.size_bytes;
 

@@ -1,7 +1,7 @@
-//! The fast path. It verifies the signature of what the gate has parsed, and reads signer, bucket and,
-//! for a GET or HEAD, the version at once. It refuses no signature: what it cannot verify goes to s3s,
-//! and so do bodies in aws-chunked encoding. All S3 operations try it first, so a signature gets the
-//! same verdict whatever the operation.
+//! The fast path, which bypasses the s3s library for most requests. It verifies the signature of a request that the
+//! gate has parsed, and reads the signer, the bucket and, for a GET or HEAD, the version at once. It refuses no
+//! signature: a request that it cannot verify goes to s3s, and so do bodies in aws-chunked encoding. All S3
+//! operations try it first, so a signature gets the same verdict whatever the operation.
 
 pub mod body;
 pub mod signature;
@@ -34,7 +34,7 @@ const HASH_OF_NOTHING: &[u8; 64] =
     b"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
 pub struct FastPath {
-    /// By their credentials, with the encrypted secrets that they came from.
+    /// Signing keys by credential, each with the encrypted secret that it was derived from.
     signing_keys: Cache<String, Arc<(Vec<u8>, SigningKey)>>,
     /// The id and the generation that each bucket had last.
     buckets: Cache<BucketName, (BucketId, u64)>,
@@ -58,7 +58,7 @@ impl Default for FastPath {
 }
 
 impl FastPath {
-    /// From then on, `body` checks itself. `None`: the request has to take the long way.
+    /// After this call, `body` verifies its own hash. `None`: the request has to go through s3s.
     pub async fn verify(
         &self,
         ctx: &Context,
@@ -75,7 +75,7 @@ impl FastPath {
         let known =
             self.signing_keys.get(claim.credential).filter(|known| claim.is_signed_with(&known.1));
         let expected = name.as_ref().and_then(|name| self.buckets.get(name));
-        // No version is read for a stranger: it may have 10,000 parts.
+        // No version is read ahead for an unverified sender, since it may have 10,000 parts.
         let reads_ahead = known.is_some()
             && matches!(operation, S3Operation::GetObject | S3Operation::HeadObject)
             && !query.has("versionId");

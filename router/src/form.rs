@@ -29,7 +29,7 @@ pub struct Form {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FormFields(Vec<(String, String)>);
 
-/// What the form says about its file.
+/// The form's description of its file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FormFile {
     pub name: String,

@@ -1,4 +1,4 @@
-//! GETs and HEADs with `x-function`: the response is the output of one of the bucket's functions. The
+//! GETs and HEADs with `x-function`: the response is the output of one of the bucket's WebAssembly functions. The
 //! request needs permission to read the object, which a policy can limit to one function. Nothing is
 //! stored, so the result has an ETag of its own for caches, and each range runs the function again.
 //!
@@ -48,13 +48,13 @@ use crate::ops::get_object;
 use crate::reply::{self, Reply};
 use crate::{archive, encryption, headers, http_date, range};
 
-/// Of one input and of one result, which are in memory whole.
+/// The largest input and the largest result, which are held in memory whole.
 pub const DATA_BYTES_MAX: usize = 64 << 20;
 
 /// How long a request waits for its bucket's share of memory.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Runs functions. The node has their modules, and knows where its runner is.
+/// Runs functions. The node has their modules, and calls the *runner*, the process that executes them.
 pub trait Functions: Send + Sync + Debug {
     fn run<'call>(
         &'call self,
@@ -89,7 +89,7 @@ pub struct Invocation {
     pub bucket: BucketId,
     pub bucket_name: BucketName,
     pub key: ObjectKey,
-    /// Of the object. Empty: it has none.
+    /// The object's content type. Empty: it has none.
     pub content_type: String,
     pub arguments: Vec<String>,
     pub input: Bytes,
@@ -237,8 +237,8 @@ fn not_repeatable(name: &str) -> Error {
     )
 }
 
-/// Where the grant of a result could be exceeded, the function runs only if the signer may also read
-/// the original.
+/// Where a permission for the result alone could reveal more than intended, the function runs only if the signer
+/// may also read the unprocessed object.
 async fn guard_original(
     ctx: &Context,
     call: &Call,
@@ -282,7 +282,7 @@ async fn requested(
         .find(|function| function.name == name && name != PLACEMENT)
         .ok_or_else(|| unknown(&name))?;
 
-    // Otherwise anybody could ask for results without end that no cache has.
+    // Otherwise anonymous clients could request any number of distinct results, which no cache has.
     if call.identity.user.is_none() && !function.public_arguments.contains(&arguments.join(" ")) {
         return Err(Error::with(
             Code::AccessDenied,

@@ -1,6 +1,7 @@
-//! Parses requests before s3s sees them, and refuses those that s3s 0.14.1 would get wrong: it
-//! routes unknown sub-resources to other operations, accepts unsigned `x-amz-copy-source` headers
-//! on presigned URLs, and buffers forms before it authenticates them.
+//! The *gate* is the first stage of the router. It parses a request and identifies its operation before the s3s
+//! library sees it, and refuses requests that s3s 0.14.1 would get wrong: s3s routes unknown sub-resources to other
+//! operations, accepts unsigned `x-amz-copy-source` headers on presigned URLs, and buffers forms before it
+//! authenticates them.
 
 pub mod authorization;
 pub mod chunked;
@@ -24,7 +25,7 @@ use table::{NoRoute, Resource};
 /// A request that passed the gate.
 #[derive(Clone, Debug)]
 pub struct ParsedRequest {
-    /// What the answer and the log call the request. The service sets it.
+    /// The request ID in the response and the log. The service sets it.
     pub id: String,
     pub operation: S3Operation,
     pub bucket: Option<BucketName>,

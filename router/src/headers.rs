@@ -103,8 +103,8 @@ pub fn class_of(version: &Version) -> &str {
     }
 }
 
-/// The storage class that clients see of what is in no archive. They refuse to read archive classes
-/// without a restore, so those are shown as `GLACIER_IR`.
+/// The storage class that clients see for a version that is not archived. Clients refuse to read archive
+/// classes without a restore, so those are shown as `GLACIER_IR`.
 pub fn shown_class(asked: &str) -> &str {
     match asked {
         "" => STANDARD,

@@ -66,7 +66,7 @@ impl HealthCheck {
         }
     }
 
-    /// Boxed, so that other requests do not carry its size.
+    /// Boxed, to keep the future of other requests small.
     pub(crate) fn answer(self, method: Method, readiness: &dyn Readiness) -> BoxFuture<'_, Reply> {
         Box::pin(async move {
             let (status, text) = match (self, self.verdict(readiness).await) {

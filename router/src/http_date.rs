@@ -1,4 +1,4 @@
-//! Times as HTTP and S3 write them.
+//! Formats and parses times in the formats of HTTP and S3.
 
 use std::cell::RefCell;
 use std::time::{Duration, UNIX_EPOCH};

@@ -1,4 +1,4 @@
-//! When access keys were last used on this node. A worker stores the times, so no request waits for
+//! Collects when access keys were last used on this node. A worker stores the times, so no request waits for
 //! a commit.
 
 use std::collections::HashMap;

@@ -1,9 +1,9 @@
-//! The S3 front: authenticates requests, checks access, and streams bytes to and from backends. It
-//! keeps no state of its own: the catalog holds the metadata, and backends hold the bytes.
+//! The S3 front end: authenticates requests, checks access, and streams bytes to and from backends. It keeps no
+//! state of its own: the catalog, which Raft replicates, holds the metadata, and backends hold the bytes.
 //!
-//! A request passes `server -> service -> gate -> s3s (signatures) -> s3 (dispatch) -> ops`. One for an
-//! adopted bucket goes to `adopted` instead of `ops`. `migration` carries the objects of one that the cluster
-//! owns from and to its source bucket. Most requests take `fast_path` instead of s3s.
+//! A request passes `server -> service -> gate -> s3s (signatures) -> s3 (dispatch) -> ops`. Most requests take
+//! `fast_path` instead of the s3s library. A request for an adopted bucket, whose objects are at another provider,
+//! goes to `adopted` instead of `ops`. `migration` copies the objects of such a bucket into the cluster, and back.
 
 // Other builds of the crate check the code outside of tests.
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test fails by panicking"))]

@@ -1,4 +1,4 @@
-//! Tells when an object will expire.
+//! Sets the header `x-amz-expiration`, which says when a lifecycle rule will expire an object.
 
 use http::HeaderMap;
 use http::header::HeaderValue;

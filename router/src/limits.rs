@@ -1,4 +1,4 @@
-//! All limits of the S3 front. Those that S3 publishes have its values; others have a reason.
+//! All limits and timeouts of the S3 front end. Those that S3 publishes have S3's values.
 
 use std::time::Duration;
 
@@ -80,7 +80,7 @@ pub const BUCKET_TAGS_MAX: usize = 50;
 pub const TAG_KEY_CHARS_MAX: usize = 128;
 pub const TAG_VALUE_CHARS_MAX: usize = 256;
 
-/// Access is checked again for bodies that take longer.
+/// Access is checked again after a body that takes longer than this.
 pub const ACCESS_GOOD_FOR: Duration = Duration::from_secs(1);
 
 /// Parsed policies of buckets in memory.
@@ -138,10 +138,10 @@ pub const DRAIN_MAX: Duration = Duration::from_secs(30);
 /// The pause after a failed accept, which is most likely due to a lack of file descriptors.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// An epoch takes no new uploads after this time, or after this many.
+/// A write epoch takes no new uploads after this time, or after this many uploads.
 pub const EPOCH_AGE_MAX: Duration = Duration::from_secs(10 * 60);
 pub const EPOCH_PUTS_MAX: u64 = 100_000;
-/// The age at which a retired epoch is closed even with uploads in progress.
+/// The age at which a retired write epoch is closed even with uploads in progress.
 pub const EPOCH_HELD_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// Retired epochs kept per shard; more means that closing them keeps failing.
 pub const EPOCHS_RETIRED_MAX: usize = 1024;
@@ -157,7 +157,7 @@ pub fn ms(limit: Duration) -> u64 {
 
 /// A request to STS has room for the longest token that AWS takes, and for a policy.
 pub const STS_BODY_BYTES_MAX: u64 = 32 * 1024;
-/// Twice what AWS takes, whose limit catalogs run into.
+/// Twice the limit of AWS, which the session policies of data catalogs run into.
 pub const SESSION_POLICY_BYTES_MAX: usize = 4096;
 
 /// A key id, as at AWS.

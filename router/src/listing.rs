@@ -1,4 +1,4 @@
-//! What all listings share: owners, encoded names and pages. `proto` decides what is on a page.
+//! Helpers that all S3 listings share: owners, encoded names and pagination. `proto` decides which entries a page has.
 
 use s3s::dto;
 use vaultaire_proto::catalog::{ListItem, ListPage, queries};

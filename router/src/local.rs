@@ -1,5 +1,6 @@
-//! S3 for a client within the process, which has found out by itself who is asking. Its requests pass
-//! all checks but that of a signature. Futures are boxed, so that they are compiled here.
+//! An S3 client within the process, for callers such as the console and workers, which have authenticated the user
+//! themselves. Its requests pass all checks except the signature check. Futures are boxed, so that they are compiled
+//! in this crate.
 
 use std::fmt;
 use std::sync::Arc;
@@ -71,7 +72,7 @@ pub struct LocalClient {
 }
 
 impl LocalClient {
-    /// For the sender of a request with these headers, who is nobody so far.
+    /// An anonymous client for the sender of a request with these headers.
     pub fn new(service: S3Service, connection: ClientConnection, headers: &HeaderMap) -> Self {
         let mut of_sender = HeaderMap::new();
         facts::copy_headers(headers, &mut of_sender, &facts::OF_SENDER);
@@ -95,7 +96,7 @@ impl LocalClient {
         Self { identity, confirmed, ..self }
     }
 
-    /// For a visitor of a link. It has no permissions until the link has been confirmed.
+    /// A client for a visitor of a share link. It has no permissions until the link has been confirmed.
     pub fn for_link(self, share: &Share) -> Self {
         let identity = Identity {
             link: Some(Arc::new(share.clone())),
@@ -128,7 +129,7 @@ impl LocalClient {
         self.service.key_usage()
     }
 
-    /// Of the person, behind trusted proxies too.
+    /// The address of the user, also behind trusted proxies.
     pub fn address(&self) -> String {
         facts::client_address(self.service.context(), &self.call())
     }
@@ -405,7 +406,7 @@ impl LocalClient {
         })
     }
 
-    /// A request that only tells who asks, and from where.
+    /// A request that carries only the identity and the address of the sender.
     fn call(&self) -> Call {
         Call {
             headers: self.of_sender.clone(),

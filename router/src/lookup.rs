@@ -30,7 +30,7 @@ pub async fn unauthorized_version(
     object_of(entry(ctx, bucket.id, key, selector, manifest).await, key, selector)
 }
 
-/// What the catalog has answered. It is boxed, since a GET hands it on several times.
+/// The catalog's result of a lookup. It is boxed, since a GET moves it several times.
 pub type FoundEntry = Result<Option<Box<VersionEntry>>, CatalogError>;
 
 pub async fn entry(
@@ -59,7 +59,7 @@ pub fn object_of(
     selector: Option<VersionSelector>,
 ) -> Result<Version, Error> {
     match (found?.map(|entry| *entry), selector) {
-        // It has gone home since `adopted` looked at it.
+        // A migration has returned the object to its source bucket since `adopted` examined it.
         (Some(VersionEntry::Object(version)), _) if version.is_original() => {
             Err(adopted::permissions::changing())
         }

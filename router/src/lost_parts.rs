@@ -1,5 +1,5 @@
-//! Keeps an upload from completing into an unreadable object. Restored metadata can list parts that were
-//! aborted or replaced after the backup, and whose bytes are deleted.
+//! Keeps a multipart upload from completing into an unreadable object. Metadata that was restored from a backup can
+//! list parts that were aborted or replaced after the backup, and whose bytes are deleted.
 
 use std::collections::BTreeSet;
 

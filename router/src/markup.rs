@@ -3,7 +3,7 @@
 /// The XML namespace of S3's responses.
 pub const NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
 
-/// What every document begins with.
+/// The first line of every document.
 pub const DECLARATION: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n";
 
 /// An XML document under construction.
@@ -16,7 +16,7 @@ impl Markup {
         Self(DECLARATION.to_owned())
     }
 
-    /// Begins a page instead.
+    /// Begins an HTML page instead.
     pub fn html() -> Self {
         Self("<!doctype html><html lang=\"en\">".to_owned())
     }

@@ -1,9 +1,10 @@
-//! Carries single objects of a migrating bucket from and to its source bucket. Workers decide which and when, so
-//! errors here are for operators.
+//! Copies single objects of a migrating bucket from and to its *source bucket* at another provider. Workers decide
+//! which and when, so the errors here are worded for operators. An *original* is an object whose data is still in
+//! the source bucket. A *pending write-back* is a row for a change that the source bucket does not have.
 //!
-//! `fetch` moves an original to a tier, `evidence` checks the copy, and `write_back` changes a key at the source bucket.
-//! `obstacles` says what cannot be written back, and `unlisted` indexes what the source bucket's listings leave out.
-//! In a versioned bucket, `versions` compares the history of a key with its rows, and `locks` reads locks.
+//! `fetch` moves an original to a tier, `evidence` checks the copy, and `write_back` changes a key in the source
+//! bucket. `obstacles` finds objects that cannot be written back, and `unlisted` indexes those that listings omit.
+//! In a versioned bucket, `versions` compares a key's versions with its rows, and `locks` reads Object Lock settings.
 
 pub mod fetch;
 pub mod evidence;
@@ -45,7 +46,7 @@ const FRESH: Consistency = Consistency::Linearizable;
 #[derive(Clone, Debug)]
 pub struct Migrator(Arc<Context>);
 
-/// A bucket whose objects have rows, and the way to its source bucket.
+/// A bucket whose objects have rows in the catalog, with the connection to its source bucket.
 #[derive(Debug)]
 pub struct MigratingBucket {
     pub row: Bucket,
@@ -53,7 +54,7 @@ pub struct MigratingBucket {
     source_bucket: Arc<SourceConnection>,
 }
 
-/// The rows of a key, and what its source bucket has.
+/// The rows of a key, and the object that was `found` under that key in the source bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Observation {
     pub key: ObjectKey,
@@ -103,8 +104,8 @@ impl MigratingBucket {
         Ok(bucket(&self.ctx, self.row.id).await?.rules.adoption)
     }
 
-    /// The rows of a key, beside what was found before. The pending write-back is read first, so that its revision
-    /// covers the head too.
+    /// Reads the rows of a key, and pairs them with an earlier result from the source bucket. The pending
+    /// write-back is read first, so that its revision covers the current version (`head`) too.
     pub async fn beside(
         &self,
         key: &ObjectKey,
@@ -148,7 +149,7 @@ impl MigratingBucket {
         Ok(self.source_key_rules().await?.normalize(key))
     }
 
-    /// Returns whether the shard has taken it.
+    /// Commits an observation to the key's shard. Returns whether the shard has accepted it.
     pub async fn tell(&self, observation: &Observation, occasion: Occasion) -> Result<bool, Error> {
         let change = OriginalChange::Observation {
             head: observation.head.as_ref().map(|head| head.id),
@@ -159,7 +160,7 @@ impl MigratingBucket {
         self.change(&observation.key, change).await
     }
 
-    /// Both in one.
+    /// Observes a key and commits the result.
     pub async fn observe(&self, key: &ObjectKey, occasion: Occasion) -> Result<bool, Error> {
         if self.is_versioned() {
             let seen = self.look_at_versions(key, None).await?;
@@ -168,7 +169,7 @@ impl MigratingBucket {
         self.tell(&self.look(key).await?, occasion).await
     }
 
-    /// Lets the rows follow a key that a node may have written. False: other writes were faster each time.
+    /// Updates the rows of a key that a node may have written. False: other writes were faster each time.
     pub async fn follow_write(&self, key: &ObjectKey) -> Result<bool, Error> {
         forwarded::note_key(self, &self.row.rules.keys.normalize(key), None, None).await
     }
@@ -210,7 +211,7 @@ pub async fn is_fenced(catalog: &dyn Catalog) -> Result<bool, CatalogError> {
         || queries::knows(catalog, FENCED_CUTOVER_LEVEL).await?)
 }
 
-/// A refusal keeps its status and its code.
+/// Converts an error of the source bucket. A refusal keeps its status and its code.
 fn failure(error: SourceError) -> Error {
     let message = format!("the source {error}");
     match error {

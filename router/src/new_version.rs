@@ -2,7 +2,8 @@
 //!
 //! Every write path names its [`Source`] and gets a [`NewVersion`]. Each decision matches on all
 //! sources, so a new path does not compile until it has answered all three. The encryption key stays
-//! private to this module, so the metadata and the stored bytes cannot disagree. Callers commit.
+//! private to this module, so the metadata and the stored bytes cannot disagree. Callers commit. *Salvage* is the
+//! re-creation of objects from blobs whose metadata is lost, and a blob's *envelope* stores the facts for that.
 
 use http::HeaderMap;
 use vaultaire_proto::catalog::queries;
@@ -144,7 +145,7 @@ impl<'a> NewVersion<'a> {
         Ok(Self { encryption_key, ..keyless })
     }
 
-    /// Sends the bytes straight to a tier. `None`: where new objects go.
+    /// Sends the bytes straight to a tier. `None`: the tier of new objects.
     pub fn in_tier(self, tier: Option<&'a str>) -> Self {
         Self { tier, ..self }
     }
@@ -277,7 +278,7 @@ impl<'a> NewVersion<'a> {
             .in_bucket(&*ctx.catalog, self.bucket)
     }
 
-    /// Tells salvage that the commit depends on the key's state, although the request has no condition.
+    /// Records for salvage that the commit depends on the key's state, although the request has no condition.
     pub fn conditional(self) -> Self {
         Self { write: WriteKind::IfMatch, ..self }
     }
@@ -340,7 +341,7 @@ impl Source<'_> {
         }
     }
 
-    /// The rare branches are boxed, so that a PUT does not carry their size.
+    /// The rare branches are boxed, to keep the future of a PUT small.
     async fn encryption(
         self,
         ctx: &Context,

@@ -1,5 +1,5 @@
-//! What requests say about the locks of objects, and what answers tell of them. Whether a lock lets
-//! a version go is decided by the shard, not here.
+//! Object Lock in requests and responses: parses retentions and legal holds, applies the bucket's default, and sets
+//! the response headers. The shard, and not this file, decides whether a lock prevents a deletion.
 
 use http::HeaderMap;
 use http::header::HeaderValue;
@@ -24,7 +24,7 @@ const FOR_BUCKET: &str = "x-amz-bucket-object-lock-enabled";
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Whether a new bucket is to lock objects.
+/// Whether CreateBucket asks for Object Lock.
 pub fn is_for_bucket(headers: &HeaderMap) -> bool {
     headers.get(FOR_BUCKET).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"true"))
 }
@@ -63,8 +63,8 @@ pub fn lock_new(
     Ok(())
 }
 
-/// The cluster's time may be behind, while it waits for somebody to confirm the clocks. A retention must not
-/// be shorter for that, and a signature is only accepted if its sender agrees with this machine's clock.
+/// The cluster's time may lag while it waits for an operator to confirm the clocks, which must not shorten a
+/// retention. A signature is only accepted if its sender agrees with this machine's clock.
 fn sent_at(ctx: &Context, call: &Call) -> TimeMs {
     let is_dated = call.identity.user.is_some() && call.operation != S3Operation::PostObject;
     match is_dated {

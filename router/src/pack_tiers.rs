@@ -1,4 +1,4 @@
-//! Which tiers receive packs of small objects.
+//! Decides which tiers receive *packs*: files or cloud objects that each hold many small objects.
 
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::prices::Book;
@@ -8,11 +8,11 @@ use vaultaire_proto::{Catalog, CatalogError, Consistency};
 
 use crate::targets::BackendSelector;
 
-/// Azure's archive gives a blob up while it can be read, and in AWS's automatic class one read would make all
-/// neighbours dear.
+/// Azure's archive moves a blob out of the archive to make it readable. In AWS's Intelligent-Tiering, one read
+/// would raise the storage price of all objects in the pack.
 const CLASSES_WITHOUT_PACKS: [&str; 2] = ["Archive", "INTELLIGENT_TIERING"];
 
-/// The tiers that can have packs: not that of new objects, and none that moves blobs by itself.
+/// The tiers that can hold packs: not the tier of new objects, and none whose provider moves blobs by itself.
 #[derive(Debug)]
 pub struct PackTiers(Vec<Tier>);
 
@@ -36,7 +36,7 @@ impl PackTiers {
         Ok(Self(others.map(row_of).filter(|tier| !moves_blobs(tier)).collect()))
     }
 
-    /// Those that get packs of a bucket.
+    /// The tiers that receive packs of a bucket with these settings.
     pub fn of(&self, packing: Packing) -> impl Iterator<Item = &Tier> {
         let can_erase =
             move |tier: &Tier| packing.erase_within_ms.is_none() || tier.archive_class().is_none();

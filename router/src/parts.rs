@@ -1,4 +1,5 @@
-//! Loads only the parts that a read needs, so that its cost does not grow with the object.
+//! Loads only those parts of a multipart object that a read needs, so that its cost does not grow with the object. A
+//! version with many parts stores their list in separate rows, its *manifest*.
 
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::level::MANIFEST_INDEX_LEVEL;

@@ -1,6 +1,6 @@
-//! Placement: which backends get a new blob, and in which order copies are read. Its functions are
-//! pure: backends, health and locality are arguments. `place/safety.rs` counts failure domains,
-//! and `place/order.rs` prefers disks with room. `place/plan.rs` plans every change to existing copies,
+//! Placement: which backends get a new blob, and in which order copies are read. A *pool* is the set of backends of
+//! one tier. All functions are pure: backends, health and locality are arguments. `place/safety.rs` counts failure
+//! domains, and `place/order.rs` prefers disks with room. `place/plan.rs` plans every change to existing copies,
 //! with the rules for redundancy in `upkeep`, for other tiers in `tier`, and for even disks in `balance`.
 
 mod safety;
@@ -30,8 +30,8 @@ pub struct Candidate {
     /// The backend's pool, by preference: the first is zero. The backends of one tier are a pool.
     pub pool: usize,
     pub takes: Accepts,
-    /// The location of its node. `None` for a store that every node can reach, which keeps its
-    /// bytes safe by itself.
+    /// The location of its node. `None` for a store that every node can reach, such as a cloud bucket, which
+    /// provides its own redundancy.
     pub home: Option<NodeLocation>,
     /// Whether it is on this node.
     pub local: bool,
@@ -81,7 +81,7 @@ impl Candidate {
     }
 }
 
-/// What a backend accepts.
+/// The kinds of copies that a backend accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Accepts {
     /// The backend is being drained, or its node is leaving.
@@ -116,7 +116,7 @@ impl NodeLocation {
         }
     }
 
-    /// How many borders lie between the two: 0 on one node, 1 in one zone, 2 in one region, else 3.
+    /// The distance between the two: 0 on one node, 1 in one zone, 2 in one region, else 3.
     pub fn distance(self, other: Self) -> usize {
         let differs = |failure_domain: &FailureDomain| {
             self.domain(*failure_domain) != other.domain(*failure_domain)
@@ -136,7 +136,7 @@ pub enum Health {
     Suspect,
     /// There is little room left on it.
     Low,
-    /// What is to be written does not fit.
+    /// The blob that is to be written does not fit.
     Full,
     /// Its writes hang or fail again and again, while it still serves what it holds.
     Unwritable,
@@ -155,7 +155,7 @@ impl Health {
         !matches!(self, Self::Away | Self::Absent | Self::Down)
     }
 
-    /// Whether it serves what it holds.
+    /// Whether the backend can be read.
     fn serves(self) -> bool {
         match self {
             Self::Well | Self::Low | Self::Full | Self::Unwritable => true,
@@ -176,8 +176,8 @@ impl Health {
         }
     }
 
-    /// Whether new objects do without it until it is back. One that has just failed is not given up so
-    /// easily, since an object with fewer copies is less safe.
+    /// Whether new objects are written without this backend until it is back. One that has just failed does not
+    /// count, since an object with fewer copies is less safe.
     fn is_out(self) -> bool {
         match self {
             Self::Unwritable | Self::Away | Self::Failing | Self::Down => true,
@@ -200,11 +200,11 @@ pub struct NotEnoughBackends {
     pub full: usize,
 }
 
-/// Whether a new blob needs all copies that it is to have.
+/// Whether a new blob needs all of its copies before the write is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Needs {
     All,
-    /// Those on backends that are out may be made later. A majority is needed in any case, which is
+    /// Copies on unavailable backends may be made later. A majority is needed in any case, which is
     /// never fewer than two where two are wanted.
     Majority,
 }
@@ -288,7 +288,7 @@ pub struct Redundancy {
     pub devices: usize,
     pub nodes: usize,
     pub regions: usize,
-    /// A cloud has a copy, and keeps it safe by itself.
+    /// A cloud backend, which provides its own redundancy, has a copy.
     pub is_in_cloud: bool,
 }
 

@@ -1,5 +1,5 @@
-//! Who signed a request. STS responses, policy variables and audit records all describe it from here,
-//! so they cannot disagree.
+//! Describes the signer of a request: a user, or a session of a user or of a role. STS responses, policy variables and
+//! audit records all take that description from here, so they cannot disagree.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! The interface to promotion, which returns an object to the hot tier once its reads have cost more than
-//! that. Reads report what they fetch from a backend. The node has the prices, and decides.
+//! The interface to *promotion*, which returns an object to the hot tier once its reads from a colder tier have cost
+//! more than that move. Reads report what they fetch from a backend. The node has the prices, and decides.
 
 use std::fmt::Debug;
 use std::sync::Arc;

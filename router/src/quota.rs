@@ -1,5 +1,5 @@
-//! Makes room in quotas. A shard refuses a write that is larger than what is left of its own share,
-//! although others may have plenty.
+//! Redistributes a quota among the shards when a write does not fit. Each shard holds a share of the quota, and refuses
+//! a write that exceeds the rest of its share, although others may have plenty. A *round* is one redistribution.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -14,8 +14,8 @@ use crate::access::rules;
 use crate::call::Context;
 use crate::error::Error;
 
-/// Lets one request of this node share quotas out at a time. Others would only take back what the
-/// first one has given.
+/// Lets only one request of this node redistribute quotas at a time. Concurrent rounds would only take back
+/// the room that the first one has assigned.
 #[derive(Debug, Default)]
 pub struct SharingTurn {
     /// The write for which the last round found no room.
@@ -23,7 +23,7 @@ pub struct SharingTurn {
     rounds: AtomicU64,
 }
 
-/// Gets the shard a larger share. After that, the write has to be repeated: somebody else may have
+/// Gets the key's shard a larger share. The write must then be repeated, since another write may have
 /// used the room.
 pub async fn make_room(
     ctx: &Context,
@@ -65,8 +65,8 @@ pub async fn make_room(
     }
 }
 
-/// Shares quotas out. If another node has begun a later round, that one gets the time to end it,
-/// and more each time, or the nodes would go on overtaking each other.
+/// Runs a round. If another node has begun a later one, this node waits for it to end, and longer each time,
+/// or the nodes would keep overtaking each other.
 async fn share_out(
     catalog: &dyn Catalog,
     bucket: BucketId,
@@ -84,7 +84,7 @@ async fn share_out(
     }
 }
 
-/// What a write adds to its bucket. What it replaces makes room for it.
+/// The bytes and objects that a write adds to its bucket, less the version that it replaces.
 async fn needed(
     ctx: &Context,
     bucket: &Bucket,

@@ -1,4 +1,4 @@
-//! Reads objects for the operators and the workers of a node, who need no permission of the bucket's.
+//! Reads objects for operators and for a node's background workers, without checking the bucket's permissions.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub struct ObjectReader(Arc<Context>);
 pub struct OpenObject {
     pub size_bytes: u64,
     pub modified: TimeMs,
-    /// What clients get with it.
+    /// The response headers that clients would get.
     pub headers: Vec<(String, String)>,
     pub bytes: ByteStream,
 }
@@ -38,12 +38,12 @@ impl ObjectReader {
         Self(ctx)
     }
 
-    /// Whether bytes are lost here that other regions count on.
+    /// Whether this region has lost data that other regions rely on.
     pub async fn is_repairing(&self) -> Result<bool, CatalogError> {
         repairing::is_repairing(&self.0).await
     }
 
-    /// Why a client's rule must not send a change.
+    /// Why a replication rule that a client has added must not send a change.
     pub async fn rule_obstacle(
         &self,
         source: &Bucket,

@@ -1,6 +1,6 @@
-//! What clients notice of other regions: headers that tell how far replication has got, and requests that
-//! wait or are refused while clients move from one region to another. What other regions send is taken by
-//! `ops/replicate.rs`; the node sends to them.
+//! The parts of cross-region replication that clients see: headers with the replication status and progress, and
+//! requests that wait or are refused while clients move from one region to another. `ops/replicate.rs` receives the
+//! requests of other regions, and the node's workers send to them.
 
 pub mod repairing;
 pub mod owner_permissions;
@@ -25,11 +25,11 @@ use crate::operation::S3Operation;
 const STATUS: HeaderName = HeaderName::from_static("x-amz-replication-status");
 const RECOVERY_POINT: HeaderName = HeaderName::from_static("x-vaultaire-replicated-until");
 
-/// The other regions, as requests need them.
+/// The interface through which requests reach other regions.
 #[async_trait]
 pub trait Regions: Send + Sync + Debug {
-    /// Asks the destinations of new rules whether they take what these would send. Those of the links `of_owner`
-    /// must also allow the bucket's owner to write there.
+    /// Asks the destinations of new rules whether they accept the replicas. The destinations in `of_owner` must
+    /// also allow the bucket's owner to write there.
     async fn check_rules(
         &self,
         bucket: &Bucket,
@@ -64,8 +64,8 @@ pub fn status_name(status: ReplicationStatus) -> Option<&'static str> {
     }
 }
 
-/// Tells until when a bucket has all that other regions have written for it. An older recovery point is true too, so
-/// this node's rows will do.
+/// Sets the header with the bucket's recovery point: the time up to which all writes of other regions have arrived.
+/// An older recovery point is true too, so a stale read suffices.
 pub async fn describe_recovery_point(
     ctx: &Context,
     bucket: &Bucket,
@@ -112,8 +112,8 @@ pub fn reads_objects(operation: S3Operation) -> bool {
     )
 }
 
-/// Refuses a client's write to a bucket during its switchover. The shard refuses one that has passed here
-/// before, since the bucket has changed.
+/// Refuses a client's write to a bucket during its switchover to another region. The shard refuses a write that
+/// passed this check earlier, since the bucket has changed.
 pub fn check_no_switchover(ctx: &Context, bucket: &Bucket, call: &Call) -> Result<(), Error> {
     // ACLs and open uploads do not replicate, so no other region can revoke or abort them.
     let is_exempt = matches!(

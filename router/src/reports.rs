@@ -1,4 +1,5 @@
-//! What reports to webhooks say about the request that changed an object.
+//! Event notifications: adds the request's user, address and ID to a command that changes an object, so that the
+//! event that is sent to webhooks can name them.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -20,7 +21,7 @@ pub trait Webhooks: Send + Sync + Debug {
     async fn greet(&self, names: BTreeSet<&str>, bucket: &Bucket, request: &str);
 }
 
-/// The command as it has to be proposed: where changes of the bucket are reported, with its initiator.
+/// Wraps a command with its initiator, if it changes an object in a bucket with event notifications.
 pub fn with_initiator(
     ctx: &Context,
     bucket: &Bucket,

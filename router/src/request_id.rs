@@ -1,4 +1,4 @@
-//! The request IDs of the router's commands.
+//! The request IDs of the router's commands, by which the catalog applies each command at most once.
 //!
 //! Every S3 request gets a new ID and is executed, as at AWS. SDKs repeat `amz-sdk-invocation-id` in
 //! their retries, but the SDKs for C++ and Rust also repeat it in forked processes. A retry whose first

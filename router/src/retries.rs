@@ -1,4 +1,5 @@
-//! Records a retried write that may have ended without a command, such as a copy of a missing object.
+//! Records in the Raft log a client's retry of a write that may have ended without a command, such as a copy of a
+//! missing object.
 //!
 //! A stalled node may still hold the first attempt, which could succeed later and undo newer writes.
 //! `apply` rejects that attempt only if the log has its retry.
@@ -26,7 +27,8 @@ pub async fn dispatch(ctx: &Arc<Context>, call: Call) -> Result<Reply, Error> {
     let object = call.bucket.clone().zip(call.key.clone());
     let outcome = s3::dispatch(ctx, call).await;
 
-    // After a server error, the client must expect the write to take effect. A denied one may not fill the log.
+    // After a server error, the client must expect that the write can still take effect. Denied requests must not
+    // be able to fill the log.
     let needs_record = match &outcome {
         Ok(_) => object.is_none(),
         Err(error) => error.status().is_client_error() && error.status() != StatusCode::FORBIDDEN,

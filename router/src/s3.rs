@@ -115,7 +115,7 @@ fn dispatch_attempt(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Repl
     dispatch(ctx, call)
 }
 
-/// Makes a call, so far without a body, of a request whose sender is known.
+/// Builds the `Call`, still without a body, for an authenticated request.
 pub(crate) fn admit(
     ctx: &Context,
     parsed: ParsedRequest,

@@ -1,5 +1,5 @@
-//! Recreates objects that were acknowledged after the moment to which the metadata was restored, from
-//! blobs that no row knows. Their headers, user metadata, tags and ACLs are lost.
+//! *Salvage* re-creates objects that were acknowledged after the moment to which the metadata was restored. It uses
+//! blobs that the catalog has no row for. The objects' headers, user metadata, tags and ACLs are lost.
 
 pub mod examination;
 mod multipart;
@@ -32,7 +32,7 @@ use crate::ops::put_object::finish_write;
 use crate::{adopted, commit, quota, request_id};
 use examination::Examination;
 
-/// One copy of a blob that no row knows.
+/// One copy of a blob that the catalog has no row for.
 #[derive(Clone, Copy, Debug)]
 pub struct FoundBlob {
     pub location: Location,
@@ -103,7 +103,7 @@ impl Salvager {
         Ok(digests.finish().crc64nvme)
     }
 
-    /// Gives a key its row if the source of a migration has it without listing it.
+    /// Indexes a key that a migration's source bucket has but does not list.
     pub async fn discover(&self, bucket: &Bucket, key: &ObjectKey) -> Result<(), Error> {
         adopted::owned::discover(&self.0, bucket, key, None).await
     }
@@ -217,7 +217,7 @@ async fn examine(ctx: &Context, copy: FoundBlob) -> Result<(Arc<dyn Backend>, Ex
     }
 }
 
-/// The client's bytes. The stream ends in an error if they are corrupt.
+/// The object's content. The stream ends in an error if it is corrupt.
 async fn open(
     ctx: &Context,
     backend: &dyn Backend,
@@ -232,7 +232,7 @@ async fn open(
     decode(backend, &key, stored_bytes, checksum, examined).await
 }
 
-/// The MD5 of the client's bytes in a blob that no row knows. Reads the whole blob.
+/// The MD5 of the content of a blob that has no row. Reads the whole blob.
 pub async fn content_md5(
     backend: &dyn Backend,
     key: &BackendKey,
@@ -289,7 +289,7 @@ async fn checksum_in_pack(
     Ok(Some(entry.ok_or_else(|| unusable("its pack does not list it"))?.crc64nvme))
 }
 
-/// A failure of this blob alone, after which the caller goes on with others.
+/// A failure of this blob alone, after which the caller continues with others.
 fn unusable(reason: impl Display) -> Error {
     Error::with(Code::InvalidRequest, reason.to_string())
 }

@@ -21,7 +21,7 @@ use crate::host::ClientConnection;
 use crate::limits;
 use crate::reply::{Payload, Reply};
 
-/// What answers the requests of a port. Each has its [`ClientConnection`] as an extension.
+/// The handler of a port's requests. Each request has its [`ClientConnection`] as an extension.
 pub trait Responder: Send + Sync {
     fn respond(&self, request: http::Request<Payload>) -> BoxFuture<'static, Reply>;
 }
@@ -96,7 +96,7 @@ impl Server {
             None => tokio::spawn(connection::serve(stream, service, client, idle, admission)),
             Some(tls) => tokio::spawn(async move {
                 if let Some(stream) = handshake(tls, stream, &admission.activity.closing).await {
-                    // rustls speaks no older one.
+                    // rustls supports no version before TLS 1.2.
                     let is_older =
                         stream.get_ref().1.protocol_version() == Some(ProtocolVersion::TLSv1_2);
                     let tls_version = Some(if is_older { "1.2" } else { "1.3" });

@@ -1,5 +1,5 @@
-//! The S3 front as one service: health checks, gate, s3s and operations. Every response gets
-//! its request id, error XML, log line and metrics here.
+//! The S3 front end as one HTTP service: it runs health checks, request parsing (`gate`), signature checks and the
+//! operations. Every response gets its request ID, error XML, log line and metrics here.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ use crate::website;
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 /// AWS sends a second ID, which SDKs put into their errors and logs. Here it repeats the first.
 const EXTENDED_REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
-/// What logs and metrics call the requests with which browsers ask for permission.
+/// The name of CORS preflight requests in logs and metrics.
 const PREFLIGHT: &str = "Preflight";
 const WEBSITE: &str = "Website";
 
@@ -60,7 +60,7 @@ pub trait Readiness: Send + Sync + std::fmt::Debug {
     /// Returns the reason why not, in one line.
     fn ready(&self) -> Result<(), String>;
 
-    /// The same, and whether the node has what was written in other regions while it was away.
+    /// Whether the node is ready, and also has the writes that other regions took while it was unavailable.
     fn home(&self) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async { self.ready() })
     }
@@ -107,7 +107,7 @@ struct Inner {
     traffic: Traffic,
 }
 
-/// What authentication has found out, even if it has failed.
+/// The results of authentication, even if it has failed.
 struct Parties {
     user: Option<UserId>,
     session: Option<Arc<Session>>,
@@ -167,7 +167,7 @@ impl S3Service {
             .is_some()
     }
 
-    /// The stores of adopted buckets that this node has asked.
+    /// This node's connections to the source buckets of adopted buckets.
     pub fn source_buckets(&self) -> Arc<SourceConnections> {
         Arc::clone(&self.0.ctx.source_buckets)
     }
@@ -177,12 +177,12 @@ impl S3Service {
         ObjectReader::new(Arc::clone(&self.0.ctx))
     }
 
-    /// Carries objects from and to source buckets for workers.
+    /// Copies objects from and to source buckets, for the workers of a migration.
     pub fn migrator(&self) -> Migrator {
         Migrator::new(Arc::clone(&self.0.ctx))
     }
 
-    /// Makes objects of lost bytes for operators.
+    /// Re-creates objects from blobs whose metadata is lost, for operators.
     pub fn salvager(&self) -> Salvager {
         Salvager::new(Arc::clone(&self.0.ctx))
     }
@@ -212,7 +212,7 @@ impl S3Service {
                 Box::pin(cors::preflight(&inner.ctx, script.as_ref(), request.headers())).await,
             )
         } else if let Some(bucket) = &website {
-            // Boxed, so that other requests do not carry its size.
+            // Boxed, to keep the future of other requests small.
             (WEBSITE, Box::pin(website::serve(&inner.ctx, &request.into_parts().0, bucket)).await)
         } else {
             inner.serve(request, &id, &mut parties).await
@@ -336,7 +336,7 @@ impl Inner {
         let advice = functions::request::signature_advice(&parsed.query);
         let lookup = Arc::new(AuthLookup::new(parsed.bucket.clone()));
         let outcome = if parsed.operation == S3Operation::PostObject {
-            // Boxed, so that other requests do not carry its size.
+            // Boxed, to keep the future of other requests small.
             let form = Box::pin(post_object::handle(&self.ctx, &self.forms, parsed, &head, body));
             AUTH_LOOKUP.scope(lookup.clone(), form).await
         } else {
@@ -398,9 +398,9 @@ fn element_text(xml: &str, name: &str) -> Option<String> {
     quick_xml::escape::unescape(text).ok().map(|text| text.into_owned())
 }
 
-/// Writes one log line per request. Queries are left out, since they may hold signatures. Only what
-/// this side has failed at is a warning, and not what a client asks for and nobody offers: otherwise
-/// any visitor could fill the log with warnings.
+/// Writes one log line per request. Queries are left out, since they may hold signatures. Only the server's own
+/// failures are warnings, and requests for unsupported features are not. Otherwise any visitor could fill the log
+/// with warnings.
 fn log(id: &str, method: &Method, request: &AnsweredRequest<&str>, error: Option<&str>) {
     let AnsweredRequest { operation, path, assumed_by, status, elapsed, .. } = *request;
     let assumed_by = (!assumed_by.is_empty()).then_some(assumed_by);

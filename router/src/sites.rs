@@ -1,4 +1,5 @@
-//! Site replication in the S3 service. Calls go to the node, which alone can decrypt them.
+//! The router's interface to site replication, by which clusters (*sites*) share their buckets and identities. The
+//! calls of other sites are passed to the node, which alone can decrypt them.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! The tiers that S3's storage classes mean.
+//! Maps S3 storage classes to the cluster's tiers.
 
 use std::collections::BTreeMap;
 

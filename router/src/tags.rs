@@ -9,7 +9,7 @@ use crate::error::code::Code;
 use crate::limits;
 use crate::query::Query;
 
-/// What has the tags.
+/// The kind of resource that has the tags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tagged {
     Object,

@@ -1,5 +1,6 @@
-//! Knows which backends take data, which of them failed a moment ago, and which are out for longer. The
-//! node and the requests report it; `place` decides what follows from it.
+//! Tracks the state of all backends as this node sees it: which accept data, which failed a moment ago, and which are
+//! unavailable for longer. The node and the requests report that state. `BackendSelector` passes it to `place`, which
+//! chooses the backends for writes and reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -31,13 +32,13 @@ use crate::storage_class::{self, ClassTable};
 /// How long a backend that failed is avoided if another one can take its place.
 pub const SUSPECT_FOR: Duration = Duration::from_secs(10);
 
-/// How long a backend may take for a request before it is asked whether it is well.
+/// How long a backend may take for a request before it is probed.
 pub const SLOW_AFTER: Duration = Duration::from_secs(5);
 
 /// How long a node that counts as away may take to say that it is back, while a request waits.
 const BACK_WITHIN: Duration = Duration::from_millis(500);
 
-/// How long a backend that answered is not asked again.
+/// How long a backend that passed a probe is not probed again.
 const TRUSTED_FOR: Duration = Duration::from_secs(30);
 
 /// A backend with less room than this, or than one part in so many, takes new objects only where no
@@ -59,10 +60,10 @@ struct Suspicion {
     is_full: bool,
 }
 
-/// What this node knows of a backend.
+/// The state of a backend, as this node knows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Condition {
-    /// What is wrong with it, and what to do. `None`: it is well.
+    /// The backend's problem, and what to do about it. `None`: it is healthy.
     pub problem: Option<String>,
     /// `None`: its room has no limit, or is not known.
     pub space: Option<Space>,
@@ -78,7 +79,7 @@ pub struct BackendSelector {
     here: RwLock<Option<NodeLocation>>,
     /// The names of the pools, by number.
     pools: RwLock<Vec<String>>,
-    /// Which of them the operator means by storage classes of AWS.
+    /// The tiers that the operator has mapped to AWS's storage classes.
     classes: RwLock<ClassTable>,
     /// Why no backend takes new objects, and what to do about it.
     refusal: RwLock<Option<String>>,
@@ -96,13 +97,13 @@ pub struct BackendSelector {
     welcomed: AsyncMutex<Option<(Instant, bool)>>,
     /// Backends that take no writes, and why.
     unwritable: RwLock<BTreeMap<BackendId, String>>,
-    /// Tells writes in progress that there is one more of these.
+    /// Notifies writes in progress when another backend becomes unwritable.
     stopped_writing: Notify,
     /// The room on backends whose room is limited.
     spaces: RwLock<BTreeMap<BackendId, Space>>,
     /// Backends that take long, or on which a worker fails. They may still be healthy.
     slow: Mutex<BTreeSet<BackendId>>,
-    /// Until when those are trusted that took long and answered then.
+    /// Until when the backends are trusted that were slow and then passed a probe.
     trusted: Mutex<BTreeMap<BackendId, Instant>>,
     /// Copies that reads found damaged or missing.
     pub damaged: DamagedCopies,
@@ -172,7 +173,7 @@ impl BackendSelector {
         self.candidates.read().iter().any(|one| one.backend == backend && Some(one.pool) == pool)
     }
 
-    /// The tier that new objects go to while it is well.
+    /// The tier that new objects go to while it is healthy.
     pub fn hot_tier(&self) -> Option<String> {
         self.tiers().into_iter().find(|tier| self.takes_new_objects(tier))
     }
@@ -349,9 +350,9 @@ impl BackendSelector {
         is_back
     }
 
-    /// Sets why a backend takes no writes, or `None` if it takes them. It gets nothing new, serves
-    /// what it holds, and counts as holding it. New objects may begin with a majority of their copies
-    /// meanwhile, so one write that takes long is no reason: trials must have failed again and again.
+    /// Sets why a backend takes no writes, or `None` if it takes them. It gets no new copies, but is still read, and
+    /// its copies still count. New objects may begin with a majority of their copies meanwhile, so one slow write is
+    /// no reason: test writes must have failed repeatedly.
     pub fn set_unwritable(&self, backend: BackendId, why: Option<String>) {
         let mut unwritable = self.unwritable.write();
         match why {
@@ -371,8 +372,8 @@ impl BackendSelector {
         }
     }
 
-    /// The backends that new objects do without for now. When one is not among them any more, some
-    /// objects may lack a copy that it can take.
+    /// The backends that new objects are currently written without. When one leaves this set, some objects may
+    /// lack a copy that it can take.
     pub fn out(&self) -> BTreeSet<BackendId> {
         let away = self.away.read().clone();
         away.into_iter().chain(self.unwritable.read().keys().copied()).collect()
@@ -397,7 +398,7 @@ impl BackendSelector {
         *self.silent_clouds.write() = clouds;
     }
 
-    /// Notes how much room a backend has.
+    /// Records a backend's free space.
     pub fn measured(&self, backend: BackendId, space: Option<Space>) {
         if let Some(one) = self.candidates.write().iter_mut().find(|one| one.backend == backend) {
             one.disk.space = space;
@@ -431,7 +432,7 @@ impl BackendSelector {
         }
     }
 
-    /// What is known of a backend.
+    /// The known state of a backend.
     pub fn condition(&self, backend: BackendId) -> Condition {
         let space = self.spaces.read().get(&backend).copied();
         let suspicion = self.suspects.lock().get(&backend).cloned();
@@ -460,8 +461,8 @@ impl BackendSelector {
         }
     }
 
-    /// Waits for a request to these backends. If it takes long, they are asked whether they are well,
-    /// since others would wait as long.
+    /// Waits for a request to these backends. If it takes long, they are probed, since other requests would wait
+    /// as long.
     pub async fn watch<T>(&self, backends: &[BackendId], request: impl Future<Output = T>) -> T {
         let mut request = std::pin::pin!(request);
         if let Ok(done) = timeout(SLOW_AFTER, &mut request).await {
@@ -482,13 +483,13 @@ impl BackendSelector {
         }
     }
 
-    /// Whether a backend has failed or takes long, and has not proved since that it is well.
+    /// Whether a backend has failed or been slow, and has not proved since that it is healthy.
     pub fn is_doubtful(&self, backend: BackendId) -> bool {
         self.slow.lock().contains(&backend) || self.suspects.lock().contains_key(&backend)
     }
 
-    /// A doubtful backend answers. If it had failed, that proves little: it is avoided until its time
-    /// is over.
+    /// Records that a doubtful backend has answered a probe. If it had failed, that proves little: it is avoided
+    /// until its suspicion expires.
     pub fn answers(&self, backend: BackendId) {
         if self.slow.lock().remove(&backend) {
             self.trusted.lock().insert(backend, Instant::now() + TRUSTED_FOR);

@@ -1,5 +1,5 @@
-//! What this node has answered lately, for people who look. A request that succeeds only adds to
-//! counters, unless somebody is watching.
+//! Counts this node's S3 traffic and keeps its most recent requests, for the console. A request that succeeds only
+//! adds to counters, unless somebody is viewing the list.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use vaultaire_proto::{TimeMs, UserId};
 use vaultaire_storage::outbound::redaction::REDACTED;
 
-/// How many requests are kept of those that succeeded, and of the others.
+/// How many successful requests are kept, and how many others.
 const KEPT_MAX: usize = 500;
 const PATH_BYTES_MAX: usize = 4096;
 const WATCHED_FOR_MS: u64 = 60_000;

@@ -1,5 +1,5 @@
-//! Buckets as websites, under a domain of their own. A request there is never signed and never more than a
-//! GetObject or HeadObject: its query and its `x-amz-*` headers are not looked at.
+//! Serves buckets as static websites, under a separate domain. A website request is always anonymous, and is only ever
+//! a GetObject or HeadObject: its query and its `x-amz-*` headers are ignored.
 
 use std::sync::Arc;
 
@@ -84,7 +84,7 @@ impl Visit<'_> {
         Ok(page_or_redirect(page))
     }
 
-    /// The object, the index of a folder, or the way to a folder that was named without its slash.
+    /// The object, the index document of a folder, or a redirect to a folder that was named without its slash.
     async fn page(&self) -> Result<Reply, Error> {
         let (key, suffix) = (self.key, self.website.index_suffix.as_deref().unwrap_or_default());
         let is_folder = key.is_empty() || key.ends_with('/');
@@ -151,7 +151,7 @@ impl Visit<'_> {
         })
     }
 
-    /// What a rule says is written as it is, since sites put queries and fragments there.
+    /// The rule's target is used unescaped, since sites put queries and fragments there.
     fn redirect(&self, to: &Redirect, prefix: &str) -> Reply {
         let path = match (&to.key, &to.prefix) {
             (Some(key), _) => key.clone(),
@@ -173,7 +173,7 @@ impl Visit<'_> {
     }
 }
 
-/// What cannot stand in a URL, beside all that is not ASCII.
+/// The characters to escape in a URL, besides all that are not ASCII.
 const UNSAFE: &percent_encoding::AsciiSet = &percent_encoding::CONTROLS.add(b' ');
 
 fn page_or_redirect(mut page: Reply) -> Reply {

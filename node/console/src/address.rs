@@ -1,8 +1,8 @@
-//! Builds the addresses of pages.
+//! Builds the URLs of console pages.
 
 use vaultaire_router::attributes::url_encode;
 
-/// An address with those fields that are not empty.
+/// A URL whose query has those fields that are not empty.
 pub fn link(path: &str, fields: &[(&str, &str)]) -> String {
     let mut link = path.to_owned();
     for (name, value) in fields.iter().filter(|(_, value)| !value.is_empty()) {

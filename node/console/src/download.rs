@@ -1,4 +1,5 @@
-//! Users' bytes on their way to a browser, which must never run them as a page.
+//! Serves objects to a browser as downloads, previews or ZIP files. The browser must never run their content as a page
+//! of the console.
 
 mod layout;
 
@@ -29,7 +30,7 @@ pub const ZIPPED_MAX: usize = 10_000;
 
 const ARCHIVE_CLASSES: [&str; 2] = ["GLACIER", "DEEP_ARCHIVE"];
 
-/// What is shown in place, with the usual endings. None of these types can hold a script.
+/// The types that are displayed inline, with their usual file extensions. None of them can hold a script.
 const SHOWN: [(&str, &[&str]); 11] = [
     ("image/png", &["png"]),
     ("image/jpeg", &["jpg", "jpeg"]),
@@ -67,7 +68,7 @@ pub async fn object(
     request: &PageRequest,
     (bucket, key, version): (&str, &str, &str),
 ) -> PageResult {
-    // The original must not pass for the output of a redaction.
+    // The unprocessed object must not pass for the output of a redaction function.
     if request.has_parameter(FUNCTION) {
         return Err(Problem::input(
             "The console cannot run a function. Remove `x-function`, or use a presigned URL.",
@@ -175,7 +176,7 @@ struct Archive {
     s3: S3,
     bucket: String,
     prefix: String,
-    /// What is still to come, the next one last.
+    /// The remaining objects, in reverse order.
     objects: Vec<Listed>,
     open: Payload,
     /// None: it has ended.
@@ -215,7 +216,7 @@ impl Archive {
     }
 }
 
-/// What the writer has put out since the last chunk.
+/// The ZIP writer's output since the last chunk.
 #[derive(Clone, Default)]
 struct Written(Arc<Mutex<Vec<u8>>>);
 

@@ -1,5 +1,6 @@
-//! What every request to the console passes. A website that somebody visits while signed in can neither
-//! read nor press anything here, be it a page in a bucket on the next port.
+//! The entry point of every console request: routing, concurrency limits, the session check and security headers.
+//! It prevents cross-site requests: another website that a signed-in user visits can neither read nor change anything
+//! here, even if it is served from a bucket on another port of the same host.
 
 use std::sync::Arc;
 
@@ -89,7 +90,7 @@ async fn signed_in(request: &PageRequest, page: Page, right: ClusterRight) -> Pa
     Ok(outcome.unwrap_or_else(|problem| frame::refusal(request, Some(&visit.person), &problem)))
 }
 
-/// Adds the headers that every answer has, unless it has its own.
+/// Adds the security headers that every response has, unless it has set them itself.
 pub fn guarded(mut reply: Reply) -> Reply {
     for (name, value) in [
         ("content-security-policy", POLICY),

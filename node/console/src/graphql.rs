@@ -1,7 +1,8 @@
-//! Questions in GraphQL, by `schema.graphql`. They only read, and with the permissions of a visit.
+//! Executes GraphQL queries (`Question`) against `schema.graphql`. They are read-only, and run with the permissions of
+//! the signed-in user.
 //!
-//! A node answers one at a time, on a thread that yields to all others. `limits` weighs a question before it
-//! runs, `cluster` and `buckets` have the types, and `context` is what they work with.
+//! A node executes one query at a time, on a low-priority thread. `limits` estimates a query's cost before it
+//! runs, `cluster` and `buckets` have the resolvers, and `context` has their shared state.
 
 mod limits;
 mod context;
@@ -84,7 +85,7 @@ fn execute(ctx: &QueryContext<'_>, question: &Question) -> Result<String, Vec<Gr
     serde_json::to_string(&answer).map_err(plain)
 }
 
-/// Weighing comes before validation, which takes longer.
+/// The cost is checked before validation, which takes longer.
 fn checked(question: &Question) -> Result<Valid<ExecutableDocument>, Vec<GraphQLError>> {
     let mut parser = limited_parser();
     let parsed = parser.parse_executable(&SCHEMA, &question.query, "query");

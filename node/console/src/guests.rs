@@ -1,4 +1,4 @@
-//! The visitors of shared links, on the S3 port. They read with the permissions that the link's user has now.
+//! Serves the visitors of share links, on the S3 port. They read with the current permissions of the link's creator.
 
 use std::sync::Arc;
 
@@ -137,7 +137,7 @@ async fn shared_listing(
     ))
 }
 
-/// The store of an adopted bucket may take `..` for the folder above.
+/// The source bucket of an adopted bucket may resolve `..` to the parent folder.
 fn below(request: &PageRequest) -> PageResult<&str> {
     let path = request.field(if request.has("file") { "file" } else { "folder" });
     match path.split(['/', '\\']).any(|part| part == "..") {

@@ -1,4 +1,4 @@
-//! What pages are made of. maud escapes all that is put into them.
+//! The HTML building blocks of console pages. The maud templates escape every value that is put into them.
 
 pub mod demo;
 pub mod frame;

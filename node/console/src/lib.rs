@@ -1,10 +1,10 @@
-//! The console: pages for people, on the HTTP port of every node.
+//! The web console, which every node serves on its HTTP port.
 //!
-//! It is one more client. Objects go through the S3 service and all else through the handlers of the admin
-//! API, so permissions, quotas, events and audit records hold without code here.
+//! It is an ordinary client. Objects go through the S3 service and all else through the handlers of the admin
+//! API, so permissions, quotas, events and audit records apply without code here.
 //!
-//! A request passes `front` (other websites, headers) and `session` (who asks), and reaches one of `pages`
-//! as a `visit`.
+//! A request passes `front` (cross-site checks, headers) and `session` (authentication), and reaches one of `pages`
+//! as a `Visit`: the request together with its signed-in user.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test fails by panicking"))]
 
@@ -20,7 +20,7 @@ mod guests;
 #[cfg(feature = "graphql")]
 mod graphql;
 
-// What pages work with.
+// Helpers for pages.
 mod s3;
 mod permissions;
 mod download;
@@ -42,7 +42,7 @@ use vaultaire_server::start::console::{ConsoleContext, ConsoleResponders};
 use crate::admission::Limits;
 use crate::minutes::Minutes;
 
-/// What all requests share.
+/// The state that all requests share.
 struct Console {
     s3: S3Service,
     admin: ConsoleContext,

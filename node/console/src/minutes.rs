@@ -1,5 +1,5 @@
-//! This node's traffic by the minute, for a day, in sled. It holds no names, and whatever goes wrong with
-//! it, its folder is deleted: an empty graph is the worst that can happen.
+//! Stores this node's traffic counts for each minute of the last day, for the traffic graph, in a local sled database.
+//! It holds no names. After any error its folder is deleted: an empty graph is the worst that can happen.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
@@ -22,7 +22,7 @@ pub type Counts = [u64; 3];
 
 pub struct Minutes {
     folder: PathBuf,
-    /// It is opened when it is needed.
+    /// The database is opened on first use.
     database: Mutex<Option<sled::Db>>,
 }
 

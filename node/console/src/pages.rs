@@ -1,4 +1,4 @@
-//! The pages, each with what its buttons do.
+//! The console's pages. Each module renders a page and handles its forms.
 
 pub mod home;
 pub mod alarms;
@@ -50,7 +50,7 @@ pub mod audit;
 pub mod traffic;
 pub mod inventories;
 
-// What several have in common.
+// Helpers that several pages share.
 pub mod batch;
 mod confirmed;
 pub mod edit;

@@ -1,4 +1,4 @@
-//! What a user may do in a bucket, so that pages offer only controls that work.
+//! Predicts what a user may do in a bucket, so that pages offer only controls that work.
 //!
 //! The router's access check gives the answers. It runs again when a control is used.
 

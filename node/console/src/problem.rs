@@ -1,4 +1,4 @@
-//! Why a request is not done, in words for people.
+//! The console's error type: an HTTP status, and a message for the user.
 
 use axum::http::StatusCode;
 use tonic::{Code, Status};
@@ -66,7 +66,7 @@ impl Problem {
     }
 }
 
-/// For what need not exist.
+/// Turns a 404 into `None`, unless the bucket itself is missing.
 pub fn optional<T>(outcome: PageResult<T>) -> PageResult<Option<T>> {
     match outcome {
         Err(problem)

@@ -16,7 +16,7 @@ pub struct Question {
 
 pub struct Answer {
     pub kind: AnswerKind,
-    /// JSON, with its fields in the order of the question.
+    /// JSON, with its fields in the order of the query.
     pub body: String,
 }
 
@@ -25,8 +25,8 @@ pub struct Answer {
 pub enum AnswerKind {
     /// The body has `data`, and errors for the fields that failed.
     Executed,
-    /// The question was refused before execution, so the body has no `data`.
+    /// The query was refused before execution, so the body has no `data`.
     Invalid,
-    /// Refused like an invalid question. Over GET, it has its own status.
+    /// Refused like an invalid query. Over GET, it has its own status.
     Mutation,
 }

@@ -1,4 +1,4 @@
-//! A request from a browser, before it is known who sends it: its fields and its encrypted cookies.
+//! A request from a browser before authentication: its query and form fields, and its encrypted cookies.
 
 use std::str::FromStr;
 use std::sync::Arc;
@@ -109,7 +109,7 @@ impl PageRequest {
         !self.field(name).is_empty()
     }
 
-    /// What somebody has typed or pasted.
+    /// A field that the user has typed or pasted, trimmed and with normalized line ends.
     pub fn text(&self, name: &str) -> String {
         self.field(name).trim().replace("\r\n", "\n")
     }
@@ -121,7 +121,7 @@ impl PageRequest {
         (!text.is_empty()).then(|| text.parse().map_err(wrong)).transpose()
     }
 
-    /// S3 as nobody, from where the request comes.
+    /// An anonymous S3 client with the address of the request's sender.
     pub fn sender(&self) -> LocalClient {
         let connection = self.head.extensions.get().copied().unwrap_or_default();
         LocalClient::new(self.console.s3.clone(), connection, &self.head.headers)
@@ -183,7 +183,7 @@ fn pairs(encoded: &[u8]) -> Vec<(String, String)> {
     form_urlencoded::parse(encoded).into_owned().collect()
 }
 
-/// Where a change comes from.
+/// The origin of a change, for its audit record.
 pub fn caller(request: &PageRequest) -> Attribution {
     Attribution {
         via: CONSOLE.to_owned(),

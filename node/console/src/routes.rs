@@ -1,4 +1,4 @@
-//! Every address of the console. Names and keys are in the query, where browsers leave `..` and `//` alone.
+//! The table of all console URLs. Names and keys are in the query, where browsers leave `..` and `//` alone.
 
 use axum::http::Method;
 use futures::future::BoxFuture;

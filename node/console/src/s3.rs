@@ -1,4 +1,4 @@
-//! The console as a client of S3.
+//! The console's S3 client, which sends requests to the router within the process, as the current user.
 
 pub mod xml;
 pub mod lists;
@@ -83,7 +83,7 @@ impl S3Request<'_> {
         Self { body: text.into(), ..self }.header("content-length", &length)
     }
 
-    /// Streams what the browser sends.
+    /// Streams the body that the browser sends.
     pub fn body_of(self, request: &PageRequest) -> Self {
         Self { body: request.take_body(), ..self }
             .header("content-length", request.header("content-length"))
@@ -120,7 +120,7 @@ impl S3Request<'_> {
         text_of(self.send().await?).await
     }
 
-    /// A long copy begins its answer early, and tells of a failure in the body.
+    /// A long copy begins its response early, and reports a failure in the body.
     pub async fn xml(self) -> PageResult<Element> {
         let root = Element::parse(&self.text().await?)
             .ok_or_else(|| Problem::internal("The S3 response is incomplete."))?;

@@ -1,5 +1,5 @@
-//! Signing in and out. A session is a temporary key, which an encrypted cookie names. Its row is read for
-//! every request, so it ends at once on all nodes.
+//! Signing in to and out of the console. A session is a temporary access key, which an encrypted cookie names. Its row
+//! is read for every request, so a revocation takes effect at once on all nodes.
 
 use std::time::Duration;
 
@@ -36,12 +36,12 @@ const LASTS: Duration = Duration::from_secs(12 * 60 * 60);
 
 const WRONG_KEY: &str = "The access key or its secret is wrong, or the key is no longer active.";
 
-/// What somebody has shown to sign in.
+/// The credential with which a user has signed in.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Proof<'a> {
     /// The session ends with this key.
     AccessKey(&'a str),
-    /// It was made with the admin token of this label, and gives all permissions to the cluster.
+    /// A sign-in code, made with the admin token of this label. It gives all permissions on the cluster.
     Code(&'a str),
     ProviderAccount,
 }
@@ -68,7 +68,7 @@ pub async fn resume(request: &PageRequest) -> PageResult<Option<Visit<'_>>> {
     Ok(Some(visit))
 }
 
-/// A program shows its key with each request. No challenge is sent, so browsers never keep one.
+/// Authenticates a program by HTTP Basic on each request. No challenge is sent, so browsers never store a key.
 pub async fn of_program(request: &PageRequest) -> PageResult<Visit<'_>> {
     let encoded = request
         .header("authorization")

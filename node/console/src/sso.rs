@@ -1,4 +1,5 @@
-//! Single sign-on: OpenID Connect's code flow with PKCE. Tokens are verified as those for roles are.
+//! Single sign-on to the console, by OpenID Connect's code flow with PKCE. Tokens are verified in the same way as those
+//! with which STS clients assume a role.
 
 mod attempt;
 mod claims;
@@ -146,8 +147,8 @@ fn name_taken(name: &str, issuer: &str, subject: &str) -> Problem {
     Problem::new(StatusCode::CONFLICT, message)
 }
 
-/// The provider decides about the groups of the table, and operators about all others. Returns those that
-/// nobody has made.
+/// Updates the user's groups. The provider decides membership in the mapped groups, and operators in all others.
+/// Returns the mapped groups that do not exist.
 async fn follow_groups(
     request: &PageRequest,
     oidc: &OidcSettings,
@@ -175,7 +176,7 @@ async fn follow_groups(
     let omitted: Vec<&String> =
         oidc.groups.values().filter(|name| !groups.contains(name)).collect();
     if groups != former.groups {
-        // Who has neither a policy nor a group has no limits.
+        // A user with neither a policy nor a group would be unrestricted.
         if former.policy.is_empty() {
             call(
                 ctx,

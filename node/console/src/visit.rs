@@ -1,4 +1,5 @@
-//! A request of somebody who is signed in, and the ways that a page has to ask and to answer.
+//! A `Visit` is a console request together with its signed-in user. Pages use it to call the admin API and S3 with that
+//! user's permissions, and to build their responses.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ use crate::problem::{PageResult, Problem};
 use crate::request::{self, PageRequest};
 use crate::s3::S3;
 
-/// The field that a second step adds.
+/// The field that a confirmation page adds.
 const CONFIRMED: &str = "confirmed";
 
 const TURN_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -68,7 +69,7 @@ impl Visit<'_> {
         }
     }
 
-    /// Calls the admin API. The right that this needs follows from whether the call changes something.
+    /// Calls the admin API. A call that changes something needs the operate permission, and any other the view one.
     pub async fn ask<H: Method>(&self, request: H) -> PageResult<H::Answer> {
         self.require(if self.changes(&request)? {
             ClusterRight::Operate
@@ -78,7 +79,7 @@ impl Visit<'_> {
         self.ask_about_own(request).await
     }
 
-    /// The same without a right to the cluster: for the person's own user, and for what S3 has just shown.
+    /// The same without a permission on the cluster: for the user's own data, and for data that S3 has just shown.
     pub async fn ask_about_own<H: Method>(&self, request: H) -> PageResult<H::Answer> {
         let conditions = self.conditions(&request)?;
         self.call_as_user(conditions, request).await
@@ -178,7 +179,7 @@ impl Visit<'_> {
         self.field("bucket")
     }
 
-    /// As the admin API names it.
+    /// The bucket's name in the admin API.
     pub fn bucket_resource(&self) -> String {
         format!("{BUCKETS}{}", self.bucket())
     }
@@ -191,7 +192,7 @@ impl Visit<'_> {
         )
     }
 
-    /// A page, which ends with the command that does the same.
+    /// A page, which ends with the equivalent CLI command.
     pub fn page(&self, title: &str, command: &str, content: Markup) -> PageResult {
         let content = html! {
             (content)
@@ -200,7 +201,7 @@ impl Visit<'_> {
         Ok(frame::page(self, Some(&self.person), title, content))
     }
 
-    /// Goes on to a page, which says what was done.
+    /// Redirects to a page, which shows the notice.
     pub fn done(&self, to: &str, notice: &str) -> PageResult {
         let mut reply = frame::redirect(to);
         frame::leave_notice(self, &mut reply, notice);
@@ -216,7 +217,7 @@ impl Visit<'_> {
         self.target_with(&[(CONFIRMED, "yes")])
     }
 
-    /// Tells what the request would do, with a button that repeats it.
+    /// A confirmation page that describes the request's effects, with a button that repeats it as confirmed.
     pub fn confirm(&self, question: &str, label: &str, effects: Markup) -> PageResult {
         self.page(
             question,
@@ -249,7 +250,7 @@ impl Visit<'_> {
     }
 }
 
-/// Goes the way of a call over gRPC, which also keeps handlers from being compiled a second time.
+/// Takes the same path as a call over gRPC, which also keeps handlers from being compiled a second time.
 pub async fn call<H: Method>(
     ctx: &ConsoleContext,
     caller: Attribution,
@@ -277,7 +278,7 @@ async fn call_if<H: Method>(
     Ok(H::Answer::from_messages(reply.into_inner()).await?)
 }
 
-/// The last message of a stream that tells of its progress.
+/// The last message of a stream of progress reports.
 pub async fn result_of<T: 'static>(mut answers: Answers<T>) -> PageResult<T> {
     let mut last = None;
     while let Some(message) = answers.message().await? {

@@ -1,4 +1,4 @@
-//! Compiles each module in a child process. A compilation cannot be interrupted, so only the end of
+//! Compiles each WebAssembly module in a child process. A compilation cannot be interrupted, so only the end of
 //! a process can enforce its time limit.
 
 use std::io::{self, Read, Write};

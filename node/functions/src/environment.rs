@@ -1,4 +1,5 @@
-//! The clocks and the randomness of a run: all that can make two runs on one input differ.
+//! The clocks and the randomness that a WebAssembly function sees. Only these can make two runs on one input differ, so
+//! a run with fixed ones shows whether an output is the same on every node.
 
 use std::convert::Infallible;
 use std::sync::Arc;

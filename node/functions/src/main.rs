@@ -1,5 +1,6 @@
-//! `vaultaire-functions`: runs the functions of a node. `server` takes the calls, `sandbox` compiles and
-//! limits them, and `wasi` is all that they can reach. It keeps nothing that a restart could lose.
+//! `vaultaire-functions`, the *runner*: executes the WebAssembly functions of a node. `server` accepts the calls,
+//! `sandbox` compiles and limits them, and `wasi` is the only interface that they can reach. The runner keeps no state
+//! that a restart could lose.
 
 mod server;
 mod sandbox;
@@ -26,7 +27,7 @@ use vaultaire_functions_client::call::READY;
 
 use crate::sandbox::{Compile, Sandbox};
 
-/// Requests without functions come first, and leave them a quarter of a busy core.
+/// Ordinary requests have priority. At this niceness, functions get a quarter of a busy core.
 const NICENESS: i32 = 5;
 
 const SOCKET_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -64,7 +65,7 @@ fn run(Args { socket, at_once, compile_time_ms, compile, child }: Args) -> Resul
         return compiler::child_main(compile_time_ms).map_err(|error| compiler::first_line(&error));
     };
 
-    // A unit may forbid it, and has its own setting then.
+    // A systemd unit may forbid this call, and then has its own setting.
     let _ = rustix::process::nice(NICENESS);
     let half = thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
     let at_once = at_once.map_or(half, NonZeroUsize::get);
@@ -75,7 +76,7 @@ fn run(Args { socket, at_once, compile_time_ms, compile, child }: Args) -> Resul
     })?;
     let listener = listen(&socket)
         .map_err(|error| format!("cannot listen at {}: {error}", socket.display()))?;
-    // In one piece, since a parent closes the pipe after it.
+    // The line is written at once, since a parent closes the pipe after it.
     let _ = io::stderr().write_all(format!("{READY} at {}\n", socket.display()).as_bytes());
     if child {
         thread::spawn(move || end_with_parent(&socket));
@@ -86,7 +87,7 @@ fn run(Args { socket, at_once, compile_time_ms, compile, child }: Args) -> Resul
         .map_err(|error| format!("cannot take calls: {error}"))
 }
 
-/// Takes the place of a runner that has died, and of nothing else.
+/// Replaces the socket of a runner that has died, but no other file.
 fn listen(socket: &Path) -> io::Result<UnixListener> {
     if fs::metadata(socket).is_ok_and(|found| found.file_type().is_socket())
         && UnixStream::connect(socket).is_err()

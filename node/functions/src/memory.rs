@@ -1,4 +1,4 @@
-//! The memory limit of a run.
+//! Enforces the memory limit of one run of a WebAssembly function.
 
 use vaultaire_functions_client::call::Failure;
 use wasmtime::{Error, ResourceLimiter};

@@ -1,4 +1,4 @@
-//! Compiles modules, and runs each call in an instance of its own with limits on time and memory.
+//! Compiles WebAssembly modules, and runs each call in an instance of its own with limits on time and memory.
 
 use std::thread;
 use std::time::Duration;
@@ -166,7 +166,7 @@ fn complaint(stderr: &[u8]) -> String {
     line.chars().take(COMPLAINT_CHARACTERS_MAX).collect()
 }
 
-/// Of this thread. By the clock, a function would fail only because the node is busy.
+/// The processor time of this thread. By wall time, a function could fail only because the node is busy.
 fn processor_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! Takes calls from the socket.
+//! Accepts function calls from the node on the Unix socket, and runs each in the sandbox.
 
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::time::Duration;

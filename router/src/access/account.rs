@@ -1,5 +1,5 @@
-//! Decisions that only the signer's own policies make: on STS, the cluster, new buckets, and the repair
-//! of a bucket policy.
+//! Authorizes the actions that only the signer's own policies decide: STS, cluster administration, the creation
+//! of buckets, and the repair of a bucket policy.
 
 use vaultaire_proto::UserId;
 use vaultaire_proto::policy::actions::{OPERATE, PASS_ROLE};
@@ -50,7 +50,7 @@ pub async fn refusal(
     evaluate(ctx, call, wanted, |signer, request| decide(signer, call, request).err()).await
 }
 
-/// Puts a question about the action to the signer's policies.
+/// Evaluates the action against the signer's policies.
 pub async fn evaluate<T>(
     ctx: &Context,
     call: &Call,

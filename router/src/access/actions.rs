@@ -1,30 +1,30 @@
-//! The actions of AWS's policies that each operation needs.
+//! Maps each S3 operation to the IAM policy actions that it needs, such as `s3:GetObject`.
 
 use http::HeaderMap;
 
 use crate::operation::S3Operation;
 use crate::{acl, object_lock};
 
-/// What a bucket's policy cannot deny to its owner or to an operator, so that they can correct it.
+/// The actions that a bucket policy cannot deny to the bucket's owner or to an operator, so that they can correct it.
 pub const MANAGE_POLICY: [&str; 3] =
     ["s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"];
 
-/// What the headers of a write need besides `s3:PutObject`. A mode without a date is refused later, and
-/// so is a date without a mode.
+/// The actions that headers of a write need besides `s3:PutObject`. A retention mode without a date is refused
+/// later, and so is a date without a mode.
 const OF_OBJECT_HEADERS: [(&str, &str); 3] = [
     ("x-amz-tagging", "s3:PutObjectTagging"),
     (object_lock::MODE, "s3:PutObjectRetention"),
     (object_lock::HOLD, "s3:PutObjectLegalHold"),
 ];
 
-/// The actions for what the headers of a write give to the new object.
+/// The actions for the settings that a write's headers give to the new object.
 pub fn of_new_object(headers: &HeaderMap) -> impl Iterator<Item = &'static str> {
     let sent = |(name, action): (&str, _)| headers.contains_key(name).then_some(action);
     let acl = acl::has_effect(headers).then_some("s3:PutObjectAcl");
     OF_OBJECT_HEADERS.into_iter().filter_map(sent).chain(acl)
 }
 
-/// The actions for what the headers of CreateBucket give to the new bucket.
+/// The actions for the settings that the headers of CreateBucket give to the new bucket.
 pub fn of_new_bucket(headers: &HeaderMap) -> Vec<&'static str> {
     let mut actions = Vec::new();
     if object_lock::is_for_bucket(headers) {
@@ -39,7 +39,7 @@ pub fn of_new_bucket(headers: &HeaderMap) -> Vec<&'static str> {
     actions
 }
 
-/// All actions that an operation needs. Those on one version have names of their own.
+/// All actions that an operation needs. A request for a specific version has separate action names.
 pub fn of(operation: S3Operation, is_versioned: bool) -> &'static [&'static str] {
     use S3Operation as Op;
     match (operation, is_versioned) {

@@ -34,7 +34,7 @@ const NAMED_PREFIXES_MAX: usize = 100;
 
 const VERSION_ID: &str = "s3:versionid";
 
-/// The rules and facts for one request.
+/// The policies, ACLs and condition key values ("facts") for one request.
 pub(super) struct Evaluation<'a> {
     bucket: &'a Bucket,
     wanted: Wanted<'a>,
@@ -42,10 +42,10 @@ pub(super) struct Evaluation<'a> {
     signer: SignerPolicies,
     principal: Option<Principal<'a>>,
     facts: Facts,
-    /// The keys that another check decides.
+    /// The condition keys that a second check decides (see `new_object.rs`).
     deferred: Option<KeyFilter>,
     acls_count: bool,
-    /// The request uses a link that opens only objects with an Allow of `vaultaire:Share`.
+    /// The request uses a share link that opens only objects with an Allow of `vaultaire:Share`.
     needs_share_allow: bool,
 }
 
@@ -117,7 +117,8 @@ fn is_version_key(key: &str) -> bool {
     key == VERSION_ID
 }
 
-/// Policies name a migrated version by its alias, so a request must not evade them with its own id.
+/// Policies name a migrated version by its alias (its ID at the source bucket). A request must not evade
+/// them by naming the version's ID in this cluster.
 async fn name_by_alias(
     ctx: &Context,
     bucket: &Bucket,
@@ -223,7 +224,7 @@ impl<'a> Evaluation<'a> {
         Ok(evaluation)
     }
 
-    /// Replaces what the headers say about a new object with the keys of its upload or its source.
+    /// Replaces the condition keys from the request's headers with those of its multipart upload or copy source.
     fn inherit_facts(&mut self) {
         let call = self.wanted.call;
         let is_about_new_object =
@@ -381,7 +382,7 @@ impl<'a> Evaluation<'a> {
 
     fn acl_allows(&self, action: &str, object: Option<&Version>) -> bool {
         let user = self.wanted.identity.user;
-        // Whoever writes by an ACL owns the new object, and so chooses its ACL.
+        // A user who writes through an ACL grant owns the new object, and so chooses its ACL.
         let action = match action {
             "s3:PutObjectAcl" if self.wanted.writes() => "s3:PutObject",
             other => other,
@@ -405,7 +406,7 @@ impl<'a> Evaluation<'a> {
         match (acl::needed(action).filter(|_| self.acls_count), object) {
             (None, _) => false,
             (Some(Needed::OfBucket(needed)), _) => of_bucket(needed),
-            // Whoever may list the bucket learns that there is no such object.
+            // A user who may list the bucket may learn that there is no such object.
             (Some(Needed::OfObject(_)), None) => of_bucket(Permission::Read),
             (Some(Needed::OfObject(needed)), Some(object)) => {
                 let acl = object.attributes.guards.acl.as_ref();

@@ -1,4 +1,4 @@
-//! What the conditions of policies can ask about a request.
+//! Computes the *facts* of a request: the values of policy condition keys such as `aws:SourceIp` and `s3:prefix`.
 
 use std::net::IpAddr;
 
@@ -21,7 +21,7 @@ use crate::operation::S3Operation;
 use crate::principal::Principal;
 use crate::{attributes, copy, http_date, object_lock, tags};
 
-/// Headers that are keys of the same name, after `s3:`.
+/// The headers whose condition key is `s3:` followed by the header's name.
 const HEADERS: [&str; 16] = [
     "if-match",
     "if-none-match",
@@ -41,20 +41,20 @@ const HEADERS: [&str; 16] = [
     "x-amz-website-redirect-location",
 ];
 
-/// What the key of a tag begins with that the request gives to its object.
+/// The prefix of the condition keys for the tags that the request gives to its object.
 pub(super) const REQUEST_TAG: &str = "s3:requestobjecttag/";
 pub(super) const REQUEST_TAG_KEYS: &str = "s3:requestobjecttagkeys";
 
-/// What stands before the account in an ARN of a user, and the account that this server gives it.
+/// The text before the account in a user's ARN, and the account that this server uses there.
 const IAM: &str = ":iam::";
 const ACCOUNT: &str = "000000000000";
 
-/// Headers that tell where a request comes from.
+/// The headers that describe where a request comes from.
 pub const OF_SENDER: [&str; 4] = ["referer", "user-agent", "x-forwarded-for", "x-forwarded-proto"];
 
 pub const RETENTION_DAYS: &str = "s3:object-lock-remaining-retention-days";
 
-/// Who asks, and for whose bucket.
+/// The sender of a request, and the owner of its bucket.
 #[derive(Clone, Copy, Debug)]
 pub struct Asker<'a> {
     /// None: the request is anonymous.
@@ -68,22 +68,22 @@ pub fn user_arn(name: &str) -> String {
     format!("arn:aws{IAM}{ACCOUNT}:{kind}{name}")
 }
 
-/// For a request that stands for another one.
+/// Copies the named headers to a request that is made on behalf of another one.
 pub fn copy_headers(from: &HeaderMap, to: &mut HeaderMap, names: &[&'static str]) {
     for name in names {
         from.get_all(*name).iter().for_each(|value| _ = to.append(*name, value.clone()));
     }
 }
 
-/// The days until a retention ends. One that has begun counts.
+/// The days until a retention ends, rounded up.
 pub fn retention_days(ctx: &Context, until: TimeMs) -> String {
     until.since_ms(ctx.clock.now()).div_ceil(24 * 60 * 60 * 1000).to_string()
 }
 
-/// The same policy, with the account of `user_arn` in every ARN of a user. There is one namespace of
-/// users here, so that a policy may name them with any account, also in its conditions. Otherwise one
-/// that denies everything to all but one user would lock out that user too. An account as a whole
-/// is one user, and stays.
+/// Rewrites the account in every user ARN of a policy, including its conditions, to that of `user_arn`. The
+/// cluster has one namespace of users, so a policy may name them with any account. Otherwise a policy that
+/// denies everything to all but one user would lock out that user too. An ARN of a whole account stands for
+/// one user, and is left unchanged.
 pub fn with_one_account(policy: &str) -> String {
     let policy = without_optional_escapes(policy);
     let mut pieces = policy.split(IAM);
@@ -146,7 +146,7 @@ fn names_principal(rest: &str) -> bool {
     path.is_some_and(|path| !path.starts_with("root") && !is_whole_account(path))
 }
 
-/// The facts that policies ask for by these keys. Absent ones have no key.
+/// The values of these condition keys. A key without a value is omitted.
 pub fn of<'a>(
     ctx: &Context,
     call: &Call,
@@ -169,7 +169,7 @@ pub fn asks_for_owner_groups(policy: &Policy) -> bool {
     policy.keys().any(|key| key == BUCKET_OWNER_GROUP)
 }
 
-/// They are not cached, because nothing in the request shows that they have changed.
+/// The owner's groups are not cached, because nothing in the request shows that they have changed.
 pub async fn add_owner_groups(
     ctx: &Context,
     facts: &mut Facts,
@@ -203,7 +203,7 @@ fn values(ctx: &Context, call: &Call, asker: Asker<'_>, key: &str) -> Vec<String
     value(ctx, call, asker, key).into_iter().collect()
 }
 
-/// A policy must match a source however the client has written it.
+/// A policy must match a copy source however the client has encoded it.
 fn spellings_of_source(header: String) -> Vec<String> {
     let Ok(source) = copy::parse(&header) else { return vec![header] };
     let plain = format!("{}/{}", source.bucket, source.key.as_str());
@@ -341,7 +341,7 @@ pub fn is_over_tls(ctx: &Context, call: &Call) -> bool {
     }
 }
 
-/// Whether nobody else could read the request: it used TLS, or never left this machine.
+/// Whether the request was safe from eavesdropping: it used TLS, or never left this machine.
 pub fn is_private(ctx: &Context, call: &Call) -> bool {
     is_over_tls(ctx, call) || call.address.connection.ip.is_none_or(|ip| ip.is_loopback())
 }
@@ -354,8 +354,8 @@ fn is_proxy(ctx: &Context, ip: IpAddr) -> bool {
     ctx.defaults().trusted_proxies.iter().any(|network| network.contains(ip))
 }
 
-/// The address of the client: the other end of the connection, or what the trusted proxies in
-/// between say. Anyone could have written what stands before those in the list.
+/// The client's address: the peer of the connection, or the address that trusted proxies report. Earlier
+/// entries of `X-Forwarded-For` are ignored, since anyone could have written them.
 pub fn client_ip(ctx: &Context, call: &Call) -> Option<IpAddr> {
     let mut client = call.address.connection.ip?;
     let lines = call.headers.get_all("x-forwarded-for").iter();
@@ -370,12 +370,12 @@ pub fn client_ip(ctx: &Context, call: &Call) -> Option<IpAddr> {
     Some(client)
 }
 
-/// The same as records have it. Empty: it is not known.
+/// The client's address as text, for audit records and events. Empty: it is not known.
 pub fn client_address(ctx: &Context, call: &Call) -> String {
     client_ip(ctx, call).map(|ip| ip.to_canonical().to_string()).unwrap_or_default()
 }
 
-/// The link of a visitor, unless the bucket's owner has exempted it from the guards.
+/// The share link that the request uses, unless the bucket's owner has exempted it from the checks on links.
 pub fn guarded(identity: &Identity) -> Option<&Share> {
     identity.link.as_deref().filter(|link| link.standing != ShareStanding::Restored)
 }

@@ -1,4 +1,5 @@
-//! The condition keys that a later request of an upload takes from the object that it writes.
+//! Selects the policy condition keys that a write inherits instead of taking them from its own headers. A part or a
+//! completion inherits them from its multipart upload, and a copy can inherit the tag keys from its source.
 
 use crate::access::facts::{REQUEST_TAG, REQUEST_TAG_KEYS, RETENTION_DAYS};
 use crate::call::Call;
@@ -10,7 +11,7 @@ pub const TAGGING: &[&str] = &["s3:PutObjectTagging"];
 /// Selects condition keys.
 pub type KeyFilter = fn(&str) -> bool;
 
-/// The keys for which the headers of this write do not count.
+/// The condition keys for which this write's own headers are ignored.
 pub fn inherited_keys(call: &Call) -> Option<KeyFilter> {
     match call.operation {
         S3Operation::UploadPart

@@ -1,5 +1,6 @@
-//! Whether a share link may be created and used. A link is a presigned request of its creator that
-//! lasts longer, so the same guards apply at its creation and at every use.
+//! Decides whether a share link may be created and used. A link acts as a long-lived presigned request of its
+//! creator, so the same checks (*guards*) apply at its creation and at every use. A link that fails one is
+//! suspended. The bucket's owner can *restore* a link of an earlier release, which exempts it from some guards.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -64,7 +65,7 @@ impl fmt::Display for LinkRefusal {
     }
 }
 
-/// The link with its current standing: a restoration lapses when the guards change.
+/// Returns the link with its current standing. A restored link loses its exemption when the guards change.
 pub(crate) async fn current(ctx: &Context, link: Share) -> Result<Share, Error> {
     if link.standing != ShareStanding::Restored {
         return Ok(link);
@@ -97,7 +98,8 @@ pub(crate) async fn named_addresses(ctx: &Context, link: &Share) -> Result<Vec<I
     Ok(addresses.into_iter().take(NAMED_ADDRESSES_MAX).collect())
 }
 
-/// `visit` has the link's user and the link as its identity. `is_new`: the link is not stored yet.
+/// Why the link is refused. `visit` is a request with the link and its user as the identity. `is_new`: the
+/// link is not stored yet.
 pub(crate) async fn refusal(
     ctx: &Context,
     mut visit: Call,
@@ -132,7 +134,7 @@ fn shared_path(link: &Share) -> String {
     format!("{}{}", link.key, if link.is_folder { "*" } else { "" })
 }
 
-/// The key that stands for a prefix has no object to look up.
+/// For a link to a prefix, the key is a pattern, so there is no object to look up.
 fn wanted_by<'a>(visit: &'a Call, link: &Share) -> Wanted<'a> {
     let actions = actions::of(S3Operation::GetObject, !link.version.is_empty());
     let wanted = Wanted { actions, ..Wanted::of(visit) };
@@ -189,7 +191,7 @@ async fn by_permission(
     Ok((!grants.by_user && link.needs_allow()).then_some(LinkRefusal::NoSharePermission))
 }
 
-/// Compares what the link may read with what its user may read by a signed header.
+/// Compares what the link may read with what its user may read with an `Authorization` header.
 async fn by_read_access(
     ctx: &Context,
     mut visit: Call,

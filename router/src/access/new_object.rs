@@ -1,11 +1,11 @@
-//! Condition keys that describe the object of a write, where the request's headers do not.
+//! Checks the policy condition keys that describe a written object, where the request's headers do not have them.
 //!
-//! A part or a completion has the keys of its upload, and a copy can inherit its tags. Such a request is
-//! checked twice. The first check defers those keys, so that a stranger learns nothing about uploads and
-//! sources. The second has their values.
+//! UploadPart and CompleteMultipartUpload have the keys of their upload, and a copy can inherit its source's
+//! tags. Such a request is checked twice. The first check defers those keys, so that an unauthorized sender
+//! learns nothing about uploads and sources. The second check has their values.
 //!
-//! Uploads at the source of an adopted bucket, and those from before level 23, have no recorded values.
-//! For them, the check of CreateMultipartUpload stands.
+//! Uploads in the source bucket of an adopted bucket, and those from before command level 23, have no recorded
+//! values. For them, only the check of CreateMultipartUpload applies.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use crate::error::Error;
 use crate::error::map::unexpected;
 use crate::operation::S3Operation;
 
-/// What a new upload records. A policy can change during the upload, so this has every key.
+/// The condition keys that a new upload records. A policy can change during the upload, so all are recorded.
 pub fn record(ctx: &Context, call: &Call, tags: &[(String, String)]) -> Result<String, Error> {
     if !ctx.catalog.supports(EVALUATOR_LEVEL) {
         return Ok(String::new());

@@ -1,4 +1,4 @@
-//! Reads who may use a bucket, and who a user is.
+//! Loads the inputs of access decisions from the catalog: the policies and ACLs of buckets, and users' policies.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::call::Context;
 use crate::error::Error;
 use crate::error::code::Code;
 
-/// What the owner of a bucket has said about its access and its objects' lives.
+/// The bucket's access settings, and the other rules that its requests need.
 pub async fn of(ctx: &Context, bucket: &Bucket) -> Result<Arc<Rules>, Error> {
     if let Some(rules) = ctx.access.rules(bucket.id, bucket.generation) {
         return Ok(rules);
@@ -51,11 +51,11 @@ pub async fn of(ctx: &Context, bucket: &Bucket) -> Result<Arc<Rules>, Error> {
     Ok(rules)
 }
 
-/// The policies of whoever has signed a request.
+/// The policies of the request's signer.
 #[derive(Debug, Default)]
 pub struct SignerPolicies {
     pub of_user: Arc<Vec<UserPolicy>>,
-    /// Of the key and the session. Each grants nothing, and takes away all that it does not allow.
+    /// The policies of the access key and the session. Each grants nothing, and removes all that it does not allow.
     pub narrowing: Vec<Arc<Policy>>,
 }
 
@@ -88,8 +88,7 @@ fn narrowing(ctx: &Context, text: &str) -> Result<Arc<Policy>, Error> {
     Ok(policy)
 }
 
-/// The policies of a user and of its groups. One that cannot be read allows nothing, and neither do
-/// the others then.
+/// The policies of a user and of its groups. If one of them cannot be parsed, none allows anything.
 async fn of_user(ctx: &Context, user: UserId, changed: u64) -> Result<Arc<Vec<UserPolicy>>, Error> {
     if let Some(policies) = ctx.access.policies(user, changed) {
         return Ok(policies);
@@ -113,7 +112,7 @@ async fn of_user(ctx: &Context, user: UserId, changed: u64) -> Result<Arc<Vec<Us
     Ok(policies)
 }
 
-/// What a bucket has besides its row.
+/// The settings of a bucket that are stored apart from its row.
 pub async fn extras(ctx: &Context, bucket: BucketId) -> Result<BucketExtras, Error> {
     Ok(queries::bucket_extras(&*ctx.catalog, Consistency::Linearizable, bucket).await?)
 }

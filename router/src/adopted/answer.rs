@@ -1,5 +1,5 @@
-//! Makes the answer to a client of a source bucket's. It is the same, but for the name of the bucket and for what is
-//! about the connection, the request's id, or the cluster's key.
+//! Converts the response of an adopted bucket's source bucket into the response to the client. It replaces the
+//! bucket's name, and omits what concerns the connection, the request ID or the cluster's access key.
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -32,7 +32,7 @@ pub fn reply(call: &Call, source_bucket: &SourceConnection, answer: Response<Ans
     reply
 }
 
-/// The elements of the answer that name the source bucket, with their texts here.
+/// The XML elements of the response that name the source bucket, with the text that replaces each.
 fn replacements(call: &Call, source_bucket: &SourceConnection) -> Vec<(&'static str, String)> {
     let name = source_bucket.bucket.as_str();
     let element = match (call.operation, &call.key) {
@@ -67,7 +67,7 @@ fn rewritten(body: AnswerBody, replacements: Vec<(&'static str, String)>) -> Ans
     })
 }
 
-/// Changes the document of an answer. A store that takes long sends white space first, which passes at once and
+/// Changes the XML body of a response. A slow store sends white space first, which is passed on at once and
 /// keeps the client's connection alive too.
 pub fn with_document<F: Future<Output = Bytes> + Send + 'static>(
     body: AnswerBody,
@@ -85,7 +85,7 @@ pub fn with_document<F: Future<Output = Bytes> + Send + 'static>(
     }))
 }
 
-/// No key can be taken for the element, since its brackets are escaped.
+/// An object key cannot be mistaken for the element, since its angle brackets are escaped.
 fn replace(document: &mut String, name: &str, value: &str) -> Option<()> {
     let open = format!("<{name}>");
     let start = document.find(&open)? + open.len();
@@ -94,7 +94,7 @@ fn replace(document: &mut String, name: &str, value: &str) -> Option<()> {
     Some(())
 }
 
-/// What a GET has read.
+/// The access log event for the response to a GET.
 pub fn access<B>(answer: &Response<B>) -> Option<AccessKind> {
     let text = |name| answer.headers().get(name)?.to_str().ok();
     let sent_bytes = text(CONTENT_LENGTH).filter(|_| answer.status().is_success())?.parse().ok()?;

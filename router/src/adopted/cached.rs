@@ -1,8 +1,8 @@
-//! Authorized GETs of an adopted bucket through the read cache. Only bytes are cached: the source bucket
-//! answers every request.
+//! Serves authorized GETs of an adopted bucket through the read cache. Only bytes are cached: the source bucket,
+//! which holds the objects at another provider, still answers every request.
 //!
-//! A miss is the client's GET. A hit is the same GET for the first byte only, so the source bucket still
-//! decides permissions, conditions and headers, and counts an access. A HEAD would not do: the
+//! A miss forwards the client's GET. A hit sends the same GET for the first byte only (a *revalidation*), so the
+//! source bucket still decides permissions, conditions and headers, and counts an access. With a HEAD instead, the
 //! source bucket's log and its own tiering would take a popular object for an unread one.
 
 pub mod known;
@@ -79,8 +79,8 @@ pub async fn send(
     Box::pin(get.answer()).await
 }
 
-/// What the source bucket has sent for a client's read. The ledger and the planner price that, so a hit is a
-/// read of one byte, as it is in the source bucket's own log.
+/// The read as the source bucket saw it. The savings ledger and the tiering planner price that, so a cache hit
+/// is a read of one byte, as it is in the source bucket's own log.
 pub(super) fn at_source(read: AccessKind, answer: &Answer) -> AccessKind {
     match read {
         AccessKind::Get { size_bytes, .. } if answer.extensions().get::<Hit>().is_some() => {
@@ -120,7 +120,7 @@ struct CachedGet<'a> {
     range: Option<RangeSpec>,
 }
 
-/// What the cache has for a request, if the object has not changed.
+/// The cached bytes that can serve a request, if the object has not changed.
 struct Candidate {
     content: Content,
     range: Range<u64>,

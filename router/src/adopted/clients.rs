@@ -1,4 +1,5 @@
-//! The clients for source buckets, which keep their connections, and what went wrong with each of late.
+//! Caches one S3 client, with its connections, for the source bucket of each adopted bucket. It also records each
+//! client's most recent failure, for health reports.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -24,7 +25,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::limits;
 
-/// A node that gets no more requests does not learn that a fault was repaired.
+/// How long a failure is reported. A node that gets no more requests does not learn that the cause was fixed.
 const FAULT_TOLD_FOR: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Default)]
@@ -43,7 +44,7 @@ pub struct SourceConnection {
     pub client: SourceClient,
     /// How its store normalizes keys, once that was probed.
     pub key_rules: OnceCell<KeyRules>,
-    /// Why the last request has failed, unless that was its own fault.
+    /// When and why the last request failed, unless the request itself was at fault.
     fault: Mutex<Option<(Instant, String)>>,
 }
 

@@ -1,6 +1,7 @@
-//! Some stores, such as MinIO, ignore the conditions of some requests, so the node checks them first.
-//! Meanwhile, a permit holds back the cluster's conflicting writes of the key. Only the store
-//! itself could hold back those of its direct clients.
+//! Enforces the conditions of writes, such as `If-Match`, that are forwarded to an adopted bucket's source bucket.
+//! Some stores, such as MinIO, ignore some conditions, so the node checks them first. Meanwhile a *permit*, a
+//! record in the key's shard, makes the cluster's conflicting writes wait. Only the store itself could hold back
+//! the writes of its direct clients.
 
 use http::header::{CONTENT_LENGTH, ETAG, IF_MATCH, IF_NONE_MATCH, LAST_MODIFIED};
 use http::{HeaderMap, HeaderName, Method, StatusCode};

@@ -1,5 +1,6 @@
-//! Copies from or to an adopted bucket. A store copies by itself between buckets that one key reaches.
-//! Otherwise the bytes pass this node: as a GET and a PUT of the same sender, each with its own check of permissions.
+//! CopyObject and UploadPartCopy from or to an adopted bucket. The other store copies by itself if one access key
+//! reaches both buckets. Otherwise the bytes pass through this node, as a GET and a PUT of the same sender, each with
+//! its own permission check. An *edit* is a copy of an object onto itself.
 
 mod source;
 
@@ -333,7 +334,7 @@ fn inherit_checksum(source: &HeaderMap, put: &mut HeaderMap) -> Result<(), Error
     Ok(())
 }
 
-/// The answer to a copy, of that to its PUT.
+/// Builds the response to a copy from the headers of the response to its PUT.
 fn describe(ctx: &Context, root: &str, written: &HeaderMap) -> Reply {
     let text = |name: &str| written.get(name).and_then(|value| value.to_str().ok());
     let mut xml = Markup::new();

@@ -1,5 +1,5 @@
-//! DeleteObjects at a source bucket. It gets only the keys that the sender may delete; the others are added to its
-//! answer as errors.
+//! Forwards DeleteObjects to an adopted bucket's source bucket. Only the keys that the sender may delete are
+//! forwarded. The others are added to the response as errors.
 
 use std::sync::Arc;
 
@@ -141,7 +141,7 @@ async fn check_conditions(
         .await
 }
 
-/// What stands inside the store's answer. None: that is another document, such as an error after a 200.
+/// The content of the store's result document. None: it is another document, such as an error after a 200.
 fn lines(document: &str) -> Option<&str> {
     let (_, inner) = document.split_once(&format!("<{ROOT}"))?.1.split_once('>')?;
     Some(inner.rsplit_once(&format!("</{ROOT}")).map_or("", |(lines, _)| lines))

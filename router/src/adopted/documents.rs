@@ -1,5 +1,6 @@
-//! Requests to a source bucket that carry a document. One on which a right depends is written anew from what was
-//! checked, since the store's parser may read the client's in another way.
+//! Builds the requests with an XML body that are forwarded to an adopted bucket's source bucket. If a permission
+//! depends on the body, it is serialized again from the checked values, since the store's parser may interpret
+//! the client's XML differently.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -72,7 +73,7 @@ async fn tagging(ctx: &Context, call: &mut Call) -> Result<Bytes, Error> {
     Ok(reply::serialized(&dto::Tagging { tag_set })?.into())
 }
 
-/// Its checksums are those of the object, and not of the document.
+/// The checksum headers of CompleteMultipartUpload describe the object, and not the XML body.
 async fn completion<'a>(
     ctx: &Context,
     call: &'a mut Call,

@@ -1,4 +1,4 @@
-//! Turns the errors of a source bucket into S3 errors.
+//! Converts the errors of an adopted bucket's source bucket into S3 errors for the client.
 
 use http::{HeaderMap, StatusCode};
 use vaultaire_storage::source_bucket::refusal::{Refusal, SourceError};
@@ -21,7 +21,7 @@ const HEADERS: [&str; 7] = [
 const OF_STORE: [&str; 4] =
     ["x-amz-bucket-region", "x-amz-id-2", "x-amz-request-charged", "x-amz-request-id"];
 
-/// The elements of errors that are about the request. Others show how the cluster signs.
+/// The XML elements of an error that concern the request. The others would reveal how the cluster signs.
 const DETAILS: [&str; 17] = [
     "AccessTier",
     "ActualObjectSize",
@@ -53,7 +53,7 @@ pub fn error(error: SourceError) -> Error {
     error_about("", error)
 }
 
-/// A key of the cluster that has expired is never a 403: the client's own permissions are fine.
+/// An expired access key of the cluster is never reported as a 403, since the client's own permissions are fine.
 pub fn error_about(key: &str, error: SourceError) -> Error {
     match error {
         SourceError::Refused(refusal) => refused(key, *refusal),

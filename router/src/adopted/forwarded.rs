@@ -1,6 +1,7 @@
-//! What follows a write that went to a source bucket. The cluster may have begun to own the bucket while it was
-//! under way, so the mode is read again. If there are rows by then, the write is acknowledged only once they show
-//! it. Its `permit` ends then, or expires if the outcome is unknown.
+//! Completes a write that was forwarded to an adopted bucket's source bucket. A migration may have begun to index
+//! the bucket meanwhile, so its mode is read again. If the catalog has rows for its objects by then, the write is
+//! acknowledged only once they reflect it. The write's `permit`, the record that delays the migration's cutover,
+//! is released then, or expires if the outcome is unknown.
 
 use std::sync::Arc;
 
@@ -33,7 +34,7 @@ const ATTEMPTS_MAX: u32 = 16;
 
 type ForwardResult = Result<Response<AnswerBody>, Error>;
 
-/// Returns the source bucket's answer to a write of one key, if that counts.
+/// Returns the source bucket's response to a write of one key, if the write may be acknowledged.
 pub async fn confirm(
     ctx: &Arc<Context>,
     call: &Call,
@@ -51,7 +52,7 @@ pub async fn confirm(
             permit.release();
             Ok(answer)
         }
-        // These take effect after their status was sent.
+        // These operations take effect after their status was sent.
         (Op::CopyObject | Op::CompleteMultipartUpload, Ok(mut answer)) => {
             let (ctx, id) = (Arc::clone(ctx), call.id.clone());
             let version = version_in(answer.headers());
@@ -68,7 +69,7 @@ pub async fn confirm(
             answer.headers_mut().remove(CONTENT_LENGTH);
             Ok(answer.map(|body| answer::with_document(body, noted)))
         }
-        // It may have taken effect all the same, or may still do so.
+        // The write may have taken effect despite the error, or may still do so.
         (
             Op::PutObject | Op::DeleteObject | Op::CopyObject | Op::CompleteMultipartUpload,
             Err(error),
@@ -81,7 +82,7 @@ pub async fn confirm(
             Err(error)
         }
         (_, Err(error)) if error.status().is_server_error() => Err(error),
-        // A move may have read the former tags or locks.
+        // A migration may already have copied the former tags or locks.
         (
             Op::PutObjectTagging
             | Op::DeleteObjectTagging
@@ -104,7 +105,7 @@ fn version_in(response: &HeaderMap) -> Option<String> {
     response.get(headers::VERSION_ID)?.to_str().ok().map(str::to_owned)
 }
 
-/// Lets the rows follow keys that were written or deleted, if the bucket has rows. `etag` and `version` are
+/// Updates the rows of keys that were written or deleted, if the bucket has rows. `etag` and `version` are
 /// those of the source bucket's response.
 pub async fn note(
     ctx: &Arc<Context>,
@@ -120,7 +121,7 @@ pub async fn note(
         return row.rules.is_forwarded().then_some(()).ok_or_else(permissions::changing);
     }
 
-    // The write may have begun before the bucket had these rules.
+    // The write may have begun before the bucket had these normalization rules.
     let keys = Vec::from_iter(keys.iter().map(|key| row.rules.keys.normalize(key)));
     let bucket = MigratingBucket::open(ctx, row).await?;
     let notes = Vec::from_iter(keys.iter().map(|key| note_key(&bucket, key, etag, version)));
@@ -133,7 +134,8 @@ pub async fn note(
     }
 }
 
-/// Returns whether the write counts. It does not if the key was changed here meanwhile.
+/// Records the write of one key. Returns false if it must not be acknowledged, as when the key was changed in the
+/// cluster meanwhile.
 pub async fn note_key(
     bucket: &MigratingBucket,
     key: &ObjectKey,
@@ -141,7 +143,7 @@ pub async fn note_key(
     version: Option<&str>,
 ) -> Result<bool, Error> {
     if bucket.is_versioned() {
-        // A bucket with exact keys does not know which key the source bucket has written.
+        // A bucket that does not normalize keys does not know which spelling the source bucket has written.
         let other = KeyRules::ALL.normalize(key);
         return Ok(Box::pin(bucket.follow_versions(key, version)).await?
             && (other == *key || Box::pin(bucket.follow_versions(&other, version)).await?));
@@ -169,7 +171,7 @@ pub async fn note_key(
             break;
         }
     }
-    // Once the bucket parts, no key becomes an original any more.
+    // Once the migration is finishing, no new row may refer to an object in the source bucket.
     Ok(counts
         && !matches!(
             bucket.mode_now().await?,

@@ -1,5 +1,6 @@
-//! Applies a bucket's rules for keys to a request. Permissions are checked afterwards, so they are
-//! about the key that is really read or written. A `Deny` also applies to the spelling that was sent.
+//! Normalizes the object keys of a request, such as `a//b`, in a bucket that does so as its source bucket does.
+//! Permissions are checked afterwards, so they apply to the key that is really read or written. A `Deny` also
+//! applies to the spelling that was sent.
 
 use vaultaire_proto::ObjectKey;
 use vaultaire_proto::row::Bucket;
@@ -15,7 +16,7 @@ use crate::error::code::Code;
 /// The parameters of listings that are compared with keys.
 const PREFIXES: [&str; 4] = ["key-marker", "marker", "prefix", "start-after"];
 
-/// Call it before normalizing. A `Deny` that names `/private/*` would otherwise end at the cutover.
+/// Must be called before normalizing. Otherwise a `Deny` of `/private/*` would stop matching at a migration's cutover.
 pub async fn check_spelling(ctx: &Context, bucket: &Bucket, sent: Wanted<'_>) -> Result<(), Error> {
     let rules = bucket.rules.keys;
     if rules.is_exact() {

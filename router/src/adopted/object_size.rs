@@ -1,4 +1,5 @@
-//! Checks `x-amz-mp-object-size` of a forwarded CompleteMultipartUpload, because a store may ignore it.
+//! Checks `x-amz-mp-object-size` of a CompleteMultipartUpload that is forwarded to an adopted bucket's source bucket,
+//! because the store may ignore that header.
 
 use vaultaire_proto::Rejection;
 use vaultaire_storage::provider::Provider;
@@ -28,7 +29,7 @@ pub async fn check(
     let stored = uploads::part_sizes(&source_bucket.client, call.object_key()?.as_str(), id).await;
     let stored = stored.map_err(errors::error)?;
 
-    // The store answers for an unknown part, and for an upload that has ended.
+    // The store itself reports an unknown part, or an upload that has ended.
     let total_bytes = listed
         .iter()
         .try_fold(0_u64, |sum, part| Some(sum.saturating_add(*stored.get(&part.part_number?)?)));

@@ -1,4 +1,4 @@
-//! Reads the objects of a migrating bucket that are still in its source bucket.
+//! Reads *originals*: the objects of a migrating bucket whose data is still in the source bucket.
 
 use vaultaire_proto::object::Version;
 use vaultaire_proto::state::pending_write_back::needs_write_back;

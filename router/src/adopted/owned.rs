@@ -1,5 +1,6 @@
-//! Serves an adopted bucket that the cluster owns. It is answered from rows like any other, and only reads of
-//! originals go to the source bucket.
+//! Serves a migrating bucket after its cutover, when the cluster *owns* it. Requests are answered from the catalog,
+//! as for any other bucket. Reads of *originals*, the objects whose data has not been moved yet, go to the source
+//! bucket. An *unlisted* object is one that the source bucket's listings omitted, and that therefore has no row.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,7 +86,7 @@ async fn discover_unlisted(ctx: &Arc<Context>, call: &Call, bucket: &Bucket) -> 
     }
 }
 
-/// Afterwards the rows of a migrating bucket know the key's unlisted object, if it has one.
+/// Indexes the key's unlisted object in a migrating bucket, if it has one.
 pub async fn discover(
     ctx: &Arc<Context>,
     bucket: &Bucket,
@@ -98,8 +99,8 @@ pub async fn discover(
     MigratingBucket::open(ctx, bucket.clone()).await?.discover(key, version).await
 }
 
-/// Refuses to change the rows of an adopted bucket unless they are the truth, and stay so. The shard refuses a command
-/// that has seen another mode than its own.
+/// Refuses a write to an adopted bucket unless the catalog is authoritative for it and no rollback is ending that.
+/// The shard rejects a command that was prepared under another mode than its own.
 pub fn check_writable(bucket: &Bucket) -> Result<(), Error> {
     match bucket.rules.is_forwarded() || bucket.rules.adoption == Some(AdoptionMode::Closing) {
         true => Err(changing()),
@@ -119,7 +120,7 @@ async fn wait_for_closing(ctx: &Context, bucket: &Bucket) -> Result<Bucket, Erro
     Err(changing())
 }
 
-/// Whether it goes on with an upload that was begun before the bucket was owned.
+/// Whether the request continues a multipart upload that began in the source bucket before the cutover.
 async fn is_for_source(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<bool, Error> {
     let Some(key) = &call.key else { return Ok(false) };
     let Some(id) = call.query.get("uploadId").filter(|id| !id.trim().is_empty()) else {
@@ -158,7 +159,7 @@ async fn write(ctx: &Arc<Context>, call: Call, bucket: &Bucket) -> Result<Reply,
     s3::serve_own(ctx, call).await
 }
 
-/// The object may go home one day, so its key needs the permissions that it would need there.
+/// A rollback may write the object to the source bucket, so its key needs the permissions that it would need there.
 pub async fn check_key(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<(), Error> {
     call.key.as_ref().map_or(Ok(()), permissions::check_not_ownership_marker)?;
     permissions::check_other_readings(ctx, bucket, Wanted::of(call)).await
@@ -192,7 +193,7 @@ async fn read(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Result<Repl
     } else {
         s3::serve_own(ctx, call).await
     };
-    // The rows are removed once the bucket has gone home.
+    // A rollback removes the rows, so this result may be wrong if one has ended meanwhile.
     match (key.is_none() || outcome.is_err())
         && migration::bucket(ctx, bucket.id).await?.rules.is_forwarded()
     {
@@ -241,7 +242,7 @@ async fn get_with_fallback(
     }
 }
 
-/// Whether nothing in an answer speaks of another object than that of the row.
+/// Whether the source bucket's response is consistent with the object that the row describes.
 fn shows(outcome: &Result<Reply, Error>, original: &Version) -> bool {
     match outcome {
         Ok(reply) => migration::etag_in(reply.headers()).is_none_or(|etag| etag == original.etag),
@@ -249,8 +250,8 @@ fn shows(outcome: &Result<Reply, Error>, original: &Version) -> bool {
     }
 }
 
-/// If the row has not changed, somebody has written at the source bucket. The client gets the newer object only
-/// once the rows show it, or a later condition could still match the former one.
+/// If the row is unchanged, the source bucket had an out-of-band write. The client gets the newer object only
+/// once the catalog records that, or a later condition could still match the former object.
 async fn is_still_current(
     ctx: &Arc<Context>,
     bucket: &Bucket,

@@ -1,4 +1,5 @@
-//! The permissions that a request needs beyond those of its operation, since another store carries it out.
+//! The additional permission checks for requests that are forwarded to an adopted bucket's source bucket. That store
+//! sees only the cluster's access key, and may interpret object keys and headers differently.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +43,8 @@ pub async fn to_write(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
     call.key.as_ref().map_or(Ok(()), check_not_ownership_marker)?;
     acl::of_new(ctx, call, &bucket).await?;
     let wanted = Wanted::of(call);
-    // The cluster's key may use any key of its account. Naming one is as much as choosing the bucket's.
+    // The cluster's access key may use any KMS key of its account, so naming one needs the permission to set
+    // the bucket's default key.
     if call.headers.contains_key(KMS_KEY) {
         let actions = &["s3:PutEncryptionConfiguration"];
         access::check(ctx, &bucket, Wanted { actions, key: None, ..wanted }).await?;
@@ -53,7 +55,7 @@ pub async fn to_write(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
     Ok(bucket)
 }
 
-/// Checks again what a write may do whose body took long.
+/// Checks a write's permissions again if its body took long.
 pub async fn confirm(
     ctx: &Context,
     call: &Call,
@@ -98,7 +100,7 @@ fn check_shared(call: &Call, bucket: &Bucket) -> Result<(), Error> {
     }
 }
 
-/// A store may take an empty id for none, and the right to a version is not that to the current object.
+/// A store may treat an empty version ID as absent, and permission on a version does not cover the current object.
 pub fn check_version(version: Option<&str>) -> Result<(), Error> {
     match version.is_some_and(|id| id.trim().is_empty()) {
         true => Err(Error::argument("versionId", "Version id cannot be the empty string")),
@@ -106,7 +108,7 @@ pub fn check_version(version: Option<&str>) -> Result<(), Error> {
     }
 }
 
-/// Whatever the header says: stores differ in what they take for yes.
+/// Any value but `false` needs the bypass permission, since stores differ in which values they treat as true.
 pub async fn check_bypass(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) -> Result<(), Error> {
     if wanted.call.header(object_lock::BYPASS).is_none_or(|text| text.eq_ignore_ascii_case("false"))
     {
@@ -117,7 +119,7 @@ pub async fn check_bypass(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) ->
     check_other_readings(ctx, bucket, wanted).await
 }
 
-/// A store or a proxy may take `a/../b` for `b`, so the request needs the right to that too.
+/// A store or a proxy may resolve `a/../b` to `b`, so the request needs permission on that key too.
 pub async fn check_other_readings(
     ctx: &Context,
     bucket: &Bucket,
@@ -144,7 +146,7 @@ fn leaves_bucket() -> Error {
     )
 }
 
-/// What else a path may be taken for. None: one reading leaves the bucket.
+/// The other paths that a store may resolve this one to. None: one of them is outside the bucket.
 fn readings(path: &str) -> Option<BTreeSet<String>> {
     let is_odd = |segment: &str| ["", ".", ".."].contains(&segment);
     let mut others = BTreeSet::new();

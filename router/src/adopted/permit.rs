@@ -1,10 +1,11 @@
-//! The permit that a node holds while it forwards a write to a source bucket.
+//! A *permit* is an expiring record in a shard that a node holds while it forwards a write to a source bucket.
 //!
-//! A reader can see such a write before the rows show it, and a condition that the rows decide would
-//! then miss it. So the write is recorded in a shard before it can take effect, and a cutover waits
-//! for all permits. This is the node's side; the controller's is `migration::cutover` in the migration crate.
+//! At a migration's *cutover*, the catalog takes over from the source bucket. A reader can see a forwarded write
+//! before the catalog's rows reflect it, and a condition that the rows decide would then miss it. So the permit is
+//! committed before the write can take effect, and a cutover waits for all permits. This is the node's side; the
+//! controller's is `migration::cutover` in the migration crate.
 //!
-//! The mode of a permit also keeps conflicting writes from a key, while a node checks a condition
+//! The mode of a permit also makes conflicting writes of a key wait, while a node checks a condition
 //! that the source bucket would ignore.
 
 use std::collections::BTreeMap;
@@ -39,13 +40,13 @@ const RENEWED_EVERY: Duration = Duration::from_millis(PERMIT_MS / 4);
 /// The rest of the permit's time is left for a request that is on its way to the source bucket.
 const VALID_FOR: Duration = Duration::from_millis(PERMIT_MS * 3 / 4);
 
-/// It is renewed while it lives. If it is dropped without `release`, it expires, and a migration then
-/// looks at its keys. The default stands for a write that needs no permit.
+/// A held permit, which is renewed in the background. If it is dropped without `release`, it expires, and a
+/// migration then indexes its keys. The default value stands for a write that needs no permit.
 #[derive(Debug, Default)]
 pub struct Permit {
     /// One for each shard with a record.
     released: Vec<oneshot::Sender<()>>,
-    /// When each record of a checked write was last known to be current. A lapse is final.
+    /// When each record of an exclusive permit was last known to be valid. A record that has lapsed stays invalid.
     confirmed: Vec<Arc<Mutex<Instant>>>,
 }
 
@@ -59,7 +60,7 @@ struct PermitRecord {
 }
 
 impl Permit {
-    /// Waits while a cutover holds writes. None: the bucket forwards writes no more.
+    /// Waits while a cutover blocks writes. None: the bucket no longer forwards writes.
     pub async fn acquire(
         ctx: &Arc<Context>,
         call: &Call,
@@ -78,7 +79,7 @@ impl Permit {
         let mode = if ctx.catalog.supports(RETRY_SCOPE_LEVEL) { mode } else { PermitMode::Shared };
         let is_checked = mode == PermitMode::Exclusive;
 
-        // All writes of a key ask its own shard. The order of the shards prevents deadlocks.
+        // All writes of a key use the same shard. Acquiring shards in order prevents deadlocks.
         let mut by_shard = BTreeMap::<GroupId, Vec<ObjectKey>>::new();
         for key in keys {
             let shard = ctx.shard(bucket, &KeyRules::ALL.normalize(key));
@@ -129,7 +130,7 @@ impl Permit {
         .await
     }
 
-    /// Call it once the rows show the write, or the source bucket has refused it. The client does not wait.
+    /// Must be called once the rows reflect the write, or the source bucket has refused it. The client does not wait.
     pub fn release(self) {
         for released in self.released {
             _ = released.send(());
@@ -184,7 +185,7 @@ impl PermitRecord {
         Err(Error::with(Code::SlowDown, "Another write to this key is in progress. Try again."))
     }
 
-    /// Ends with the `Permit`. A command that fails is not repeated, since expiry has the same effect.
+    /// Renews the record until the `Permit` ends. A failed command is not repeated, since expiry has the same effect.
     async fn keep(self, mut released: oneshot::Receiver<()>) {
         loop {
             match timeout(RENEWED_EVERY, &mut released).await {
@@ -220,7 +221,7 @@ impl PermitRecord {
     }
 }
 
-/// Waits while the audit of a bucket holds writes, and returns the bucket as it is then.
+/// Waits while the cutover blocks writes to the bucket, and returns the bucket's row from afterwards.
 pub async fn wait_for_cutover(ctx: &Context, mut bucket: Bucket) -> Result<Bucket, Error> {
     let deadline = commit::deadline();
     while bucket.rules.adoption == Some(AdoptionMode::Indexing) {

@@ -1,5 +1,6 @@
-//! Reads from a source bucket under a policy on object tags. Tags and content take separate requests, so
-//! the object is identified before its tags are read, and a response about another one is discarded.
+//! Reads from an adopted bucket's source bucket under a policy with conditions on object tags. Tags and content take
+//! separate requests, and the key can be overwritten in between. So the object is identified before its tags are
+//! read, and a response about another object is discarded.
 
 use std::sync::Arc;
 use std::time::Duration;

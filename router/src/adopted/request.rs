@@ -1,5 +1,5 @@
-//! Makes the request to a source bucket of those parts of a client's that are listed here. A header or a parameter
-//! that a store adds later may need a right that nobody checks yet.
+//! Builds the request to an adopted bucket's source bucket from a client's request. Only the headers and parameters
+//! listed here are forwarded, because one that a store adds later may need a permission that nothing checks yet.
 
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
 use http::{HeaderMap, HeaderValue, Method};

@@ -1,5 +1,6 @@
-//! What becomes of each operation in an adopted bucket. Who may use it is decided here, and all about its
-//! objects at the source bucket. No setting of the source bucket is ever written.
+//! Classifies each S3 operation on an adopted bucket as answered by the cluster, forwarded to the source bucket, or
+//! refused. The cluster holds the access settings, and the source bucket holds the objects. No setting of the source
+//! bucket is ever written.
 
 use crate::error::Error;
 use crate::error::code::Code;
@@ -7,13 +8,13 @@ use crate::operation::S3Operation;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
-    /// It is answered as for any other bucket.
+    /// The cluster answers, as for any other bucket.
     Here,
     /// The source bucket gets a GET or a HEAD.
     Read,
-    /// It goes to the source bucket if the bucket is shared.
+    /// The write is forwarded to the source bucket if the bucket is adopted in shared mode.
     Write,
-    /// A write whose source may be adopted too, or alone.
+    /// A copy, whose source, destination or both may be adopted.
     Copy,
     Refused(Reason),
 }

@@ -1,6 +1,6 @@
-//! Streams the body of a PUT or of a part to a source bucket. The last bytes wait until the client's signature has
-//! been verified to its end, so that no store ever has the whole of a body that is refused here. Checksums go
-//! along, in the header or the trailer in which they came, and are also verified here: a store may ignore an algorithm.
+//! Streams the body of a PUT or of a part to an adopted bucket's source bucket. The last bytes are withheld until the
+//! client's signature has been fully verified, so that the store never gets all of a body that is refused here.
+//! Checksums are forwarded in their header or trailer, and are also verified here: a store may ignore an algorithm.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ use crate::operation::S3Operation;
 /// The size of the chunks before a trailer. MinIO takes none above 16 MiB.
 const CHUNK_BYTES: u64 = 1 << 20;
 
-/// Enough for all that an empty body becomes.
+/// Enough for all the pieces that an empty body is framed into.
 const PIECES_WAITING_MAX: usize = 2;
 
 const SHORT_BYTES_MAX: u64 = 1 << 20;
@@ -68,7 +68,7 @@ pub async fn send(
             pump.await?;
             answer.await?
         }
-        // The store may refuse before it has all.
+        // The store may refuse the request before it has the whole body.
         _ => tokio::select! {
             biased;
             Err(error) = pump => return Err(error),
@@ -81,7 +81,7 @@ pub async fn send(
     Ok(answer)
 }
 
-/// If nobody takes the pieces any more, the store's answer says why.
+/// If the store stops reading the body, its response says why.
 async fn pump(
     ctx: &Arc<Context>,
     call: &Call,

@@ -1,5 +1,5 @@
-//! Keeps the uploads of other buckets out of a listing. Without a prefix, MinIO lists the uploads of all
-//! its buckets in each of them.
+//! Keeps the uploads of other buckets out of ListMultipartUploads on an adopted bucket. Without a prefix, a MinIO
+//! source lists the uploads of all its buckets in each of them.
 
 use futures::{StreamExt, stream};
 use http::Response;

@@ -1,5 +1,5 @@
-//! Serves the originals of a versioned bucket that the cluster owns. The rows decide which version a request
-//! means, and the source bucket is asked for exactly that one.
+//! Serves the *originals* of a versioned, migrating bucket: the versions whose data is still in the source bucket.
+//! The catalog decides which version a request means, and the source bucket is asked for exactly that one.
 
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ pub async fn read(
     Err(Error::with(Code::ServiceUnavailable, message))
 }
 
-/// Reads the version that a request names at the source bucket, after its copy here has failed.
+/// Reads the requested version from the source bucket, after a read of the cluster's copy has failed.
 pub async fn read_moved(ctx: &Context, call: &mut Call, bucket: &Bucket) -> Option<Reply> {
     let key = call.key.as_ref()?;
     let entry = selected(ctx, bucket, key, call.query.get("versionId")).await.ok()??;
@@ -82,7 +82,7 @@ pub async fn read_moved(ctx: &Context, call: &mut Call, bucket: &Bucket) -> Opti
     (migration::etag_in(reply.headers()) == Some(moved.etag)).then_some(reply)
 }
 
-/// Corrects the source bucket's response by what the row knows better.
+/// Replaces the version ID and the lock headers in the source bucket's response with those of the row.
 pub fn describe(call: &Call, bucket: &Bucket, original: &Version, response: &mut HeaderMap) {
     headers::describe_id(response, original, bucket.versioning);
 

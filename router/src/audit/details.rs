@@ -1,4 +1,5 @@
-//! The values that an S3 request has set, for changes of permissions and of protection against deletion.
+//! Builds the details of an audit record: the values that an S3 request has set, if it changes permissions or the
+//! protection against deletion.
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};

@@ -21,7 +21,7 @@ use crate::error::code::Code;
 use crate::error::map::boxed;
 use crate::limits;
 
-/// Wraps the body of a request. The second value gives access to what was not read of it.
+/// Wraps the body of a request. The second value gives access to its unread remainder.
 pub fn guard(body: Body, budget: &Arc<Semaphore>) -> (Body, UnreadBody) {
     if body.is_end_stream() {
         return (body, UnreadBody::default());
@@ -59,7 +59,7 @@ pub enum DrainOutcome {
 }
 
 impl UnreadBody {
-    /// The error that ended the body early. Whoever read the body may have reported another one.
+    /// The error that ended the body early. The body's reader may have reported another one.
     pub fn cause(&self) -> Option<Error> {
         self.0.as_ref().and_then(|left| left.cause.lock().clone())
     }
@@ -185,7 +185,7 @@ pub async fn acquire_share(
     budget: &Arc<Semaphore>,
     bytes: usize,
 ) -> Result<OwnedSemaphorePermit, Error> {
-    // This overtakes nobody: what is released goes to those who wait.
+    // This cannot overtake a waiting request, since released permits go to the waiters first.
     if let Ok(permit) = Arc::clone(budget).try_acquire_many_owned(permits(bytes)) {
         return Ok(permit);
     }

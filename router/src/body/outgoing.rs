@@ -190,7 +190,7 @@ impl ExcerptReader {
             match reading.next(&self.ctx).await {
                 Ok(Some(chunk)) => {
                     self.lookups = 0;
-                    // What is rare is boxed here, so that every read does not carry its size.
+                    // Rare paths are boxed, to keep the future of every read small.
                     if !reading.missing_copies.is_empty() {
                         let missing = std::mem::take(&mut reading.missing_copies);
                         Box::pin(check_missing(&self.ctx, &self.excerpt, missing)).await;
@@ -341,7 +341,7 @@ impl SegmentReader {
         self.restart_decoder(ctx);
     }
 
-    /// The next bytes that the decoder wants, from any copy. `failed` keeps why others were left.
+    /// The next bytes that the decoder needs, from any copy. `failed` records why other copies were abandoned.
     async fn read(
         &mut self,
         ctx: &Context,
@@ -367,7 +367,7 @@ impl SegmentReader {
                     let meter = self.meter.clone();
                     let mut opening =
                         pin!(open(ctx, copy, wanted.clone(), blob, self.caching, meter));
-                    // What is in the page cache comes at once, and needs no timers.
+                    // Data in the page cache arrives at once, and needs no timers.
                     match poll_immediate(&mut opening).await {
                         None => {
                             Box::pin(within(
@@ -575,7 +575,7 @@ async fn open(
     Box::pin(cache.read(content, range, fetch_missing)).await
 }
 
-/// Only what reaches the backend is charged to the account, so cache hits lead to no promotion.
+/// Only reads from the backend count towards a promotion to the hot tier, so cache hits cause none.
 async fn fetch(
     backend: Arc<dyn Backend>,
     key: BackendKey,
@@ -599,7 +599,7 @@ async fn fetch(
             });
         }
         Ok(_) => {}
-        // What lies there ends before the range begins.
+        // The stored copy ends before the range begins.
         Err(StorageError::RangeNotSatisfiable { size_bytes, .. })
             if size_bytes != recorded_bytes => {}
         Err(error) => return Err(error),

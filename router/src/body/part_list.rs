@@ -1,5 +1,5 @@
-//! The body of CompleteMultipartUpload. Clients name its root in several ways, and some send parts
-//! back as ListParts described them. s3s refuses both.
+//! Parses the body of CompleteMultipartUpload. Clients name its root element in several ways, and some send parts
+//! back as ListParts described them. The parser of s3s refuses both.
 
 use s3s::dto;
 use s3s::xml::{DeError, DeResult, Deserialize, DeserializeContent, Deserializer};

@@ -1,5 +1,6 @@
-//! Deletes the stored bytes of a refused write before its client learns of the refusal. A record of the
-//! refusal could be lost with the metadata, and a restore would then salvage the bytes as an object.
+//! Deletes the stored bytes of a refused write before its client learns of the refusal. A record of the refusal
+//! could be lost with the metadata, and salvage, which re-creates objects from blobs without metadata, would then
+//! turn the bytes into an object.
 
 use futures::future;
 use http::StatusCode;
@@ -15,7 +16,8 @@ use crate::{commit, limits, request_id};
 
 /// Returns the error for the client: that of the failed commit, or an unknown outcome if the bytes remain.
 pub async fn discard(ctx: &Context, error: Error, written: &UncommittedBlob) -> Error {
-    // Failed conditions are frequent. `apply` discards their bytes, and the envelope keeps those from salvage.
+    // Failed conditions are frequent. `apply` discards their bytes, and the envelope that is stored with the
+    // blob keeps salvage from using them.
     if error.status() == StatusCode::PRECONDITION_FAILED {
         return error;
     }

@@ -17,7 +17,7 @@ use vaultaire_storage::error::Error as StorageError;
 /// Chunks that one backend may be ahead of another.
 const CHUNKS_AHEAD: usize = 1;
 
-/// How long to wait for the deletion of the other copies after one failed. A sweep finds the rest.
+/// How long to wait for the deletion of the other copies after one failed. Garbage collection deletes the rest.
 const UNDO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The backend that failed, and its error. `None` means that the body itself failed.

@@ -45,8 +45,8 @@ pub struct UncommittedBlob {
     pub checksum: Checksum,
 }
 
-/// So much of a body is kept until it is stored. If a disk stops taking writes after more was read, the sender
-/// has to repeat it.
+/// How much of a body is buffered for a retry until it is stored. If a disk stops taking writes after more was
+/// read, the client has to repeat the request.
 const REMEMBERED_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Disks fill at the same pace, so the next attempt can meet another full one.
@@ -54,12 +54,12 @@ const ATTEMPTS_MAX: usize = 4;
 
 /// A body that can be stored once more, as long as it is small or little of it was read.
 struct RememberedBody {
-    /// Without its bytes.
+    /// The body's description, without its stream.
     source: BlobSource,
     read: Arc<Mutex<ReadBody>>,
 }
 
-/// What was read of a body, and the rest.
+/// The bytes that were read of a body, and the unread rest.
 struct ReadBody {
     chunks: Vec<Bytes>,
     size_bytes: u64,
@@ -173,7 +173,7 @@ pub fn size(call: &Call) -> Result<Option<u64>, Error> {
     }
 }
 
-/// The backends that get the copies of a new blob of this size, zero if nobody knows it yet.
+/// The backends that get the copies of a new blob of this size, which is zero if it is not known yet.
 pub async fn backends(
     ctx: &Context,
     bucket: &Bucket,
@@ -182,10 +182,10 @@ pub async fn backends(
     backends_in(ctx, (bucket, None), size_bytes).await
 }
 
-/// A bucket, and a tier if the blob is not to lie where new objects do.
+/// A bucket, and a tier if the blob is not to go to the tier of new objects.
 type Place<'a> = (&'a Bucket, Option<&'a str>);
 
-/// If there are too few, a node may be back that still counts as away.
+/// If too few backends are available, a node that counts as unreachable may be back already.
 async fn backends_in(
     ctx: &Context,
     place: Place<'_>,
@@ -227,8 +227,8 @@ fn choose_backends(
     }
 }
 
-/// Stores a blob. If an error leaves anything at the key, the sweep of its epoch deletes it.
-/// Without a `tier`, it goes where new objects do.
+/// Stores a blob. If an error leaves data at the key, it is deleted after the key's write epoch has closed.
+/// Without a `tier`, the blob goes to the tier of new objects.
 pub async fn write_in(
     ctx: &Context,
     object: (&Bucket, &ObjectKey),
@@ -294,7 +294,7 @@ async fn try_write(
     });
     let bounded = bounded(stream, size_bytes, verdict.clone());
     let (stream, slot) = hashed(bounded, checksum::algorithms(Some(algorithm)), check);
-    // The length of what is compressed would tell something of what a client keeps from us.
+    // The compressed length would leak information about content that the client encrypts with its own key.
     let is_clients_key = master.as_ref().is_some_and(|master| master.number == 0);
     let arrives_encrypted = attributes.envelope.is_some_and(|given| given.is_encrypted);
     let (stream, compressed) =
@@ -401,7 +401,8 @@ fn hash_blocks(
     (body.inspect_ok(move |chunk| shared.lock().update(chunk)).boxed(), Some(hasher))
 }
 
-/// Each stage records what went into it, and the blob what came out of the last. `None`: one has not ended.
+/// Describes the stored blob. The compression and the encryption each record the size and checksum of their input,
+/// and the blob those of the final output. `None`: a stage has not ended.
 fn describe(
     content: &Sums,
     compressed: Option<CompressedSlot>,

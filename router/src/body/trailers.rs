@@ -1,4 +1,4 @@
-//! The headers after the last chunk of an aws-chunked body. They are known once it has been read.
+//! The trailers of an aws-chunked body: the headers after its last chunk, which are known once it has been read.
 
 use std::sync::{Arc, OnceLock};
 

@@ -1,4 +1,4 @@
-//! What a request announces about its body, and whether it is true.
+//! Reads the length and the checksums that a request announces for its body, and verifies the body against them.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;

@@ -1,5 +1,5 @@
-//! Keys that clients send with every request (SSE-C). None is stored: only a proof, with which a
-//! later request shows that it has the same.
+//! Keys that clients send with every request (SSE-C). The key is never stored. The object stores only a *proof*, a
+//! value against which the key of a later request is verified.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;

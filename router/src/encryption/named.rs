@@ -1,4 +1,5 @@
-//! The keys that clients ask for by name, as far as this node has opened them.
+//! Caches the decrypted *named* keys, which clients select by name with SSE-KMS. A key manager decrypts each one, and
+//! is asked again every minute, so a key stops working soon after the manager revokes it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,14 +16,14 @@ use vaultaire_storage::pipeline::encrypt::MasterKey;
 use crate::auth::Secrets;
 use crate::error::Error;
 
-/// How long a node goes on using a key after its manager has stopped opening it.
+/// How long a node keeps using a key after its key manager has stopped decrypting it.
 pub const KEPT_FOR: Duration = Duration::from_secs(60);
 
-/// How long a key is not tried again that could not be opened.
+/// How long a failure to decrypt a key is cached.
 const REFUSED_FOR: Duration = Duration::from_secs(1);
 
-/// The outcome of the last try, and until when it counts. Requests wait for each other, so that a manager
-/// is asked once for all.
+/// The outcome of the last attempt, and its expiry. Requests wait for each other, so that the key manager
+/// is asked once for all of them.
 type Slot = tokio::sync::Mutex<Option<(Result<MasterKey, Error>, Instant)>>;
 
 #[derive(Debug)]
@@ -37,7 +38,7 @@ impl NamedKeys {
         Self { catalog, secrets, slots: Mutex::default() }
     }
 
-    /// The key that has a name now.
+    /// The current key with this name.
     pub async fn by_name(&self, name: &str) -> Result<MasterKey, Error> {
         let row = self.rows(Some(name.to_owned())).await?.pop();
         let why = "create it with `vaultaire encryption key create`";
@@ -82,7 +83,7 @@ impl NamedKeys {
     }
 }
 
-/// S3 passes the codes of the key management service on, with this in front.
+/// Like S3, this returns the error code of the key management service with the prefix `KMS.`.
 pub fn not_found(what: &str) -> Error {
     let message = format!("There is no key {what}.");
     Error::foreign("KMS.NotFoundException", StatusCode::BAD_REQUEST, Some(message))

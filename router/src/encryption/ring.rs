@@ -1,5 +1,6 @@
-//! The cluster's keys as this node knows them. They are read anew every few seconds, and whenever a
-//! blob names one that is not known.
+//! This node's cache of the *key ring*: the cluster's numbered master keys for SSE-S3. It is refreshed from the catalog
+//! every few seconds, and whenever a blob names an unknown key. Objects are encrypted by default only after a key
+//! has been *exported*, so that a copy of it exists outside the cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ pub struct KeyRing {
 #[derive(Debug, Default)]
 struct KnownKeys {
     keys: BTreeMap<u32, MasterKey>,
-    /// The newest key that somebody has a copy of. 0: a lost cluster could not be read.
+    /// The newest key that was exported. 0: none was, so encrypted data would be lost with the cluster's keys.
     exported: u32,
     read_at: Option<Instant>,
 }
@@ -49,7 +50,7 @@ impl KeyRing {
         Self { catalog, secrets, known: Mutex::default(), named }
     }
 
-    /// Whether objects are encrypted although nobody has asked for it.
+    /// Whether objects are encrypted by default.
     pub async fn is_default(&self) -> Result<bool, Error> {
         self.refresh().await?;
         Ok(self.known.lock().exported > 0)
@@ -111,15 +112,15 @@ impl KeyRing {
         })
     }
 
-    /// Reads the keys if that was not done lately. After an error the former ones stay, but nothing
-    /// is stored before it is known whether it must be encrypted.
+    /// Reloads the keys if they are older than `READ_EVERY`. After an error the cached ones stay in use. The first
+    /// load must succeed, since nothing may be stored before it is known whether it must be encrypted.
     async fn refresh(&self) -> Result<(), Error> {
         let former = self.known.lock().read_at;
         let Some(read_at) = former else {
             return self.read_first().await;
         };
         if read_at.elapsed() >= READ_EVERY {
-            // Requests that come meanwhile go on with what is known.
+            // Concurrent requests continue with the cached keys.
             self.known.lock().read_at = Some(Instant::now());
             if let Err(error) = self.read(Consistency::Stale).await {
                 tracing::debug!(%error, "the master keys could not be read");
@@ -130,8 +131,8 @@ impl KeyRing {
 
     async fn read_first(&self) -> Result<(), Error> {
         if let Err(error) = self.read(Consistency::Linearizable).await {
-            // An older node, which a gateway may ask, does not know this question. Then there are no
-            // keys yet, which it can tell.
+            // A gateway may ask a node of an earlier release, which does not know this query. There are no keys
+            // yet in that case, which the cluster status confirms.
             let status = queries::cluster_status(&*self.catalog, Consistency::Linearizable).await?;
             if status.exported_ring_key != 0 {
                 return Err(error);

@@ -49,7 +49,7 @@ impl Error {
                 Code::InvalidArgument,
                 "The role does not name a remote of this cluster.",
             ),
-            // Terraform waits for these very words to pass.
+            // Terraform matches this exact message, and retries until it no longer appears.
             Rejection::Unversioned => Self::with(
                 Code::InvalidRequest,
                 "Versioning must be 'Enabled' on the bucket to apply a replication configuration",
@@ -185,7 +185,7 @@ impl From<StorageError> for Error {
         match &error {
             StorageError::Full { .. } => {
                 tracing::error!(%error, "a backend is full");
-                // The next attempt goes to another one, if any has room.
+                // The next attempt goes to another backend, if any has room.
                 return Self::slow_down(
                     "A disk became full during this request, and nothing was stored; send it again.",
                 );

@@ -1,5 +1,5 @@
-//! Signature Version 4 of a request that was sent just as it was signed, as SDKs send it.
-//! Nothing is decoded or normalised: a request that would need it does not match, and s3s judges it.
+//! Verifies Signature Version 4 for a request that was sent exactly as it was signed, as SDKs send it. Nothing is
+//! decoded or normalized: a request that would need that does not match here, and the s3s library checks it instead.
 
 use std::borrow::Cow;
 use std::time::UNIX_EPOCH;
@@ -26,12 +26,12 @@ const CREDENTIAL_BYTES_MAX: usize = 256;
 /// Room for most canonical requests.
 const CANONICAL_BYTES: usize = 768;
 
-/// What a request says of its signature, which is in time. It remains to be verified.
+/// The signature fields of a request, whose time is acceptable. The signature remains to be verified.
 pub struct Claim<'request> {
     /// The access key, a slash and the scope.
     pub credential: &'request str,
     pub access_key: &'request str,
-    /// What the body must have, in hexadecimal digits. None: it is not signed.
+    /// The signed hash of the body, in hexadecimal digits. None: the body is not signed.
     pub body_hash: Option<[u8; 64]>,
     scope: &'request str,
     time: Cow<'request, str>,
@@ -39,13 +39,13 @@ pub struct Claim<'request> {
     signature: &'request str,
 }
 
-/// What signs for one secret, on one day and in one region.
+/// The SigV4 signing key for one secret, day and region.
 ///
 /// The fast path uses ring, whose SHA-256 is also vectorized on processors without SHA instructions.
 pub struct SigningKey(hmac::Key);
 
 impl<'request> Claim<'request> {
-    /// The request must have passed the gate, which sees to it that all that matters is signed.
+    /// The request must have passed the gate, which ensures that every significant header is signed.
     pub fn of(head: &'request Parts, query: &'request Query) -> Option<Self> {
         let skew_s = i64::from(limits::CLOCK_SKEW_SECONDS_MAX);
         let (signed, time, payload, lasts_s) = match query.get("X-Amz-Signature") {

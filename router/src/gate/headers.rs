@@ -101,8 +101,8 @@ const FIXED_VALUES: &[(&str, &[&str], Code)] = &[
     ("x-amz-object-annotation-directive", &["COPY", "EXCLUDE"], Code::InvalidArgument),
 ];
 
-/// What unknown headers of writes and deletions begin with if they would change their meaning: an
-/// append that is taken for a plain PUT would overwrite the object.
+/// The prefixes of unknown headers that would change the meaning of a write or a deletion. For example, an
+/// append that is treated as a plain PUT would overwrite the object.
 const BINDING: &[&str] = &[
     "checksum-",
     "copy-source-",

@@ -200,7 +200,7 @@ fn check_v2(operation: S3Operation, query: &Query, headers: &HeaderMap) -> Resul
 
 /// Turns query parameters back into the headers that a presigner made them from; the signature
 /// covers them there. Checksums are left out, as S3 does: a presigner has no body, so they are
-/// those of nothing.
+/// the checksums of empty content.
 pub fn unhoist(query: &Query, headers: &mut HeaderMap) -> Result<(), Error> {
     if !query.has("X-Amz-Signature") {
         return Ok(());

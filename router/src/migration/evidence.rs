@@ -1,5 +1,5 @@
-//! Checks the cluster's copy of a moved object before its original is given up, and reverts to the
-//! original if that copy is damaged. A move verifies the bytes only on their way in, days earlier.
+//! Checks the cluster's copy of a migrated object before its *original* in the source bucket is deleted, and reverts
+//! to the original if that copy is damaged. The move verified the bytes only on their way in, days earlier.
 
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
@@ -184,7 +184,7 @@ impl MigratingBucket {
         Err(error.into())
     }
 
-    /// Whether each blob has a copy of its recorded size. An archive tells no more without a restore.
+    /// Whether each blob has a copy of its recorded size. An archive allows no better check without a restore.
     async fn is_present(&self, version: &Version) -> Result<bool, Error> {
         if self.is_lost(version).await? {
             return Ok(false);

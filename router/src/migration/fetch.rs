@@ -1,6 +1,6 @@
-//! Moves an original to a tier: reads it at its source bucket, proves it by its ETag and its checksum, and commits
-//! it with its headers and tags. An object in parts comes in the same parts, so that it can go home with the same
-//! ETag.
+//! Moves an *original*, an object whose data is still in the source bucket, to a tier of the cluster. It reads the
+//! object, verifies its ETag and its checksum, and commits it with its headers and tags. A multipart object keeps
+//! its part boundaries, so that a rollback can write it back with the same ETag.
 
 mod parts;
 
@@ -31,7 +31,7 @@ use crate::new_version::{NewVersion, Source};
 use crate::ops::put_object::forget_closed;
 use crate::{attributes, checksum, headers};
 
-/// Waits until so many bytes may be carried. False: moves are paused.
+/// Waits until the rate limit allows this many bytes. False: moves are paused.
 pub type Pace<'a> = &'a (dyn Fn(u64) -> BoxFuture<'a, bool> + Sync + 'a);
 
 /// The move that a transition asks for.
@@ -46,7 +46,7 @@ pub struct Fetch<'a> {
     pub pace: Pace<'a>,
 }
 
-/// What a request reads of an object.
+/// The part of an object that one request reads.
 enum Piece {
     Whole,
     Part(u16),
@@ -54,14 +54,15 @@ enum Piece {
     Bytes(Range<u64>),
 }
 
-/// What the source bucket tells of an object beside its bytes.
+/// The metadata that the source bucket reports for an object.
 struct Description<'a> {
     version: NewVersion<'a>,
     checksum: Option<Checksum>,
 }
 
 impl<'a> Fetch<'a> {
-    /// Returns whether it has arrived. If it never can, the move is given up. After an error it is tried again.
+    /// Returns whether the object was moved. After a permanent failure the move is given up. After an error it
+    /// is tried again.
     pub fn run(self) -> BoxFuture<'a, Result<bool, Error>> {
         Box::pin(async move {
             let error = match self.attempt().await {
@@ -269,7 +270,7 @@ impl<'a> Fetch<'a> {
             [whole] if self.original.etag.parts == 0 => ETag::whole(whole.md5),
             _ => etag_of(parts),
         };
-        // What KMS encrypts has no MD5 for an ETag.
+        // The ETag of an SSE-KMS object is not an MD5.
         let has_md5 = !matches!(
             description.version.attributes().guards.encryption,
             Some(Encryption::Named { .. })

@@ -1,4 +1,4 @@
-//! Reads the retention and the legal hold of an original at its source bucket.
+//! Reads the retention and the legal hold of an *original*, a version whose data is still in the source bucket.
 //!
 //! Listings do not have locks, and indexing makes no request for each version. So a shard treats an original
 //! as locked until its move, or a request that depends on its locks, has read them. A lock can still be set
@@ -76,7 +76,7 @@ fn conflict(moved: &Version, at_source: Retention) -> Error {
     Error::with(Code::InvalidRequest, message)
 }
 
-/// Afterwards the row of the selected version has its locks, if it is an original.
+/// Reads the locks of the selected version into its row, if it is an original.
 pub async fn load(
     ctx: &Context,
     bucket: &Bucket,
@@ -115,8 +115,8 @@ pub async fn load(
     }
 }
 
-/// Takes from the headers of a GET what they have. A missing header proves nothing, since stores omit
-/// those that the key may not read.
+/// Uses the lock headers of a GET where they are present. A missing header proves nothing, since stores omit
+/// those that the access key may not read.
 pub(super) async fn read(
     object: Original<'_>,
     headers: &HeaderMap,

@@ -1,4 +1,5 @@
-//! Finds out, before a write-back, whether it would harm or hide an object at the source bucket.
+//! Checks, before a migration writes an object back to its source bucket, whether that would damage or hide an
+//! object there.
 
 use vaultaire_proto::ObjectKey;
 use vaultaire_proto::catalog::{ListItem, ListObjects, queries};

@@ -1,8 +1,9 @@
-//! Indexes objects that a source bucket serves but does not list, such as `a/b` beside `a` at MinIO.
+//! Indexes objects that a migration's source bucket serves but does not list, such as `a/b` beside `a` at MinIO.
 //!
-//! Such an object is *unlisted* if it is older than the last audit and has no row. A newer one is an
-//! out-of-band write. Requests ask for it before they rely on its absence. So do deletions: they then
-//! leave a stale object, which keeps a later request from finding the deleted object again.
+//! Such an object is *unlisted* if it has no row and is older than the last *audit*, the comparison of the source
+//! bucket with the catalog. A newer one is an out-of-band write. Requests ask the source bucket before they rely on
+//! an object's absence. So do deletions: they then record the object as stale, which keeps a later request from
+//! finding the deleted object again.
 
 use futures::future::BoxFuture;
 use http::StatusCode;
@@ -21,8 +22,8 @@ use crate::error::Error;
 use crate::{commit, limits, request_id};
 
 impl MigratingBucket {
-    /// Afterwards the rows know the key's unlisted object, if it has one. In a versioned bucket that is its
-    /// current version, and the one that `version` names.
+    /// Indexes the key's unlisted object, if it has one. In a versioned bucket that is its current version, and
+    /// the one that `version` names.
     pub(crate) fn discover<'a>(
         &'a self,
         key: &'a ObjectKey,
@@ -140,7 +141,7 @@ impl MigratingBucket {
         Ok(is_indexed)
     }
 
-    /// A bucket that is finishing takes no new originals, and must not finish without this one.
+    /// Cancels `adopt finish`. A finishing bucket indexes no more objects, and must not finish without this one.
     pub(super) async fn cancel_finish(&self) -> Result<(), Error> {
         let catalog = &*self.ctx.catalog;
         let row = settle_bucket(catalog, bucket(&self.ctx, self.row.id).await?).await?;

@@ -1,4 +1,5 @@
-//! Compares the history of one key at a versioned source bucket with its rows.
+//! Compares the *history* (the list of versions) of one key in a versioned source bucket with the rows that a
+//! migration has imported, and updates the rows.
 //!
 //! MinIO lists no version of `a/b` while `a` has any, whatever the prefix. A HEAD still finds the current
 //! version of such a key, and a version whose id is known. Nothing finds the others. MinIO omits `a/b/c`
@@ -34,7 +35,7 @@ pub struct VersionsObservation {
     pub is_unlisted: bool,
 }
 
-/// What a HEAD tells of a version.
+/// The result of a HEAD for a version.
 enum Presence {
     Found(SourceVersion),
     Absent,
@@ -68,11 +69,11 @@ impl MigratingBucket {
         Ok(VersionsObservation { key: key.clone(), known, found, is_unlisted })
     }
 
-    /// Before the cutover, makes the rows follow the source bucket. False: they do not, and will not.
+    /// Before the cutover, updates the rows to match the source bucket. False: they do not match, and will not.
     ///
-    /// Whoever changes the rows looks again afterwards, and so sees every write that had ended before the
-    /// change. A writer that loses the compare-and-set can therefore leave the key to the winner, unless only
-    /// it knows the id of its version.
+    /// Every caller that changes the rows reads the source bucket again afterwards, and so sees every write that
+    /// had ended before the change. A writer that loses the compare-and-set can therefore leave the key to the
+    /// winner, unless only the loser knows the ID of its version.
     pub async fn follow_versions(
         &self,
         key: &ObjectKey,
@@ -100,7 +101,7 @@ impl MigratingBucket {
         Ok(false)
     }
 
-    /// After the cutover, lets the shard decide what a history means. Returns whether it has.
+    /// After the cutover, commits the observed history for the shard to judge. Returns whether it was accepted.
     pub async fn compare_versions(
         &self,
         seen: &VersionsObservation,
@@ -111,7 +112,7 @@ impl MigratingBucket {
         self.change(&seen.key, OriginalChange::Versions(compare)).await
     }
 
-    /// Afterwards the rows know the current and the named version of a key that the source bucket does not list.
+    /// Indexes the current and the named version of a key that the source bucket does not list.
     pub(super) async fn discover_versions(
         &self,
         key: &ObjectKey,
@@ -151,7 +152,7 @@ impl MigratingBucket {
         Ok(matches!(presence, Presence::Found(found) if found.is_same(expected)))
     }
 
-    /// A null version of a client has the same name as that of the source bucket.
+    /// A null version that a client has written here has the same name as the source bucket's null version.
     async fn has_imported(&self, key: &ObjectKey, version: &str) -> Result<bool, Error> {
         let Ok(selector) = query::version(Some(version)) else { return Ok(false) };
         let entry = super::entry(&self.ctx, self.row.id, key, selector).await?;
@@ -221,7 +222,7 @@ impl MigratingBucket {
             && let Presence::Found(version) = self.presence(key, named).await?
             && found.iter().all(|other| other.id != version.id)
         {
-            // It is not current, and only its date tells more about its place.
+            // The version is not current, and only its date indicates its position.
             let newer = found.iter().take_while(|other| other.modified > version.modified).count();
             found.insert(newer.max(1).min(found.len()), version);
         }

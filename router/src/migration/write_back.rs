@@ -1,6 +1,7 @@
-//! Changes one key at a source bucket: deletes what is left of it, or writes the cluster's object back. Each change
-//! looks first, claims the key in the log, and names what it has seen as its condition. So it meets neither a
-//! direct write nor a late request of another worker.
+//! Changes one key in a migration's source bucket: deletes the stale object there, or writes the cluster's object
+//! back for a rollback. Each change reads the key first, commits a *claim* that reserves the key for this worker,
+//! and sends the observed state as its condition. So it conflicts neither with an out-of-band write nor with a late
+//! request of another worker.
 
 use std::time::Duration;
 
@@ -31,7 +32,7 @@ use crate::error::code::Code;
 use crate::lookup::PinnedVersion;
 use crate::reader::ObjectReader;
 
-/// No DELETE is sent later after its claim was asked for, so that it arrives while that lasts.
+/// A DELETE is sent within this time after its claim was requested, so that it arrives before the claim expires.
 const DELETE_WITHIN: Duration = Duration::from_millis(CLAIM_MS_MIN / 2);
 
 const CLASS: &str = "x-amz-storage-class";
@@ -47,7 +48,7 @@ struct Claim<'a> {
 }
 
 impl MigratingBucket {
-    /// Deletes what the source bucket still has of a key. False: not now, since the key is busy or has changed.
+    /// Deletes the stale object of a key in the source bucket. False: the key is busy or has changed.
     pub fn delete_remains(
         &self,
         evidence: DeletionEvidence,
@@ -65,7 +66,8 @@ impl MigratingBucket {
         })
     }
 
-    /// Gives the source bucket the current object of a key, which is an original from then on. False as above.
+    /// Writes the current object of a key to the source bucket, which serves it from then on. False: the key is
+    /// busy or has changed.
     pub fn write_back<'a>(
         &'a self,
         key: &'a ObjectKey,
@@ -108,7 +110,7 @@ impl MigratingBucket {
         Ok(with_parts.as_ref().map(unencrypted_etag))
     }
 
-    /// A HEAD costs a twelfth of a list, and will do if it shows what is expected.
+    /// A HEAD costs a twelfth of a listing, and suffices if it shows the expected object.
     async fn look_cheaply(&self, key: &ObjectKey) -> Result<Observation, Error> {
         if self.key_at_source(key).await? != *key {
             return self.look(key).await;
@@ -139,7 +141,7 @@ impl MigratingBucket {
             Instant::now(),
             OriginalChange::Claim { revision, found: seen.found.clone(), returning },
         );
-        // A pending write-back of which nothing is left ends with this very command.
+        // If neither side has an object, this command itself ends the pending write-back.
         if !self.change(&seen.key, change).await? || seen.found.is_none() && seen.head.is_none() {
             return Ok(None);
         }
@@ -171,7 +173,7 @@ impl Claim<'_> {
         self.object.delete(expected).await.map_err(failure)
     }
 
-    /// Where the store knows no conditions, a last look has to do.
+    /// If the store does not enforce conditions, a last read of the key replaces them.
     async fn condition(&self, is_checked: bool) -> Result<Expected, Error> {
         let etag = self.seen.found.as_ref().map(|found| found.etag);
         match is_checked {
@@ -182,7 +184,7 @@ impl Claim<'_> {
     }
 
     async fn find(&self) -> Result<Option<Fingerprint>, Error> {
-        // Whatever the store says, this tells nothing of a request before it.
+        // A failure of this listing says nothing about an earlier request, so it counts as an unknown outcome.
         listing::find(self.object.client, self.object.key)
             .await
             .map_err(|error| unknown(&failure(error)))
@@ -212,7 +214,7 @@ impl Claim<'_> {
         self.terms.checks_writes && !has_customer_key
     }
 
-    /// The source bucket has the bytes still.
+    /// Writes back only the tags, since the source bucket still has the bytes.
     async fn retag(&self, head: &Version) -> Result<Option<Fingerprint>, Error> {
         let tags = match self.object.tags().await {
             Err(error) if error.has_status(StatusCode::NOT_IMPLEMENTED) => None,
@@ -285,7 +287,7 @@ impl Claim<'_> {
     fn content(&self, version: &Version, place: usize) -> Result<Content, Error> {
         let MigratingBucket { ctx, row, .. } = self.bucket;
         let bytes = ObjectReader::new(ctx.clone()).blob(row.id, &self.seen.key, version, place)?;
-        // A stream that ends early breaks its request off.
+        // Ending the stream early aborts the request.
         let bytes = bytes.scan((), |(), chunk| {
             future::ready(
                 chunk
@@ -367,7 +369,8 @@ fn chosen_checksum(version: &Version) -> Option<&Checksum> {
     version.checksum.as_ref().filter(|sum| sum.algorithm != ChecksumAlgorithm::Crc64Nvme)
 }
 
-/// The bucket's default encrypts it, unless it has come from the source bucket with a key of KMS.
+/// The headers of a write-back. The source bucket's default encryption applies, unless the object came from there
+/// with a KMS key.
 fn describe(version: &Version) -> Result<HeaderMap, Error> {
     let key_id = match &version.attributes.guards.encryption {
         Some(Encryption::Named { id, number: 0, .. })

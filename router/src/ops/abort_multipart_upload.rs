@@ -1,4 +1,4 @@
-//! AbortMultipartUpload: turns an upload and its parts into garbage.
+//! AbortMultipartUpload: removes an upload, and leaves the data of its parts to garbage collection.
 
 use http::StatusCode;
 use vaultaire_proto::Operation;

@@ -1,5 +1,5 @@
-//! Bucket configurations that are not supported. Reading one gives S3's answer for a bucket without
-//! it, or its fixed value.
+//! The GET operations of bucket configurations that are not supported. Each returns S3's response for a bucket
+//! without that configuration, or its fixed value.
 
 use crate::access;
 use crate::call::{Call, Context};

@@ -44,7 +44,7 @@ const ID_LEN_MAX: usize = 64;
 const TEXT_BYTES_MAX: usize = 1024;
 const ARN: &str = "arn:aws:s3:::";
 
-/// What the keys of all files of an inventory begin with.
+/// The key prefix of all files of an inventory.
 pub fn folder(inventory: &Inventory, source: Option<&BucketName>) -> String {
     let prefix = inventory.destination.prefix.as_deref().unwrap_or_default().trim_end_matches('/');
     let below = source.into_iter().flat_map(|name| [name.as_str(), &inventory.id]);
@@ -98,7 +98,8 @@ async fn find(ctx: &Context, bucket: &Bucket, id: &str) -> Result<Inventory, Err
     found.ok_or_else(|| Error::new(Code::NoSuchConfiguration))
 }
 
-/// The source's owner writes the files. The sender must be allowed to as well, or it would borrow that right.
+/// The files are written as the owner of the listed bucket. The sender must be allowed to write them too, or it
+/// would gain the owner's permission.
 async fn destination(
     ctx: &Context,
     call: &Call,

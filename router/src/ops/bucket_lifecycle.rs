@@ -22,7 +22,7 @@ use crate::reply::{self, Reply};
 use crate::tags::{self, Tagged};
 use crate::{http_date, limits};
 
-/// Tells whether small objects change their storage class. Terraform waits until it reads back what it sent.
+/// The header that says whether small objects transition. Terraform waits until it reads back what it sent.
 const SMALLEST_TRANSITION: &str = "x-amz-transition-default-minimum-object-size";
 const NO_SMALL_ONES: &str = "all_storage_classes_128K";
 const SMALL_ONES_TO_ARCHIVES: &str = "varies_by_storage_class";
@@ -70,7 +70,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     Ok(answer)
 }
 
-/// Reads rules that are only to be tried.
+/// Parses rules for a preview of their effect.
 pub fn parse(text: &str) -> Result<Vec<LifecycleRule>, Error> {
     read(xml::parse(text.as_bytes())?)
 }
@@ -101,7 +101,7 @@ fn describe_smallest(answer: &mut Reply, rules: &[LifecycleRule]) {
     reply::set_header(answer, SMALLEST_TRANSITION, value);
 }
 
-/// Refuses transitions to tiers that do not exist, and in a bucket whose objects follow prices: the
+/// Refuses transitions to tiers that do not exist, and in a bucket with automatic, cost-based tiering: the
 /// two would undo each other's moves.
 async fn check_transitions(
     ctx: &Context,

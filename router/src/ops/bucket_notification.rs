@@ -20,8 +20,7 @@ use crate::operation::S3Operation;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
 
-/// The events that happen here, without `s3:`. S3's other ones are refused: nobody should wait for
-/// them.
+/// The supported event types, without `s3:`. S3's other ones are refused, since they would never be sent.
 const EVENTS: [&str; 24] = [
     "ObjectCreated:*",
     "ObjectCreated:Put",

@@ -43,14 +43,14 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
-/// Commits a change of who may use a bucket. Once this returns, every shard knows it, and no request
+/// Commits a change of a bucket's access settings. Once this returns, every shard has applied it, and no request
 /// that begins later is allowed by the former rules.
 pub async fn set_access(ctx: &Context, call: &Call, set: Command) -> Result<(), Error> {
     change_bucket(ctx, call.request_id(), audit::of_bucket(ctx, call, set).await?).await
 }
 
-/// Whether a request needs no command. Between sites it always needs one, since it must also win over a
-/// concurrent change that has not arrived yet.
+/// Whether a request needs no command. Under site replication it always needs one, since it must also win over a
+/// concurrent change at another site that has not arrived yet.
 pub fn is_redundant(bucket: &Bucket, is_unchanged: bool) -> bool {
     is_unchanged && !bucket.rules.has_site_replicas
 }

@@ -1,6 +1,6 @@
 //! The replication rules of a bucket: PutBucketReplication, GetBucketReplication and
-//! DeleteBucketReplication. The role names a remote, which an operator has set up:
-//! `arn:aws:iam::000000000000:role/NAME`. A destination may name another one, as the region of its ARN.
+//! DeleteBucketReplication. The role names a *remote*, another cluster that an operator has registered:
+//! `arn:aws:iam::000000000000:role/NAME`. A destination may name another remote, as the region of its ARN.
 
 mod operators;
 mod permission;
@@ -293,7 +293,7 @@ fn shown(replication: &Replication) -> String {
     xml.finish()
 }
 
-/// A rule that an operator's command has made.
+/// Writes the XML of a rule that an operator's command has created.
 fn show_rule(xml: &mut Markup, rule: &ReplicationRule, of_role: Option<&str>) {
     let status = |is_on| if is_on { ENABLED } else { DISABLED };
     let switch = |xml: &mut Markup, name, is_on| {

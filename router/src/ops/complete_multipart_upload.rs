@@ -1,5 +1,4 @@
-//! CompleteMultipartUpload: makes the listed parts an object. It copies no bytes, and is
-//! repeatable.
+//! CompleteMultipartUpload: makes the listed parts an object. It copies no bytes, and can be retried safely.
 
 use s3s::dto;
 use vaultaire_proto::command::{CompleteUpload, ListedPart};

@@ -163,8 +163,8 @@ async fn write(
     version.write(ctx, bytes).await
 }
 
-/// Whether the stored bytes can be copied as they are. Their encryption does not depend on the
-/// object's name. Any key of the ring is as good as another, and a named one only as itself.
+/// Whether the stored bytes can be copied as they are. Their encryption does not depend on the object's
+/// name. Any SSE-S3 master key can stand in for another, but an SSE-KMS key must be the same one.
 fn can_stay_encrypted(source: &Version, wanted: Option<u32>) -> bool {
     let Body::Whole(blob) = &source.body else { return false };
     match (&blob.blob_encryption, wanted) {
@@ -221,7 +221,7 @@ async fn inside_backend(
         Ok(stored) if stored.iter().all(|stored| stored.size_bytes == blob.size_bytes) => {}
         Ok(_) => return Ok(None),
         Err(error) => {
-            // No row refers to the copies that were made. The sweep of their epoch deletes them.
+            // No row refers to the copies that were made. They are deleted after their write epoch has closed.
             tracing::debug!(%error, "a server-side copy failed on a backend; streaming the data instead");
             return Ok(None);
         }

@@ -29,7 +29,7 @@ const US_EAST_1: &str = "us-east-1";
 /// The longest name of a region. SDKs make it a label of a host name.
 const REGION_LEN_MAX: usize = 63;
 
-/// What a request says about the new bucket. s3s knows no tags here.
+/// The XML body of CreateBucket. The type of s3s has no tags.
 #[derive(Debug, Default)]
 struct Configuration {
     region: String,
@@ -150,7 +150,7 @@ async fn has_effect(ctx: &Context, rules: &BucketRules) -> Result<bool, Error> {
     }
 }
 
-/// What the headers prescribe for the bucket's objects.
+/// The bucket rules that the request's headers ask for.
 fn rules(call: &Call) -> Result<BucketRules, Error> {
     let ownership = call.header("x-amz-object-ownership").map(|name| {
         let why = "must be BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter";

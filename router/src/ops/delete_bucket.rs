@@ -1,5 +1,5 @@
 //! DeleteBucket: the control group marks the bucket, each shard reports whether it is empty there,
-//! and only then is it deleted. As at S3, uploads in progress are aborted and do not keep it.
+//! and only then is it deleted. As in S3, uploads in progress are aborted and do not prevent the deletion.
 
 pub mod sites;
 
@@ -19,7 +19,7 @@ use crate::ops::{list_multipart_uploads, list_object_versions};
 use crate::reply::{self, Reply};
 use crate::{audit, limits};
 
-/// How often an empty bucket is deleted. If it is open again each time, clients write to it.
+/// How often the deletion of an empty bucket is attempted. If it reopens each time, clients are writing to it.
 const ATTEMPTS_MAX: usize = 3;
 
 /// The time in a signature is rounded down to a second.

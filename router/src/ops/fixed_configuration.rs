@@ -1,5 +1,6 @@
-//! Settings of buckets that have one value here. Set-up tools send them for every bucket, so that
-//! value is accepted; any other is refused with the reason.
+//! The PUT operations of bucket settings that have only one supported value: request payment, transfer acceleration
+//! and access logging. Provisioning tools send them for every bucket, so that value is accepted. Any other is refused
+//! with the reason.
 
 use http::StatusCode;
 use s3s::dto;
@@ -18,8 +19,8 @@ use crate::ops::bucket_policy::change_bucket;
 use crate::reply::{self, Reply};
 use crate::request_id;
 
-/// Features that are always off. As at AWS, only a bucket that was told so shows it, and Terraform plans a
-/// change until it does.
+/// Features that are always off. As at AWS, a bucket reports one as off only after a client has set that, and
+/// Terraform plans a change until it does.
 pub const ACCELERATION: &str = "acceleration";
 pub const MFA_DELETE: &str = "mfa_delete";
 
@@ -27,7 +28,7 @@ pub async fn is_switched_off(ctx: &Context, bucket: &Bucket, feature: &str) -> R
     Ok(rules::extras(ctx, bucket.id).await?.switched_off.iter().any(|other| other == feature))
 }
 
-/// During an upgrade it is accepted and not noted, as by the older nodes.
+/// Records that a feature was set to off. During an upgrade the request succeeds without a record, as on older nodes.
 pub async fn switch_off(ctx: &Context, bucket: &Bucket, feature: &str) -> Result<(), Error> {
     if !queries::knows_roles(&*ctx.catalog).await? || is_switched_off(ctx, bucket, feature).await? {
         return Ok(());

@@ -1,5 +1,5 @@
-//! GetBucketAcl and GetObjectAcl. Where lists do not count, the bucket's owner has full control and
-//! nobody else has access.
+//! GetBucketAcl and GetObjectAcl. If ACLs are disabled by Object Ownership, the result is that the bucket's owner has
+//! full control and nobody else has access.
 
 use s3s::dto;
 use vaultaire_proto::UserId;

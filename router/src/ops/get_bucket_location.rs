@@ -1,4 +1,4 @@
-//! GetBucketLocation. us-east-1 is the region without a name, as at AWS.
+//! GetBucketLocation. As at AWS, the location of a bucket in us-east-1 is empty.
 
 use crate::access;
 use crate::call::{Call, Context};

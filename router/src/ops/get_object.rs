@@ -47,7 +47,7 @@ impl ReadPlan {
     }
 }
 
-/// Who may list a key learns that it has no object, without the right to read one.
+/// A sender who may list a key learns that it has no object, even without permission to read one.
 async fn absence(ctx: &Context, call: &Call, refusal: &Error) -> Option<Error> {
     if !refusal.is(Code::AccessDenied) || call.address.is_website || call.query.has("versionId") {
         return None;
@@ -87,7 +87,7 @@ pub async fn answer(
         let found = access::object::with_bucket(ctx, call, manifest, entry.take()).await;
         let (bucket, authorized) = match found {
             Ok(found) => found,
-            // Boxed, so that other requests do not carry its size.
+            // Boxed, to keep the future of other requests small.
             Err(error) => return Err(Box::pin(absence(ctx, call, &error)).await.unwrap_or(error)),
         };
         if functions::request::runs_function(call) {

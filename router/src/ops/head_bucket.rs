@@ -1,5 +1,5 @@
-//! HeadBucket: whether the bucket exists and the user may use it, its region, and how far
-//! other regions have got with what they send to it.
+//! HeadBucket: whether the bucket exists and the user may use it, its region, and its *recovery point*: the time up to
+//! which all writes from other regions have been replicated to it.
 
 use http::StatusCode;
 

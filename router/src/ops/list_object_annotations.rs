@@ -1,4 +1,5 @@
-//! ListObjectAnnotations: an empty list. Clients ask for it before they copy an object in parts.
+//! ListObjectAnnotations: always an empty list, since annotations are not supported. Clients request it before they
+//! copy an object in parts.
 
 use crate::access;
 use crate::call::{Call, Context};

@@ -1,5 +1,5 @@
-//! Who owns what others write into a bucket: PutBucketOwnershipControls, GetBucketOwnershipControls
-//! and DeleteBucketOwnershipControls.
+//! A bucket's Object Ownership setting, which decides who owns objects that other users write and whether ACLs are
+//! enabled: PutBucketOwnershipControls, GetBucketOwnershipControls and DeleteBucketOwnershipControls.
 
 use http::StatusCode;
 use s3s::dto;

@@ -54,7 +54,7 @@ pub async fn handle(
                 "Access Denied: the form needs a signed policy.",
             ));
         }
-        // It is like a PUT that nobody has signed.
+        // A form without a signature is handled like an anonymous PUT.
         None => ((extensions.get().cloned().unwrap_or_default(), None), None),
     };
     identity.admit(ctx, fields.get(auth::TOKEN).map(str::as_bytes))?;

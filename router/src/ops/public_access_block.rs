@@ -1,5 +1,5 @@
-//! What may be public in a bucket: PutPublicAccessBlock, GetPublicAccessBlock and
-//! DeletePublicAccessBlock. Everything is blocked until the owner says otherwise, as at AWS.
+//! A bucket's Block Public Access settings: PutPublicAccessBlock, GetPublicAccessBlock and
+//! DeletePublicAccessBlock. As at AWS, all public access is blocked until the owner changes that.
 
 use http::StatusCode;
 use s3s::dto;

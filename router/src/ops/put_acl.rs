@@ -1,4 +1,4 @@
-//! PutBucketAcl and PutObjectAcl. Where lists do not count, one that gives the owner full control
+//! PutBucketAcl and PutObjectAcl. If ACLs are disabled by Object Ownership, an ACL that gives the owner full control
 //! succeeds and changes nothing, and any other is refused, as at AWS.
 
 use http::StatusCode;

@@ -130,7 +130,7 @@ pub async fn commit_written(
     finish_write(ctx, committed, written).await
 }
 
-/// Passes on the outcome of a commit of new bytes, and cleans up after a failure.
+/// Returns the outcome of a commit of new bytes, and cleans up after a failure.
 pub async fn finish_write<T>(
     ctx: &Context,
     committed: Result<T, Error>,
@@ -149,7 +149,7 @@ pub fn forget_closed(ctx: &Context, error: &Error, written: &UncommittedBlob) {
     }
 }
 
-/// What a backend stores beside a copy to describe it.
+/// The label that a backend stores with a copy, so that the object can be salvaged if its metadata is lost.
 pub fn describe_copy(
     bucket: &Bucket,
     key: &ObjectKey,

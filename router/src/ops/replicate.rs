@@ -1,5 +1,6 @@
-//! Replicate: the one request that other regions send, and that S3 does not have. A release that does not
-//! know it refuses it whole, where it would ignore a header and store a second, ordinary version.
+//! Replicate: the one request that other regions send for cross-region replication. It is not part of S3. It is a
+//! separate operation because a release without it then refuses the request, whereas it would ignore an extra header
+//! and store a second, ordinary version.
 //!
 //! The version is described by a message at the start of the body, not by path and headers: those would
 //! change keys such as `a/../b`, and metadata beyond ASCII.
@@ -105,7 +106,7 @@ async fn read(call: &mut Call) -> Result<(RegionCall, ByteStream), Error> {
     if call.query.get(PARAMETER) != Some(&hex::encode(Sha256::digest(&message))) {
         return Err(Error::argument(PARAMETER, "must be the SHA-256 of the message"));
     }
-    // What a newer release asks for waits until this one was upgraded too.
+    // A request that only a newer release understands has to wait until this cluster is upgraded too.
     let message = RegionCall::decode(&message)
         .map_err(|error| Error::with(Code::NotImplemented, error.to_string()))?;
     let rest = body.map_err(|source| StorageError::Body { source });

@@ -1,5 +1,5 @@
-//! AWS's Security Token Service, on the S3 port: who a key is, and temporary keys. Each of those is a row,
-//! so that it can be listed and revoked.
+//! AWS's Security Token Service, on the S3 port: reports the caller's identity, and issues temporary access keys
+//! (sessions). Each temporary key is a row in the catalog, so that it can be listed and revoked.
 
 pub mod answer;
 pub mod parameters;
@@ -94,7 +94,7 @@ async fn identify(ctx: &Context, call: &Call, answer: &mut Answer) -> Result<(),
     Ok(())
 }
 
-/// A session that could get another one of its user would never end.
+/// Issues a session of the caller's own user. A session may not request one, or it could renew itself for ever.
 async fn own_session(
     ctx: &Context,
     call: &Call,
@@ -172,7 +172,7 @@ async fn assume_by_token(
     asked: &Parameters,
     answer: &mut Answer,
 ) -> Result<(), Error> {
-    // Who has no valid token learns nothing of roles.
+    // A caller without a valid token learns nothing about which roles exist.
     let denied = || {
         Error::with(Code::AccessDenied, "Not authorized to perform sts:AssumeRoleWithWebIdentity")
     };

@@ -1,7 +1,7 @@
-//! Plans the moves that even out the disks of a pool. Like all placement, it is pure.
+//! Plans the moves that even out the disks of a pool (the backends of one tier). Like all placement, it is pure.
 //!
 //! A device's *load* is its live bytes as a share of its size. Unlike free space, it falls as soon as a
-//! move is committed, so moves do not overshoot while their sources wait for garbage collection. Copies
+//! move is committed, so moves do not overshoot while the old copies wait for garbage collection. Copies
 //! leave the fullest device of their blob, for the emptiest one that is clearly lower.
 
 use std::collections::BTreeMap;
@@ -58,8 +58,9 @@ impl Balance {
         Self { devices: devices.into_values().collect(), source_load_min: 0.0 }
     }
 
-    /// For a first pass. Otherwise the disks whose copies move most easily would give up too many, and
-    /// later receive others. Where copies must stay apart, a second pass must do without this.
+    /// Lets only disks above the average load give up copies, for a first pass. Otherwise the disks whose copies
+    /// move most easily would give up too many, and later receive others. Where copies must stay apart, a second
+    /// pass must do without this.
     pub fn spare_disks_below_average(&mut self) {
         self.source_load_min = self.average_load();
     }

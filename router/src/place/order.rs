@@ -1,5 +1,5 @@
-//! The order in which backends are offered a copy. In a pool with listed disks it follows free space, so
-//! that disks of any size fill at the same pace. In other pools, backends take turns.
+//! The order in which the backends of a tier are offered a new copy. In a tier whose disks are configured as a list of
+//! paths, it follows free space, so that disks of any size fill at the same pace. In other tiers, backends take turns.
 
 use super::Candidate;
 

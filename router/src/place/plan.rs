@@ -1,5 +1,5 @@
-//! The next step from the observed placement of a blob towards the desired one. Like all placement, it
-//! is pure. Redundancy comes first (`upkeep`), and an even fill of the disks last (`balance`).
+//! Plans the next change to a blob's copies, from their current placement towards the desired one. Like all placement,
+//! it is pure. Redundancy comes first (`upkeep`), and an even fill of the disks last (`balance`).
 
 use std::collections::BTreeSet;
 
@@ -184,7 +184,7 @@ fn is_needed(
 }
 
 fn rebalance(blob: &Blob, copies: CopyPolicy, balances: &mut [Balance]) -> Option<Change> {
-    // A member would leave its pack without making that any smaller, so packs move whole.
+    // Moving one blob out of a pack file would not make the file smaller, so packs move whole.
     let frees_space = |copy: &&Location| blob.size_bytes > 0 && copy.in_pack().is_none();
 
     balances.iter_mut().find_map(|balance| {

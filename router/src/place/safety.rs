@@ -18,8 +18,7 @@ pub enum Level {
 
 pub const NODE: Level = Level::Of(FailureDomain::Node);
 
-/// In how many failure domains of each kind copies are, up to the number of copies that the bucket
-/// wants.
+/// The number of failure domains of each kind that hold a copy, up to the bucket's replication factor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Safety {
     /// Of the kind that the bucket names.
@@ -52,7 +51,7 @@ impl Safety {
     }
 }
 
-/// What these backends of one pool offer a blob. A store that every node can reach holds one copy.
+/// The safety that these backends of one tier can give a blob. A store that every node can reach holds one copy.
 /// Unreachable nodes count: their absence must not make an object less safe.
 pub fn offered(members: &[Candidate], copies: CopyPolicy) -> Safety {
     let count = |level| domains(members, level, wanted_of(copies));

@@ -1,5 +1,5 @@
-//! Chooses the backends for a blob that moves to another tier, with all its copies at once. The
-//! tier must be as safe as the disks that hold the blob, and as the pool for new objects.
+//! Chooses the backends for a blob that moves to another tier, with all its copies at once. The tier must span as
+//! many disks, nodes and failure domains as the blob's current copies do, and as the tier of new objects does.
 
 use vaultaire_proto::BackendId;
 use vaultaire_proto::row::CopyPolicy;
@@ -67,7 +67,7 @@ pub fn choose(
     let (mut kept, others): (Vec<Candidate>, Vec<Candidate>) =
         members.iter().copied().partition(has_one);
 
-    // The copies that go may be those that a rebuild has made in place of these.
+    // The copies to be removed may be replacements that repair has made for these, so only healthy ones are kept.
     if held.len() > kept.len().min(needed.copies) {
         kept.retain(|one| {
             health(one.backend).is_reachable() && health(one.backend) != Health::Failing

@@ -1,8 +1,9 @@
-//! Plans changes to the copies of an existing blob. Like all placement, it is pure.
+//! Plans the repair of an existing blob's redundancy: which copy to add, move or drop next. Like all placement, it is
+//! pure. A *pool* is the set of backends of one tier. A *rebuild* replaces the copies of a failed disk.
 //!
-//! Copies stay in their pool, whichever pool new objects go to. If it lacks nodes, the missing
-//! copies go where new objects go, and come back once it has room. No copy is dropped before the
-//! others are as safe as all of them were.
+//! Copies stay in their pool, whichever pool new objects go to. If it lacks nodes, the missing copies go to the pool
+//! of new objects, and come back once it has room. No copy is dropped before the others are as safe as all of them
+//! were.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +20,7 @@ const REBUILD_FILL_PERCENT_MAX: u32 = 90;
 /// The copies that a blob has.
 #[derive(Clone, Copy, Debug)]
 pub struct HeldCopies<'held> {
-    /// Those that may stay where they are.
+    /// The copies that may stay where they are.
     pub kept: &'held [BackendId],
     /// Those on backends that are being drained. The first is moved first.
     pub leaving: &'held [BackendId],
@@ -161,7 +162,8 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
         Some(target.map_or(UpkeepStep::Wait, |target| UpkeepStep::Add(target.backend)))
     }
 
-    /// A colder tier with too few disks or nodes left uses those of new objects. A cloud would cost money unasked.
+    /// A colder tier with too few disks or nodes left uses the disks for new objects. A cloud is not used, since
+    /// that would incur costs that nobody has approved.
     fn rebuild_outside(&self, is_up: impl Fn(&Candidate) -> bool) -> Option<UpkeepStep> {
         if !self.own.iter().any(|one| one.takes == Accepts::Copies) {
             return None;
@@ -249,7 +251,7 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
         })
     }
 
-    /// Adds a copy where new objects go, if those that stay are fewer or less safe than all were. A
+    /// Adds a copy in the pool of new objects, if the copies that stay are fewer or less safe than all were. A
     /// blob that always had fewer stays as it was written.
     fn overflow(&self) -> Option<UpkeepStep> {
         let kept = self.kept();
@@ -287,7 +289,7 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
         let mut spare = outside.chain(surplus);
 
         let leaves = self.leaving.iter().find(|one| self.is_as_safe(&all, **one, None));
-        // Copies that have to go anyway do not make one redundant that may stay.
+        // Copies that have to go anyway must not make a copy that may stay look redundant.
         let goes = leaves.or_else(|| spare.find(|one| self.is_as_safe(&kept, **one, None)))?;
         Some(UpkeepStep::Drop(goes.backend))
     }

@@ -1,5 +1,5 @@
-//! Stops a client's replication rule where access has been withdrawn since it was added. Each region applies
-//! its own users and policies.
+//! Stops a replication rule that a client has added, if the access that it relies on has been withdrawn since. Each
+//! region applies its own users and policies.
 //!
 //! As at AWS, the rule itself is the permission to copy, so only an explicit Deny stops it. Nothing here stops a
 //! change of tags or a stronger lock, which may be what protects the replica.

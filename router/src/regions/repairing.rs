@@ -1,5 +1,6 @@
-//! Whether this region lacks bytes that it shares with others. While it does, no recovery point is true. What was only
-//! ever here does not count: it never comes back, and no recovery point has promised it.
+//! Determines whether this region has lost object data that it shares with other regions. While it has, it must
+//! report no *recovery point* (the time up to which it has all replicated writes). Data that was never replicated
+//! does not count: no region can restore it, and no recovery point has promised it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,13 +23,13 @@ use vaultaire_storage::error::Error as StorageError;
 use crate::call::Context;
 
 const STALE: Consistency = Consistency::Stale;
-/// The most rows of a shard that one question looks at. The next one goes on from there.
+/// The most rows of a shard that one check examines. The next check continues from there.
 const PAGE: usize = 1000;
 /// A disk that takes longer is slow, and not known to be empty.
 const IDENTIFY_MAX: Duration = Duration::from_secs(1);
 
-/// For each lost backend and shard, the copy up to which nothing is shared; `None` at the end. A lost backend
-/// gets no new copies, so no row is looked at twice.
+/// For each lost backend and shard, the position up to which no copy belongs to a replicated version; `None` at the
+/// end. A lost backend gets no new copies, so no row is examined twice.
 #[derive(Debug, Default)]
 pub struct LostCopies(Mutex<BTreeMap<(BackendId, GroupId), Option<Location>>>);
 
@@ -51,7 +52,7 @@ pub async fn is_repairing(ctx: &Context) -> Result<bool, CatalogError> {
     Ok(false)
 }
 
-/// The version that a blob belongs to, with its parts, if its bucket has to do with other regions.
+/// The version that a blob belongs to, with its parts, if its bucket replicates to or from other regions.
 pub async fn shared_version(
     catalog: &dyn Catalog,
     shard: GroupId,
@@ -85,7 +86,7 @@ fn is_alone(row: &BackendRow, all: &[BackendRow]) -> bool {
     disks.all(|other| other.node == row.node && (other.id == row.id || other.tier() != row.tier()))
 }
 
-/// Whether a backend is not mounted or was wiped, which shows before an operator gives it up.
+/// Whether a backend is not mounted or was wiped, which shows before an operator declares it lost.
 async fn is_absent(ctx: &Context, id: BackendId) -> bool {
     match ctx.registry.get(id) {
         Err(_) => true,
@@ -97,7 +98,7 @@ async fn is_absent(ctx: &Context, id: BackendId) -> bool {
     }
 }
 
-/// True also as long as not all rows were looked at.
+/// Whether a lost backend held replicated data. Also true until all rows have been examined.
 async fn has_shared_copies(ctx: &Context, backend: BackendId) -> Result<bool, CatalogError> {
     let key = BlobKey {
         generation: 0,
@@ -119,7 +120,7 @@ async fn has_shared_copies(ctx: &Context, backend: BackendId) -> Result<bool, Ca
     Ok(false)
 }
 
-/// Passes a page of a backend's copies, up to the first that is shared. `None`: that was all of them.
+/// Skips a page of a backend's copies, up to the first replicated one. `None`: no copies remain.
 async fn pass_unshared(
     catalog: &dyn Catalog,
     shard: GroupId,

@@ -1,5 +1,6 @@
-//! Identifies a blob that has no row. Relinking, salvage and the decision to delete all start here.
-//! No error is dropped: a blob that could not be identified has an obstacle, and must be kept.
+//! Identifies a blob that the catalog has no row for, from the object name and other facts that are stored with it.
+//! After a recovery, relinking the blob, re-creating its object and the decision to delete it all start here. No error
+//! is dropped: a blob that could not be identified has an *obstacle*, and must be kept.
 
 use vaultaire_proto::{BackendKey, TimeMs};
 use vaultaire_storage::backend::{Backend, BlobAttributes, collect};
@@ -9,7 +10,7 @@ use vaultaire_storage::pipeline::encrypt::{self, Header, MasterKey};
 
 use crate::encryption::ring::KeyRing;
 
-/// Why a blob is unexamined.
+/// Why a blob could not be identified.
 #[derive(Debug, thiserror::Error)]
 pub enum Obstacle {
     #[error("it is in an archive")]

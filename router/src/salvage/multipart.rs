@@ -1,4 +1,4 @@
-//! Recreates an object from the blobs of its parts, by a new multipart upload with the same part
+//! Re-creates a multipart object whose metadata is lost from the blobs of its parts, by a new upload with the same part
 //! boundaries. So the object gets its former ETag, and may exceed the limit of a single PUT.
 
 use vaultaire_proto::command::{CompleteUpload, CreateUpload, ListedPart, PutPart};

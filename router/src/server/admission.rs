@@ -32,7 +32,7 @@ pub struct OpenConnections {
 #[derive(Debug)]
 pub struct Activity {
     since: Instant,
-    /// The begin of its last request, or of the connection, in milliseconds after `since`.
+    /// The start of its last request, or of the connection, in milliseconds after `since`.
     last_ms: AtomicU64,
     was_used: AtomicBool,
     /// Closes the connection at once if it is idle, and else after its answer.

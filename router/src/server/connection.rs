@@ -1,5 +1,5 @@
-//! One connection: HTTP/1.1, what requests need to know of the connection, and the `100 Continue` that
-//! hyper leaves out.
+//! Serves HTTP/1.1 on one connection, gives requests the details of the connection, and sends the `100 Continue`
+//! that hyper leaves out.
 //!
 //! hyper sends `100 Continue` when a body is read, and so never for an empty one. botocore before
 //! 1.43.77 sends `Expect: 100-continue` with empty bodies too. Without it, the next PUT on that
@@ -114,7 +114,7 @@ impl Service<Request<Incoming>> for ConnectionService {
     }
 }
 
-/// Lets busy connections go in step: all are read, then all are answered, then all are written. The same
+/// Batches the work of busy connections: all are read, then all are answered, then all are written. The same
 /// code runs many times in a row, and so a core answers a quarter more small requests.
 async fn in_step(answer: BoxFuture<'static, Reply>) -> Reply {
     tokio::task::yield_now().await;
@@ -127,7 +127,7 @@ async fn in_step(answer: BoxFuture<'static, Reply>) -> Reply {
 struct ContinueStream<S> {
     inner: S,
     owes_continue: Arc<AtomicBool>,
-    /// What is left to write of it.
+    /// The bytes of the `100 Continue` that remain to be written.
     left: &'static [u8],
     /// Whether all earlier answers have been written. A client that sent its request before does not
     /// wait, and the middle of an answer is no place for another one.

@@ -1,4 +1,5 @@
-//! Buckets and their objects. Rows are read without S3, so each field asks for the right that S3 would.
+//! The GraphQL resolvers for buckets and their objects. They read the catalog directly, so each field checks the
+//! permission that the equivalent S3 request would need.
 
 use std::cell::OnceCell;
 

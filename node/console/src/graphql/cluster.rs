@@ -1,4 +1,4 @@
-//! The root of all questions, and what the admin API answers of them.
+//! The root of GraphQL queries, and the resolvers of the fields that the admin API answers.
 
 use apollo_compiler::resolvers::{ObjectValue, ResolveInfo, ResolvedValue};
 use serde_json::{Value, json};

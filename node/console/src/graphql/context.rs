@@ -1,4 +1,4 @@
-//! What the fields of one question share: who asks, and how much time and how many rows are left.
+//! The state that the resolvers of one GraphQL query share: the user, and the remaining budget of time and rows.
 
 use std::cell::{Cell, OnceCell};
 use std::time::Instant;
@@ -39,7 +39,7 @@ impl<'a> QueryContext<'a> {
         }
     }
 
-    /// Runs work on the question's own thread.
+    /// Runs asynchronous work on the query's own thread.
     pub fn wait<T, E: Into<Problem>>(
         &self,
         work: impl Future<Output = Result<T, E>>,
@@ -63,7 +63,7 @@ impl<'a> QueryContext<'a> {
         ended.map_err(|_| late())?.map_err(Into::into)
     }
 
-    /// How many a search may still look at.
+    /// How many rows a search may still examine.
     pub fn rows_left(&self) -> usize {
         if self.began.elapsed() < SEARCH_MAX {
             ROWS_MAX.saturating_sub(self.rows_read.get())

@@ -1,4 +1,4 @@
-//! What one question may cost. No type of the schema contains itself, so none is deeper than five fields.
+//! Limits the cost of one GraphQL query. No type of the schema contains itself, so no query is deeper than five fields.
 
 use std::time::Duration;
 
@@ -12,17 +12,17 @@ pub const TIME_MAX: Duration = Duration::from_secs(5);
 /// A search ends sooner, which leaves time for the fields of what it has found.
 pub const SEARCH_MAX: Duration = Duration::from_secs(3);
 pub const ROWS_MAX: usize = 100_000;
-/// The next question waits this long for each row that was read, so that searches leave most of the time to S3.
+/// The next query waits this long for each row that was read, so that searches leave most of the time to S3.
 pub const REST_PER_ROW: Duration = Duration::from_micros(25);
 
 pub const TOKENS_MAX: usize = 5000;
-/// Of braces and fragments. Tools need twenty to read the schema.
+/// The deepest nesting of braces and fragments. Tools need twenty levels to read the schema.
 pub const NESTING_MAX: usize = 32;
 
 /// Each field counts once for every item of the lists around it.
 const COMPLEXITY_MAX: u64 = 10_000;
 const LIST_MAX: u64 = 1000;
-/// What a list counts as whose length no argument tells.
+/// The assumed length of a list that has no length argument.
 const SHORT_LIST: u64 = 4;
 
 pub fn check_text(parser: &Parser) -> Result<(), String> {
@@ -32,7 +32,7 @@ pub fn check_text(parser: &Parser) -> Result<(), String> {
     check_nesting(parser.recursion_reached())
 }
 
-/// Weighing stops at the limit, so it is quick whatever the fragments unfold to.
+/// Estimates the query's cost. It stops at the limit, so it is quick however far the fragments expand.
 pub fn weigh(document: &ExecutableDocument, question: &Question) -> Result<(), String> {
     let operation = document
         .operations

@@ -1,4 +1,4 @@
-//! The clock, the scale and the banner of `vaultaire dev --demo`.
+//! The simulated clock, the scale factor and the banner that pages show under `vaultaire dev --demo`.
 
 use maud::{Markup, html};
 use vaultaire_learner::live::savings::Demonstration;

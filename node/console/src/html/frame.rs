@@ -1,4 +1,4 @@
-//! What is around every page, and the answers that are no pages.
+//! The layout and navigation around every console page, and the other responses: redirects, errors and static assets.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -20,7 +20,7 @@ const OWN_STYLE: &str = include_str!("../../assets/style.css");
 const SCRIPT: &str = include_str!("../../assets/console.js");
 const LOGO: &str = include_str!("../../assets/logo.svg");
 
-/// Browsers keep assets until another release has other ones.
+/// A digest of the static assets. Browsers cache them until a release changes it.
 static EDITION: LazyLock<String> = LazyLock::new(|| {
     let all = [STYLE, OWN_STYLE, SCRIPT, LOGO].concat();
     hex::encode(&digest::digest(&digest::SHA256, all.as_bytes()).as_ref()[..4])
@@ -138,7 +138,7 @@ pub fn way_back(request: &PageRequest, label: &str) -> Markup {
     html! { a href=(to) { (label) } }
 }
 
-/// For the next page that this browser shows.
+/// Stores a notice for the next page that this browser shows.
 pub fn leave_notice(request: &PageRequest, reply: &mut Reply, notice: &str) {
     let notice: String = notice.chars().take(NOTICE_LEN_MAX).collect();
     request.set_cookie(reply, NOTICE, &notice, Duration::from_secs(60));

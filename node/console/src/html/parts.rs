@@ -52,7 +52,7 @@ pub fn form(target: &str, label: &str, fields: Markup) -> Markup {
     html! { form method="post" action=(target) { (request_id()) (fields) button.main { (label) } } }
 }
 
-/// A form that changes nothing.
+/// A GET form, which changes nothing.
 pub fn question(path: &str, label: &str, fields: Markup) -> Markup {
     html! { form action=(path) { (fields) button { (label) } } }
 }
@@ -106,7 +106,7 @@ pub fn switch(label: &str, name: &str, is_on: bool) -> Markup {
     html! { label.check.whole { input type="checkbox" role="switch" name=(name) value="yes" checked[is_on]; (label) } }
 }
 
-/// Each option is a value with its words.
+/// Each option is a value with its label.
 pub fn select(label: &str, name: &str, chosen: &str, options: &[(&str, &str)]) -> Markup {
     html! {
         label { (label) select name=(name) { @for (value, words) in options { option value=(value) selected[*value == chosen] { (words) } } } }
@@ -122,7 +122,7 @@ pub fn select_name<'a>(
     select(label, name, chosen, &names.into_iter().map(|name| (name, name)).collect::<Vec<_>>())
 }
 
-/// `without_rows` is said instead of an empty table.
+/// `without_rows` is shown instead of an empty table.
 pub fn table(columns: &[&str], without_rows: &str, rows: Markup) -> Markup {
     html! {
         @if rows.0.is_empty() {

@@ -1,4 +1,4 @@
-//! Numbers, times and names as pages show them. All times are in UTC, as in logs.
+//! Formats numbers, times and names for console pages. All times are in UTC, as in logs.
 
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ pub fn parse_time(text: &str) -> Option<u64> {
     (time.and_utc().timestamp_millis() + 999).try_into().ok()
 }
 
-/// In its two largest units.
+/// Formats a duration in its two largest units.
 pub fn duration(ms: u64) -> String {
     let whole = humantime::format_duration(Duration::from_secs(ms / 1000)).to_string();
     whole.split(' ').take(2).collect::<Vec<_>>().join(" ")
@@ -92,7 +92,7 @@ pub fn folder_of(key: &str) -> &str {
     key.trim_end_matches(|character| character != '/')
 }
 
-/// As one word for a shell.
+/// Quotes a text as one shell word.
 pub fn quoted(text: &str) -> String {
     match !text.is_empty()
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/:._-@".contains(&byte))

@@ -1,4 +1,4 @@
-//! Long-term access keys. Operators manage those of any user, and users their own under `/account`.
+//! The pages for long-term access keys. Operators manage those of any user, and users their own under `/account`.
 
 use maud::{Markup, html};
 use vaultaire_proto::policy::actions::MANAGE_OWN_KEYS;
@@ -24,7 +24,7 @@ struct KeyOwner {
     user: String,
     /// The page that lists the keys.
     page: String,
-    /// What the paths of the forms begin with.
+    /// The path prefix of the forms.
     forms: &'static str,
 }
 
@@ -246,7 +246,7 @@ fn confirm(visit: &Visit<'_>, verb: &str, key: &admin::Key) -> PageResult {
     })
 }
 
-/// What makes S3 clients in a shell use a key.
+/// The shell commands that make S3 clients use a key.
 pub fn exports(visit: &Visit<'_>, access_key: &str, secret: &str) -> String {
     let (url, region) =
         (share::s3_source(visit), &visit.console.admin.proposer.catalog().cluster().region);

@@ -1,4 +1,4 @@
-//! Who is signed in, the user's own access keys, and the session's key for a shell.
+//! The account page: the signed-in user, that user's access keys, and the session's temporary key for use in a shell.
 
 use maud::html;
 use vaultaire_identity::sign_in;

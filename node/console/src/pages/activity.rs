@@ -1,4 +1,4 @@
-//! What is under way, pausing it, and the webhooks.
+//! The activity page: the background operations in progress, the controls that pause them, and the webhooks.
 
 use maud::{Markup, html};
 use vaultaire_runtime::admin;
@@ -50,7 +50,7 @@ pub async fn show(visit: &Visit<'_>) -> PageResult {
     })
 }
 
-/// Empty if nothing is.
+/// The transitions and operations in progress. Empty if there are none.
 pub async fn underway(visit: &Visit<'_>, tiers: &admin::ListTiersResponse) -> PageResult<Markup> {
     let operations = visit.ask(admin::ListOperationsRequest {}).await?.operations;
     Ok(html! {

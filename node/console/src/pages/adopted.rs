@@ -1,4 +1,5 @@
-//! Buckets at other stores: how they are, what they would save and have saved, and giving them back.
+//! The page of adopted buckets, which are served in place at another provider: their status, their estimated and actual
+//! savings, and the button that ends an adoption.
 
 use maud::{Markup, html};
 use vaultaire_runtime::admin;

@@ -1,4 +1,4 @@
-//! The alarms on the first page: one for each cause, with its effect on stored data and the next step.
+//! The alarms on the home page: one for each cause, with its effect on stored data and the next step.
 
 mod outages;
 
@@ -20,7 +20,7 @@ struct Alarm {
     action: Markup,
 }
 
-/// What is known about the data. Without evidence, it is `Unknown`.
+/// The known effect on stored data. Without evidence, it is `Unknown`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Impact {
     /// The cause does not involve stored objects.

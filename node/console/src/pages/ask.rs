@@ -1,4 +1,4 @@
-//! Questions in GraphQL: a text box for people, and `endpoint` for programs.
+//! The GraphQL page: a query editor for people. `endpoint` serves programs.
 
 pub mod endpoint;
 mod media_type;
@@ -77,7 +77,7 @@ fn page(visit: &Visit<'_>, query: &str, answer: Markup) -> PageResult {
     })
 }
 
-/// Lists of plain objects become tables. Fields stand as the question first names them.
+/// Lists of flat objects become tables. Fields are ordered as the query first names them.
 fn shown(value: &Value, query: &str) -> Markup {
     let is_nested = |value: &Value| value.is_object() || value.is_array();
     let sample = value.get(0).unwrap_or(value);

@@ -1,4 +1,4 @@
-//! Who has changed settings or deleted objects.
+//! The audit log page, which shows who has changed settings or deleted objects.
 
 use maud::html;
 use vaultaire_runtime::admin;

@@ -1,4 +1,4 @@
-//! One backend, and the steps of its life: empty it, use it again, give it up, remove it.
+//! The page of one backend, with its actions: drain it, reactivate it, declare it lost, and remove it.
 
 use maud::html;
 use vaultaire_runtime::admin::{self, BackendChange, BackendState};

@@ -1,4 +1,5 @@
-//! Work on many objects, a batch for each request. So no request is long, and leaving the page stops it.
+//! Runs an operation on many objects, one batch for each HTTP request. So no request is long, and leaving the page
+//! stops the operation.
 
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
@@ -14,7 +15,7 @@ use crate::visit::Visit;
 const AT_ONCE: usize = 32;
 const FAILURES_SHOWN_MAX: usize = 20;
 
-/// How many objects are counted before somebody is asked.
+/// The most objects that are counted for a confirmation page.
 pub const COUNTED_MAX: usize = 10_000;
 
 pub type Work<'a> = BoxFuture<'a, PageResult<()>>;
@@ -74,7 +75,8 @@ pub async fn run(visit: &Visit<'_>, jobs: Vec<Job<'_>>) -> PageResult<Progress> 
 }
 
 impl Progress {
-    /// `next` is the key after which the next batch begins, if there is one. It waits after a failure.
+    /// Shows the progress. `next` is the key after which the next batch begins, if there is one. After a failure,
+    /// that batch waits for the user.
     pub fn answer(&self, visit: &Visit<'_>, verb: &str, next: Option<&str>) -> PageResult {
         let mut said = format!("{verb} {}.", counted(self.done, "object"));
         said.extend((self.skipped > 0).then(|| format!(" Failed: {}.", grouped(self.skipped))));
@@ -103,7 +105,7 @@ impl Progress {
     }
 }
 
-/// How much some objects are, which were listed until there were too many.
+/// The number and size of the objects, as "at least" if the count stopped at its limit.
 pub fn amount(objects: &[Listed]) -> String {
     let more = if objects.len() >= COUNTED_MAX { "at least " } else { "" };
     format!(

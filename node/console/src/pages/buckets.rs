@@ -1,4 +1,4 @@
-//! The list of buckets; creating and deleting one.
+//! The page that lists buckets, and the forms that create and delete one.
 
 use axum::http::{Method, StatusCode};
 use maud::{Markup, html};
@@ -40,7 +40,7 @@ pub async fn list(visit: &Visit<'_>, scale: u32) -> Markup {
 
     html! {
         @if is_denied { p { "You do not have permission to list buckets. Open a bucket by its name." } } @else { (or_why_not(page)) }
-        // S3 does not list what only the policy of a bucket opens.
+        // S3 does not list the buckets that a user can reach only through their bucket policies.
         @if !visit.may_view() {
             details open[is_denied] { summary { "Open another bucket" } (question("/folder", "Open", html! { (input("Bucket", "bucket", "")) (input("Prefix", "prefix", "")) })) }
         }
@@ -157,7 +157,7 @@ pub async fn delete(visit: &Visit<'_>) -> PageResult {
         ));
     }
 
-    // Trying comes first, so that nobody empties a bucket who may not delete it.
+    // The deletion is tried first, so that a user who may not delete the bucket does not empty it.
     match visit.s3.bucket(Method::DELETE, name, "").send().await {
         Err(problem) if problem.code == "BucketNotEmpty" && !versions.is_empty() => {}
         outcome => {

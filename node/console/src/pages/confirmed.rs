@@ -1,7 +1,7 @@
-//! The objects that a confirmation page has counted. The user does not confirm any that come later.
+//! Records which objects a confirmation page has counted, so that the operation skips objects that were written later.
 //!
-//! Dates alone cannot tell, because a replica arrives with the date of its source bucket. The form therefore also
-//! has a short digest of each counted object.
+//! Dates alone cannot identify them, because a replica arrives with the date of its source bucket. The form therefore
+//! also has a short digest of each counted object.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What costs most, down to single objects, and what tiers have saved.
+//! The cost pages: where storage costs arise, down to single objects, and how much tiering has saved.
 
 use maud::{PreEscaped, html};
 use vaultaire_data::pricing::month_nano_usd;

@@ -1,4 +1,4 @@
-//! The settings of a bucket that are edited as S3's own documents, each with examples to begin with.
+//! The editor for bucket settings that are edited as raw S3 documents, such as the policy, with examples for each.
 
 use axum::http::Method;
 use maud::{Markup, html};
@@ -20,7 +20,7 @@ struct Document {
     part: &'static str,
     put: S3Operation,
     title: &'static str,
-    /// What follows `aws s3api get-` and `put-`.
+    /// The text that follows `aws s3api get-` and `put-`.
     command: &'static str,
     /// `BUCKET` stands for the bucket's name.
     examples: &'static [(&'static str, &'static str)],

@@ -1,4 +1,5 @@
-//! Editing a text that somebody else may edit too. What was typed is never lost, whatever is wrong with it.
+//! The form for editing a text, such as a policy, that another user may change concurrently. A revision check detects
+//! conflicts. If the text cannot be saved for any reason, the draft is shown again and is never lost.
 
 use maud::{Markup, html};
 use vaultaire_proto::policy::Policy;
@@ -8,7 +9,7 @@ use crate::html::parts::{editor, form, prose, revision};
 use crate::problem::{PageResult, Problem};
 use crate::visit::Visit;
 
-/// What the cluster has now.
+/// The text that the cluster has now, with its revision.
 pub struct StoredText {
     pub revision: u64,
     pub text: String,
@@ -39,7 +40,7 @@ pub fn again(
     problem: &Problem,
     other_fields: Markup,
 ) -> PageResult {
-    // Only an author who is told of a conflict can overwrite the other change.
+    // Only an author who has been shown the conflict can overwrite the other change.
     let seen = visit.revision().ok().flatten().unwrap_or_default();
     let revision = if problem.is_stale() { stored.revision } else { seen };
 

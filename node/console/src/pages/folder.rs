@@ -1,4 +1,4 @@
-//! What is in a folder, a hundred names at a time from the ordered index.
+//! The page that lists the objects and subfolders under a prefix of a bucket, a hundred names at a time.
 
 use axum::http::Method;
 use maud::{Markup, html};

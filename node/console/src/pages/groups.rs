@@ -1,4 +1,4 @@
-//! Groups and roles, which are both a name with a policy.
+//! The page for groups and roles, which both consist of a name and a policy.
 
 use std::collections::HashMap;
 
@@ -14,7 +14,7 @@ use crate::visit::Visit;
 
 const HERE: &str = "/people/groups";
 
-/// Every role repeats the list of users.
+/// The most users that are offered as checkboxes, since the page repeats the list for every role.
 const CHECKBOXES_MAX: usize = 25;
 
 const EXAMPLE: &str = r#"{"Version": "2012-10-17", "Statement": [{
@@ -78,7 +78,7 @@ fn trusted(chosen: &[String], all_users: Option<&[String]>) -> Markup {
     }
 }
 
-/// What does not exist has revision 0.
+/// A group or role that does not exist has revision 0.
 fn revision_of(revisions: &HashMap<String, u64>, name: &str) -> u64 {
     revisions.get(name).copied().unwrap_or_default()
 }

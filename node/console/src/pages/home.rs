@@ -1,4 +1,4 @@
-//! The first page: alarms, the endpoint, capacity, traffic, savings and the buckets.
+//! The home page: alarms, the S3 endpoint, capacity, traffic, savings and the buckets.
 
 mod capacity;
 mod savings;

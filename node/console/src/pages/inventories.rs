@@ -1,4 +1,5 @@
-//! Tables for questions in SQL: inventories and databases, and how their last runs went.
+//! The analytics page: inventories and PostgreSQL databases, which export object metadata for SQL queries, with the
+//! results of their last runs.
 
 use axum::http::Method;
 use maud::{Markup, html};
@@ -46,7 +47,7 @@ pub async fn show(visit: &Visit<'_>) -> PageResult {
     })
 }
 
-/// Sentences about those of the cluster that fail. The owners of buckets look after theirs.
+/// Describes the cluster's failing inventories and databases. Bucket owners are responsible for their own inventories.
 pub async fn troubles(visit: &Visit<'_>) -> PageResult<Vec<String>> {
     let has_failed =
         |run: &Option<admin::NightlyRun>| run.iter().any(|run| !run.problem.is_empty());
@@ -62,7 +63,7 @@ pub async fn troubles(visit: &Visit<'_>) -> PageResult<Vec<String>> {
         .collect())
 }
 
-/// For the settings of a bucket.
+/// The inventory section of a bucket's settings page.
 pub async fn section(visit: &Visit<'_>) -> PageResult<Markup> {
     visit.s3.bucket(Method::GET, visit.bucket(), "inventory").send().await?;
     let inventories = visit
@@ -98,7 +99,7 @@ pub async fn add(visit: &Visit<'_>) -> PageResult {
 }
 
 pub async fn set_for_cluster(visit: &Visit<'_>) -> PageResult {
-    // An empty destination would end it.
+    // An empty destination would delete the configuration.
     let mut destination = format!("s3://{}", visit.text("to").trim_start_matches("s3://"));
     if visit.has("to_prefix") {
         destination = format!("{destination}/{}", visit.text("to_prefix"));

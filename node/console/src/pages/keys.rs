@@ -1,4 +1,4 @@
-//! The keys that objects are encrypted with. None of them ever reaches a browser.
+//! The page that lists the keys with which objects are encrypted. No key material ever reaches a browser.
 
 use maud::html;
 use vaultaire_runtime::admin;

@@ -1,4 +1,4 @@
-//! Lifecycle rules. None is saved before its effect was shown.
+//! The forms for a bucket's lifecycle rules. No rule is saved before a preview of its effect was shown.
 
 pub mod summary;
 
@@ -25,7 +25,7 @@ use crate::visit::Visit;
 
 const PREVIEW_MAX: Duration = Duration::from_secs(15);
 
-/// It belongs to the rules, and S3 has it in a header.
+/// This setting is part of the lifecycle configuration, but S3 carries it in a header.
 const SMALLEST: &str = "x-amz-transition-default-minimum-object-size";
 
 const EFFECTS: [(&str, &str); 4] = [
@@ -142,7 +142,7 @@ pub async fn propose(visit: &Visit<'_>, rules_xml: String) -> PageResult {
     if visit.is_confirmed() {
         return put(visit, rules_xml).await;
     }
-    // Counts by prefix would tell keys to somebody who may not list them.
+    // Counts by prefix would reveal keys to a user who may not list them.
     visit
         .s3
         .versions(ListScope { limit: 1, ..ListScope::tree(visit.bucket(), "", "") }, "")

@@ -18,7 +18,7 @@ use crate::visit::Visit;
 
 pub const TURNED_OFF: &str = "Share links are turned off for this bucket or for the cluster.";
 
-/// What somebody may do with the links of other users. Each includes the one before.
+/// A user's authority over the links of other users. Each level includes the one before.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Authority {
     None,

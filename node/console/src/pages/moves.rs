@@ -1,4 +1,4 @@
-//! Sending an object or a folder to a tier, and restoring it from an archive at a known price.
+//! The forms that move an object or a folder to a tier, and that restore it from an archive after showing the price.
 
 use axum::http::Method;
 use maud::{Markup, html};
@@ -62,7 +62,7 @@ pub async fn restore_form(visit: &Visit<'_>) -> Markup {
     }
 }
 
-/// It goes through S3, so that it needs no right to the cluster.
+/// The restore goes through S3, so that it needs no permission on the cluster.
 pub async fn restore_object(visit: &Visit<'_>) -> PageResult {
     let speed = ["Bulk", "Standard", "Expedited"]
         .into_iter()

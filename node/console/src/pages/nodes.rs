@@ -1,4 +1,4 @@
-//! The members of the cluster: inviting one, its vote, and removing it.
+//! The list of the cluster's nodes, and the forms that invite a node, change whether it votes, and remove it.
 
 use maud::{Markup, html};
 use vaultaire_data::backends::summary;

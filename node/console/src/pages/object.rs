@@ -1,4 +1,4 @@
-//! One object: what it is, where it lies and why, and its versions.
+//! The page of one object: its properties, its tier with the reason for it, and its versions.
 
 mod preview;
 pub mod place;
@@ -25,7 +25,7 @@ pub async fn show(visit: &Visit<'_>) -> PageResult {
     let (bucket, key) = (visit.bucket(), visit.field("key"));
     let head = match on_object(visit, Method::HEAD, "").send().await {
         Ok(reply) => Ok(reply.into_parts().0.headers),
-        // The answer to a HEAD tells no reason.
+        // The response to a HEAD has no error message, so a GET fetches one.
         Err(problem) => Err(on_object(visit, Method::GET, "")
             .header("range", "bytes=0-0")
             .send()
@@ -87,7 +87,7 @@ async fn about(
     Ok(html! {
         div.row {
             a.button.main href=(visit.sibling("/object/bytes")) { "Download" }
-            // Reading costs money in cold tiers and teaches the learner, so looking at this page reads nothing.
+            // Reads cost money in cold tiers and influence the tiering planner, so a preview needs a click.
             @if shown_as.is_some() { a.button href=(visit.target_with(&[("preview", "yes")])) { "Preview" } }
             @if is_current && !key.ends_with('/') {
                 (enabled_if(may_delete && may_upload, button(&chosen("/folder/rename"), "Rename…")))

@@ -1,4 +1,5 @@
-//! A folder with what was deleted, or as it was at a time, and bringing that back.
+//! The page that shows a folder of a versioned bucket with its deleted objects, or as it was at a given time, and
+//! restores those versions.
 
 use maud::html;
 

@@ -1,4 +1,4 @@
-//! The list of users, and adding one with a ready policy.
+//! The page that lists users, and the form that adds one with a predefined policy.
 
 use maud::{Markup, html};
 use serde_json::json;

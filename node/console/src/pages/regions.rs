@@ -1,4 +1,4 @@
-//! Other regions, and how far buckets have got there.
+//! The replication page: the remote regions, and the progress of each bucket's replication.
 
 use maud::{Markup, html};
 use vaultaire_runtime::admin;

@@ -1,4 +1,5 @@
-//! Finds objects by a part of their path. No index knows that, so it reads lists, some at a time.
+//! Finds objects by a substring of their path. No index supports that, so each request scans a limited number of
+//! listing pages.
 
 use maud::{Markup, html};
 
@@ -23,7 +24,7 @@ struct Findings {
     stopped_at: String,
 }
 
-/// It searches in the folder of the page, or in all buckets.
+/// The search box. It searches in the folder of the page, or in all buckets.
 pub fn field(visit: &Visit<'_>) -> Markup {
     question(
         "/search",

@@ -1,4 +1,4 @@
-//! What is done with the ticked objects and folders: download and delete.
+//! The actions on the objects and folders that the user has selected in a list: download and delete.
 
 use maud::{Markup, html};
 use percent_encoding::percent_decode_str;
@@ -16,7 +16,7 @@ pub const MISSING: &str = "The selected objects no longer exist.";
 
 pub struct Selection<'a> {
     bucket: &'a str,
-    /// In order. One that is empty or ends with a slash stands for all below it.
+    /// The selected keys, in order. One that is empty or ends with a slash stands for all keys below it.
     pub keys: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! The settings of a bucket. Its owner decides those that S3 knows, and operators decide the others.
+//! The settings page of a bucket. Its owner controls the settings that S3 defines, and operators control the others.
 
 use axum::http::Method;
 use bytesize::ByteSize;
@@ -266,7 +266,7 @@ pub async fn set_copies(visit: &Visit<'_>) -> PageResult {
     }
 }
 
-/// Of the page's bucket, or else of its user.
+/// The quota of the page's bucket, or else of its user.
 pub async fn quota(visit: &Visit<'_>) -> PageResult<Markup> {
     let quota = visit
         .ask(admin::GetQuotaRequest { name: quota_holder(visit) })

@@ -28,7 +28,7 @@ const DEFAULT_HOURS: u64 = 168;
 /// The choice of the longest lifetime that the settings allow.
 const LONGEST: &str = "max";
 
-/// What one link opens.
+/// The object or folder that one link opens.
 #[derive(Clone, Copy)]
 struct Scope<'a> {
     key: &'a str,
@@ -268,7 +268,7 @@ fn lifetime_field(settings: &admin::ShareSettings, longest_ms: u64) -> Markup {
     }
 }
 
-/// Unless an operator has said it, S3 is on the host under which this browser has reached the node.
+/// The S3 endpoint. Unless an operator has configured it, it has the host by which this browser reached the node.
 pub fn s3_source(visit: &Visit<'_>) -> String {
     let own = &visit.console.admin.s3_url;
     let host = visit

@@ -1,4 +1,4 @@
-//! All nodes and backends, with their room and health.
+//! The storage page: all nodes and backends, with their free space and health.
 
 use maud::{Markup, html};
 use vaultaire_runtime::admin;

@@ -1,4 +1,4 @@
-//! Tiers, what they hold, and their prices.
+//! The page of tiers, with the data that each holds and its prices.
 
 use maud::{Markup, html};
 use vaultaire_analytics::inventory::facts::dollars;

@@ -1,4 +1,4 @@
-//! What this node has answered in the last day, and its latest requests.
+//! The traffic page: graphs of this node's S3 requests in the last day, and its latest requests.
 
 use std::collections::BTreeMap;
 

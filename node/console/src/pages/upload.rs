@@ -1,4 +1,5 @@
-//! Uploads. The script sends files in slices, each as a request of its own. Without it, a form sends one file.
+//! Uploads from the browser. The console's script sends files in slices, each as a request of its own. Without
+//! JavaScript, a form sends one file.
 
 use axum::http::{Method, StatusCode};
 use maud::{Markup, html};
@@ -37,7 +38,7 @@ pub fn progress() -> Markup {
     html! { div #progress hidden { progress aria-label="Upload" {} p role="status" {} ul {} } }
 }
 
-/// Who may not list uploads is shown none.
+/// The list is empty for a user who may not list uploads.
 pub async fn unfinished(visit: &Visit<'_>, permissions: &Permissions<'_>) -> PageResult<Markup> {
     let list =
         visit.s3.bucket(Method::GET, visit.bucket(), "uploads&encoding-type=url&max-uploads=10");
@@ -84,7 +85,7 @@ pub async fn put(visit: &Visit<'_>) -> PageResult {
 
 /// Answers with the id of the upload.
 pub async fn begin(visit: &Visit<'_>) -> PageResult {
-    // The end would be refused too, but only after all bytes were sent.
+    // The completion would be refused too, but only after all bytes were sent.
     if !visit.has("replace") && on_key(visit, Method::HEAD, "").send().await.is_ok() {
         return Err(Problem::new(StatusCode::PRECONDITION_FAILED, crate::s3::KEPT));
     }

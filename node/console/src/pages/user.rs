@@ -1,4 +1,4 @@
-//! One user: status, policy, groups, quota, sessions and share links.
+//! The page of one user: status, policy, groups, quota, sessions and share links.
 
 use maud::{Markup, html};
 use vaultaire_runtime::admin;
@@ -147,7 +147,7 @@ pub async fn set_groups(visit: &Visit<'_>) -> PageResult {
     visit.done(&visit.sibling("/people/user"), "Saved.")
 }
 
-/// Of a user or a role.
+/// Ends the sessions of a user or a role.
 pub async fn end_sessions(visit: &Visit<'_>) -> PageResult {
     visit.ask(admin::RevokeSessionsRequest { holder: visit.text("name") }).await?;
     visit.done("/people", "The sessions are revoked.")

@@ -1,4 +1,5 @@
-//! Whether somebody may do something, and what decides it. The code that checks requests answers.
+//! The access check page: whether a user may perform an action, and which policy decides that. The answer comes from
+//! the code that authorizes real requests.
 
 use axum::http::HeaderMap;
 use maud::{Markup, html};

@@ -15,7 +15,7 @@ pub struct SourceDeletion<'a> {
     s3: &'a S3,
     bucket: &'a str,
     key: &'a str,
-    /// From before the copy. At a source, the conditions of the request cover only the ETag.
+    /// The state from before the copy. In an adopted bucket, the request's conditions cover only the ETag.
     state: ObjectState,
     request: S3Request<'a>,
 }

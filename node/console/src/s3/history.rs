@@ -1,4 +1,4 @@
-//! What keys had at a time, and bringing that back. No version is ever removed for it.
+//! Finds the versions that keys had at a given time, and restores them. A restore never removes an object version.
 
 use axum::http::StatusCode;
 use futures::future::join_all;
@@ -20,7 +20,7 @@ const COMPARED_AT_ONCE: usize = 32;
 
 #[derive(Debug, Default)]
 pub struct KeyHistory {
-    /// What came later, the newest first.
+    /// The later versions and delete markers, newest first.
     pub since: Vec<Listed>,
     /// None: the key had no version yet.
     pub then: Option<Listed>,
@@ -36,7 +36,7 @@ pub enum Fate {
 }
 
 impl KeyHistory {
-    /// The object of that time, and what has become of it. One that was brought back counts as unchanged.
+    /// The object of that time, and what has become of it. One that was restored counts as unchanged.
     pub fn object(&self) -> Option<(&Listed, Fate)> {
         let then = self.then.as_ref().filter(|then| !then.is_marker)?;
         let fate = match self.since.first() {
@@ -53,7 +53,7 @@ impl KeyHistory {
         self.since.first().filter(|_| fate != Fate::Unchanged)
     }
 
-    /// Takes the next older version. Without a time, the last object is meant that the key has had.
+    /// Adds the next older version. Without a time, `then` is the newest version that is not a delete marker.
     fn add(&mut self, older: Listed, at_ms: Option<u64>) {
         match (&self.then, at_ms.map_or(!older.is_marker, |at_ms| older.modified_ms <= at_ms)) {
             (Some(_), _) => {}
@@ -64,7 +64,7 @@ impl KeyHistory {
 }
 
 impl S3 {
-    /// A page of keys. It never ends within the versions that matter of one.
+    /// A page of keys. It reads further pages if the last key's version of that time is on a later one.
     pub async fn history(
         &self,
         scope: ListScope<'_>,
@@ -145,8 +145,8 @@ impl S3 {
         }
     }
 
-    /// Makes a copy of the old version the current one, unless the key was written meanwhile. Other regions
-    /// get that like any write. What cannot be copied comes back by removing the delete markers above it.
+    /// Makes a copy of the old version the current one, unless the key was written meanwhile. That replicates like
+    /// any write. A version that cannot be copied is restored by removing the delete markers above it.
     pub async fn bring_back(
         &self,
         bucket: &str,

@@ -8,7 +8,7 @@ use crate::problem::PageResult;
 use crate::s3::S3;
 use crate::s3::xml::Element;
 
-/// The lines of a page for people, and of one for work.
+/// The entries in a page that is displayed, and in one for batch work.
 pub const SHOWN_MAX: usize = 100;
 pub const PAGE_MAX: usize = 1000;
 
@@ -36,12 +36,12 @@ pub struct ListScope<'a> {
 }
 
 impl<'a> ListScope<'a> {
-    /// What is directly in a folder.
+    /// The direct contents of a folder.
     pub fn folder(bucket: &'a str, prefix: &'a str, after: &'a str) -> Self {
         Self { bucket, prefix, delimiter: "/", after, limit: SHOWN_MAX }
     }
 
-    /// All that is below it.
+    /// Everything below a folder.
     pub fn tree(bucket: &'a str, prefix: &'a str, after: &'a str) -> Self {
         Self { bucket, prefix, delimiter: "", after, limit: PAGE_MAX }
     }
@@ -51,7 +51,7 @@ impl<'a> ListScope<'a> {
 pub struct Listing<T = Listed> {
     pub folders: Vec<String>,
     pub entries: Vec<T>,
-    /// After what the next page begins. Empty: there is none.
+    /// The marker after which the next page begins. Empty: there is none.
     pub next: String,
     pub next_version: String,
 }

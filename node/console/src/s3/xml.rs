@@ -1,4 +1,5 @@
-//! S3's documents as trees. Unlike types of their own, these keep what the console knows nothing of.
+//! Parses S3's XML documents into generic trees. Unlike typed structs, these preserve elements that the console does
+//! not know.
 
 use maud::{Markup, PreEscaped, Render};
 use percent_encoding::percent_decode_str;

@@ -1,4 +1,4 @@
-//! Sign-ins in progress. Each has an encrypted cookie of its own, so any node can complete it and browser
+//! SSO sign-ins in progress. Each has an encrypted cookie of its own, so any node can complete it and browser
 //! tabs do not interfere.
 
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What the provider says about an account: the ID token, completed from the UserInfo endpoint.
+//! The claims of the SSO provider about an account: the ID token, completed from the UserInfo endpoint.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;

@@ -1,6 +1,7 @@
-//! What goes over the socket, in frames that begin with their size. A connection has one call: a [`Call`],
-//! the module or nothing, and the input. The answer is the outcome, the output if the call succeeded, and
-//! standard error. A runner of an earlier release sends no standard error.
+//! The protocol between a node and the *runner*, the process that executes WebAssembly functions. Messages are frames
+//! that begin with their size. A connection carries one call: a [`Call`], the module or an empty frame, and the input.
+//! The response is the outcome, the output if the call succeeded, and standard error. A runner of an earlier release
+//! sends no standard error.
 
 use std::io::{self, Read, Write};
 
@@ -8,10 +9,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// Of input and of output, which are in memory whole.
+/// The largest input and the largest output, which are held in memory whole.
 pub const DATA_BYTES_MAX: usize = 64 << 20;
 
-/// A module is one request of the admin API.
+/// A module must fit into one request of the admin API.
 pub const MODULE_BYTES_MAX: usize = 15 << 20;
 
 /// Begins the line that a runner prints on standard error once it serves.
@@ -108,7 +109,7 @@ pub struct Limits {
 impl Limits {
     pub const DEFAULT: Self = Self { memory_bytes: 256 << 20, time_ms: 5000 };
 
-    /// The memory is all that 32 bits can address. After that time, clients have given up.
+    /// The memory is all that 32 bits can address. After the time limit, clients have given up.
     pub const MAX: Self = Self { memory_bytes: 4 << 30, time_ms: 60_000 };
 }
 

@@ -1,4 +1,4 @@
-//! A runner that this process has started. Dropping it ends the runner.
+//! Starts the runner, the program that executes WebAssembly functions, as a child process. Dropping the handle ends it.
 
 use std::fs::Permissions;
 use std::io::{self, BufRead, BufReader};
@@ -25,7 +25,7 @@ pub struct ChildRunner {
 }
 
 impl ChildRunner {
-    /// Starts the program that is beside this one, and waits until it serves.
+    /// Starts the runner's executable from the directory of this one, and waits until it serves.
     pub fn start() -> io::Result<Self> {
         let program = std::env::current_exe()?.with_file_name(PROGRAM);
         if !program.exists() {
@@ -46,7 +46,7 @@ impl ChildRunner {
         let (messages, stderr) = UnixStream::pair()?;
         messages.set_read_timeout(Some(START_MAX))?;
 
-        // The environment of a node may have the keys of its stores.
+        // A node's environment may contain the credentials of its backends.
         let process = Command::new(program)
             .env_clear()
             .arg("--child")

@@ -1,4 +1,5 @@
-//! Calls a runner: one that somebody else has started, or a child of this process. Everything here blocks.
+//! Calls the runner, the process that executes WebAssembly functions. It is either a separate service or a child of
+//! this process. Everything here blocks.
 
 use std::fmt::Debug;
 use std::io;
@@ -28,7 +29,7 @@ impl Runner {
         Self { socket, child: Mutex::default(), observer: Some(Box::new(observer)) }
     }
 
-    /// A runner keeps the modules that it was sent last.
+    /// `module` may be omitted, since a runner caches the modules that it was sent last.
     pub fn call(&self, call: &Call, module: Option<&[u8]>, input: &[u8]) -> Reply {
         let exchange =
             |socket: &Path| connection::exchange(socket, call, module.unwrap_or_default(), input);

@@ -1,5 +1,5 @@
-//! One call over a runner's socket. A call may be silent for minutes, so a probe on a second connection
-//! tells a busy runner from one that has stopped.
+//! Sends one call over the socket of the runner, the process that executes WebAssembly functions. A call may be silent
+//! for minutes, so a probe on a second connection distinguishes a busy runner from one that has stopped.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;

@@ -1,4 +1,4 @@
-//! Standard output and standard error, collected in memory up to their limits.
+//! A function's standard output and standard error, collected in memory up to their limits.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

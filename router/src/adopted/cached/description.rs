@@ -1,4 +1,5 @@
-//! Tells from a source bucket's response which bytes it contains, and whether they may be cached.
+//! Determines from the headers of a source bucket's response which bytes of which object it contains, and whether
+//! the read cache may store them.
 
 use std::ops::Range;
 
@@ -12,7 +13,7 @@ use crate::headers::VERSION_ID;
 
 pub const CUSTOMER_KEY_PREFIX: &str = "x-amz-server-side-encryption-customer-";
 
-/// The beginnings of headers that show a key under the customer's control, or an archive.
+/// The prefixes of headers that indicate an encryption key under the customer's control, or an archive.
 const UNCACHEABLE_HEADERS: [&str; 6] = [
     CUSTOMER_KEY_PREFIX,
     "x-amz-server-side-encryption-aws-kms-",

@@ -1,5 +1,6 @@
-//! What the last response of a source bucket said about each object, and which misses are waiting for one. It
-//! only predicts whether a revalidation will succeed, and no response relies on it being current.
+//! Remembers, for the read cache of adopted buckets, the source bucket's last response about each object, and which
+//! cache misses are waiting for a response. This only predicts whether a cached object will turn out to be
+//! unchanged. No response relies on it being current.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -134,7 +135,7 @@ impl KnownObjects {
         );
     }
 
-    /// Returns a turn at once, or `None` after waiting for the request that has it.
+    /// Returns a `Turn` at once if no other request is fetching this range, or else `None` after waiting for that one.
     pub(super) async fn take_turn(
         &self,
         name: ObjectName,

@@ -1,4 +1,5 @@
-//! Reads the source of a copy that passes through this node, with requests of the same sender.
+//! Reads the object and the tags that a copy from or to an adopted bucket streams through this node. The reads are
+//! made as requests of the copy's sender.
 
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ use crate::query::Query;
 use crate::reply::Reply;
 use crate::{http_date, limits, s3};
 
-/// What the headers about the source begin with.
+/// The prefix of the headers that apply to the copy's source.
 const OF_SOURCE: &str = "x-amz-copy-source-";
 
 /// Data and tags take separate requests. Both are discarded unless they belong to the same object.

@@ -1,6 +1,6 @@
-//! A range of bytes of one version, and the blobs that hold them. The bytes may move to other
-//! backends while they are read, and the old copies are collected. The version stays the same, so
-//! its row is read again to find them.
+//! An *excerpt* is a byte range of one version, with the blobs that hold it. The blobs may move to other backends
+//! during a read, and garbage collection deletes the old copies. The version stays the same, so its row is read
+//! again to find the new locations.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::error::map::unexpected;
 use crate::lookup::PinnedVersion;
 use crate::promotion::{self, ReadAccount, ReadMeter};
 
-/// A piece of one blob. The range counts the client's bytes.
+/// A piece of one blob. The range refers to the content as the client sees it, not to the stored bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Segment {
     pub blob: Blob,
@@ -36,7 +36,7 @@ pub struct Excerpt {
     /// The index of a blob that is read as it is stored. Its segment counts stored bytes.
     stored_place: Option<usize>,
     pub caching: Caching,
-    /// Charges the fetches from backends, if they can lead to a promotion.
+    /// Counts the reads from backends, if they can lead to a promotion to the hot tier.
     pub meter: Option<Arc<ReadMeter>>,
 }
 

@@ -1,6 +1,6 @@
-//! Keeps a backend that does not answer from holding the memory that readers of others need. Small
-//! reads hold theirs while they wait, for as long as the backend is waited for. Where there are other
-//! copies, that is not long.
+//! Limits the response memory that reads of one backend may hold, so that an unresponsive backend cannot starve reads
+//! of the others. A small read holds its memory for as long as it waits for the backend. That wait is short only if
+//! the blob has other copies.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

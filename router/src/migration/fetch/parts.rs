@@ -1,4 +1,5 @@
-//! Fetches a multipart original into an upload, so that a move that was cut continues after its last part.
+//! Copies a multipart object from a migration's source bucket into a multipart upload of the cluster, so that an
+//! interrupted move continues after its last part.
 
 use std::ops::Range;
 
@@ -17,7 +18,7 @@ use crate::migration::MigratingBucket;
 use crate::ops::put_object::forget_closed;
 use crate::{limits, lookup, lost_parts};
 
-/// Each number that an upload left out costs a request, while other moves wait.
+/// Each part number that the upload skipped costs a request, while other moves wait.
 const SKIPPED_NUMBERS_MAX: u16 = 256;
 
 /// The smallest part that S3 accepts before the last one.

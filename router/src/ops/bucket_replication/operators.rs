@@ -1,5 +1,5 @@
-//! Rules for plain S3 services belong to operators. S3 replaces or deletes all rules of a bucket at
-//! once, so these are carried over into whatever a client leaves.
+//! Protects the replication rules that only operators may change: those whose destination is a plain S3 service. S3
+//! replaces or deletes all rules of a bucket at once, so these rules are carried over into the client's result.
 
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;

@@ -1,5 +1,6 @@
-//! Who may add a replication rule. A rule copies whatever is written to the bucket, so its author must have
-//! every permission on both buckets, or be trusted with `iam:PassRole` as at AWS.
+//! Decides who may add a replication rule. A rule copies whatever is written to the bucket, so its author must have
+//! every permission on both buckets, or be trusted with `iam:PassRole` as at AWS. A *delegated* rule is not limited
+//! by the bucket owner's own access. A *link* is a bucket with one replication destination.
 
 use vaultaire_proto::LinkId;
 use vaultaire_proto::level::EVALUATOR_LEVEL;
@@ -34,7 +35,7 @@ pub async fn check(
 ) -> Result<Vec<LinkId>, Error> {
     call.identity.signer()?;
 
-    // Without a rule that withholds versions, the others of its link may send them.
+    // Once a rule that withholds versions is removed, the other rules of its link may send them.
     let widened = former.iter().filter(|rule| rule.withholds() && !new.contains(rule));
     let widened = Vec::from_iter(widened.map(ReplicationRule::link));
 

@@ -1,4 +1,5 @@
-//! The deletion of a mirrored bucket takes effect at all sites, so the bucket must be empty at all.
+//! DeleteBucket for a *mirrored* bucket, one in which all deletions replicate between sites. Its deletion takes effect
+//! at all sites, so this site first waits for the others' writes, to know that the bucket is empty everywhere.
 
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// Waits until this site has all that the others had written for the bucket when the request began.
+/// Waits until this site has everything that the others had written to the bucket when the request began.
 pub async fn wait_until_complete(
     catalog: &dyn Catalog,
     clock: &dyn Clock,
@@ -70,7 +71,7 @@ fn has_all_of(site: &str, notes: &[RecoveryPointNote], bucket: BucketId, began: 
         return false;
     };
 
-    // The recovery point is by the other site's clock. Its latest note tells how the two clocks differ.
+    // The recovery point is by the other site's clock. Its latest progress report shows how the clocks differ.
     let latest = notes.iter().filter(|note| note.sender == site).max_by_key(|note| note.noted_at);
     latest.is_some_and(|note| {
         note.noted_at >= began && note.sent_at.since_ms(until) <= note.noted_at.since_ms(began)

@@ -1,6 +1,6 @@
-//! The bucket that another region sends to, and what it prescribes for replicas: owner, encryption, locks
-//! and tier are this cluster's own. What keeps all versions out is `InvalidBucketState`, by which the sender
-//! tells it from the refusal of one.
+//! The destination bucket of an incoming replica, and the settings that it imposes: owner, encryption, locks and tier
+//! are this cluster's own. An error that blocks all versions is `InvalidBucketState`, so that the sender can
+//! distinguish it from the refusal of a single version.
 
 use std::sync::Arc;
 
@@ -42,8 +42,8 @@ pub fn unfit(message: impl Into<String>) -> Error {
     Error::with(Code::InvalidBucketState, message.into())
 }
 
-/// Objects can arrive before the entry that says that a bucket was deleted and created again. The policy of
-/// one bucket must not apply to the objects of another with its name.
+/// Objects can arrive before the site replication entry that says that a bucket was deleted and created again. The
+/// policy of one bucket must not apply to the objects of another with the same name.
 async fn checked_entry(
     ctx: &Context,
     bucket: &Bucket,
@@ -73,7 +73,7 @@ async fn checked_entry(
     Ok(entry)
 }
 
-/// The user decides, since a site that was a remote before its join still signs with that token.
+/// The signing user identifies a site, since a site that was a remote before it joined still signs with that token.
 async fn is_from_site(ctx: &Context, call: &Call) -> Result<bool, Error> {
     let user = rules::user_name(ctx, call.identity.signer()?).await?;
     let sender = user.strip_prefix(USER_PREFIX);
@@ -137,7 +137,7 @@ impl<'a> Destination<'a> {
         Ok(wanted)
     }
 
-    /// Refuses a client's rule a write that the bucket's owner is denied here.
+    /// Refuses a write by a client's replication rule if the bucket's owner is denied that write here.
     pub async fn check_owner(
         &self,
         key: &ObjectKey,
@@ -153,7 +153,7 @@ impl<'a> Destination<'a> {
         Box::pin(obstacle).await?.map_or(Ok(()), |why| Err(Error::with(Code::AccessDenied, why)))
     }
 
-    /// The tier that a storage class means. None: where new objects lie.
+    /// The tier that a storage class maps to. None: the tier of new objects.
     pub async fn tier(&self, class: &str) -> Result<Option<String>, Error> {
         if class.is_empty() {
             return Ok(None);
@@ -177,7 +177,7 @@ impl<'a> Destination<'a> {
         Ok(Some(tier).filter(|tier| ctx.settings.targets.hot_tier().as_ref() != Some(tier)))
     }
 
-    /// A version as this bucket's owner has it.
+    /// Validates an incoming version, and gives it this bucket's owner and no ACL.
     pub fn adopt(&self, entry: VersionEntry) -> Result<VersionEntry, Error> {
         let (id, now) = (entry.id(), self.ctx.clock.now());
         if !id.is_of_version() {

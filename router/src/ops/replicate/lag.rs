@@ -1,4 +1,5 @@
-//! Tells another region what its buckets lack, so that it can decide whether clients may fail back to it.
+//! Reports to another region how far replication from this cluster to its buckets lags behind, so that it can decide
+//! whether clients may fail back to it. A *link* is a bucket with one replication destination.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +33,7 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
             let heard = links.heard(&remote.name);
             receipts.extend(heard.map(|heard| ShardReceipt { shard, receipt: heard.receipt }));
 
-            // The queue of a backup is outdated, and this may be a test copy that never sends it.
+            // A backlog that was restored from a backup is outdated, and a test copy may never send it.
             if remote.is_paused_by_restore(&status) {
                 continue;
             }
@@ -83,8 +84,8 @@ fn failed_ms(progress: &LinkProgress, now: TimeMs) -> Option<u64> {
     newest.map(|at| now.since_ms(at))
 }
 
-/// The remotes that are the caller. A region that was created again has a new cluster ID, so only its
-/// name tells.
+/// The remotes that refer to the caller. A region that was created again has a new cluster ID, so only its
+/// name identifies it.
 fn leading_to(caller: Sender<'_>, mut remotes: Vec<Remote>, of_shards: &[Links]) -> Vec<Remote> {
     let has_answered = |remote: &Remote| {
         let mut heard = of_shards.iter().filter_map(|links| links.heard(&remote.name));

@@ -1,6 +1,6 @@
-//! Decides whether another region may lift a legal hold or shorten a retention here. The stored policy of
-//! remotes predates such changes and does not name their actions, so they are allowed unless a policy denies them.
-//! A rule that acts as the owner can do only what the owner could.
+//! Decides whether an incoming replica may lift a legal hold or shorten a retention here. The stored policy of other
+//! regions' users predates such changes and does not name their actions, so they are allowed unless a policy denies
+//! them. A replication rule that acts as the bucket's owner can do only what the owner could.
 
 use http::HeaderName;
 use vaultaire_proto::Consistency;

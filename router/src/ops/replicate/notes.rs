@@ -1,4 +1,6 @@
-//! What regions tell each other of how far they have got.
+//! Answers the replication calls of another region that carry no object: its greeting, its progress reports (*notes*)
+//! and its requests to catch up before clients fail back. A progress report has *recovery points*: the times up to
+//! which all writes have arrived here. A *link* is a bucket with one replication destination.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,7 +21,7 @@ use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::{commit, regions, request_id};
 
-/// How long a region that clients return to waits for what they have written here.
+/// How long a region that clients fail back to waits for the writes that they made here.
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(20);
 const FRESH: Consistency = Consistency::Linearizable;
@@ -27,13 +29,13 @@ const FRESH: Consistency = Consistency::Linearizable;
 /// The region that has sent a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Sender<'a> {
-    /// As this cluster calls it.
+    /// The sender's name in this cluster.
     pub name: &'a str,
     pub cluster: ClusterId,
 }
 
 impl<'a> Sender<'a> {
-    /// The links of a shard that lead to it. Until a remote has answered a note, only its name tells.
+    /// The shard's links to the sender. Until a remote has answered a progress report, only its name identifies it.
     pub fn links(self, all: &'a Links) -> impl Iterator<Item = &'a Link> {
         let leads_there = move |link: &&Link| match all.heard(&link.remote) {
             Some(heard) => heard.cluster == self.cluster,
@@ -94,7 +96,7 @@ pub async fn note(
     }: ProgressReport,
 ) -> Result<RegionAnswer, Error> {
     check_is_another(ctx, sender)?;
-    // The key of the request was read behind a barrier, so this node's rows are new enough.
+    // The request's access key was read linearizably, so this node's rows are recent enough.
     let (catalog, stale) = (&*ctx.catalog, Consistency::Stale);
     let is_repairing = regions::repairing::is_repairing(ctx).await?;
     let (mut recovery_points, mut buckets) = (Vec::new(), Vec::new());
@@ -131,7 +133,7 @@ pub async fn note(
     }
 }
 
-/// What each shard has taken last from these sources.
+/// The highest-numbered change that each shard has accepted from each of these senders.
 async fn taken(ctx: &Context, sources: BTreeSet<u64>) -> Result<Vec<Taken>, Error> {
     if sources.is_empty() {
         return Ok(Vec::new());
@@ -142,7 +144,7 @@ async fn taken(ctx: &Context, sources: BTreeSet<u64>) -> Result<Vec<Taken>, Erro
     Ok(all.filter(|taken| sources.contains(&taken.source)).collect())
 }
 
-/// Waits until all that was written here so far, for a bucket of the sender, has arrived there.
+/// Waits until all writes made here so far have arrived in the sender's bucket `destination`.
 pub async fn catch_up(
     ctx: &Context,
     sender: Sender<'_>,

@@ -1,5 +1,5 @@
-//! What another region may read: the list of versions, to compare it with its own, and the bytes of a
-//! version that both should have, to replace those that it has lost.
+//! Answers the reads of another region: the list of versions, which it compares with its own, and the bytes of a
+//! version that both should have, with which it repairs a lost copy.
 
 use std::sync::Arc;
 
@@ -96,8 +96,8 @@ pub struct WantedBytes {
     pub place: u32,
 }
 
-/// A region that only receives knows no other name than its own bucket's. So the buckets that send to that one
-/// are searched too.
+/// A region that only receives replicas knows only the name of its own bucket. So the buckets that replicate to that
+/// one are searched too.
 pub async fn fetch(
     ctx: &Arc<Context>,
     call: &Call,
@@ -144,14 +144,14 @@ async fn fetch_from(
     let id_text = headers::version_text(*null, *id);
     let wanted = Wanted { version: Some(&id_text), ..Wanted::of(call).with(READ, key) };
     let version = access::object::find(ctx, &of.bucket, wanted, Manifest::Include).await?;
-    // What no rule has asked for stays in this region.
+    // A version that no replication rule has selected stays in this region.
     if version.id != *id || version.replication.status == ReplicationStatus::Unasked {
         return Err(Error::new(Code::NoSuchVersion));
     }
     let place = usize::try_from(*place).unwrap_or(usize::MAX);
     let mut bytes =
         ObjectReader::new(Arc::clone(ctx)).replica_blob(of.bucket.id, key, &version, place)?;
-    // Bytes that are lost here too are a refusal, and no broken connection.
+    // Reading the first chunk now makes data that is lost here too an error, and not a broken connection.
     let bytes = stream::iter(bytes.try_next().await?.map(Ok)).chain(bytes);
     Ok(Reply::new(s3s::Body::http_body_unsync(StreamBody::new(bytes.map_ok(Frame::data)))))
 }

@@ -1,4 +1,5 @@
-//! Receives the removals of another region. `proto/src/state/removal.rs` decides their effect.
+//! Receives the deletions of versions and delete markers that another region replicates to this one.
+//! `proto/src/state/removal.rs` decides their effect.
 
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::RemoveReplica;

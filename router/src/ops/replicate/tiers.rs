@@ -1,4 +1,5 @@
-//! The tier that replicas are written to: what it costs, and what an archive needs besides their bytes.
+//! The tier in which incoming replicas are stored: reports its prices to the sending region, chooses where a small
+//! replica is written first, and marks replicas in an archive tier as needing a restore.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +23,7 @@ use crate::place::tier::TierError;
 use crate::regions::owner_permissions;
 use crate::{commit, request_id};
 
-/// What replicas of a class cost here. Fails if its tier cannot keep them as safely as new objects.
+/// The price of storing replicas of a class here. Fails if its tier cannot keep them as safely as new objects.
 pub async fn price(to: &Destination<'_>, class: &str) -> Result<TierPrice, Error> {
     let (ctx, named) = (to.ctx, to.tier(class).await?);
     let targets = &ctx.settings.targets;
@@ -59,8 +60,8 @@ fn of_copies(book: &Book, tier: &Tier, copies: usize) -> Option<TierPrice> {
     })
 }
 
-/// The class in which a replica that was put whole is stored first. Only the tier mover writes packs,
-/// so a replica that belongs in one begins where new objects do.
+/// The class in which a single-part replica is stored first. Only the tier mover writes packs, the files that hold
+/// many small objects, so a replica that belongs in one starts in the tier of new objects.
 pub async fn first_class<'a>(
     to: &Destination<'_>,
     class: &'a str,
@@ -83,8 +84,8 @@ pub fn is_staged(to: &Destination<'_>, bytes: &ReplicaBytes, tier: &str) -> bool
     blob.copies.iter().all(|copy| !to.ctx.settings.targets.is_in_tier(copy.backend, tier))
 }
 
-/// Notes that a replica needs a restore, if its bytes went to an archive. The mover would do so too, but not
-/// while moves are paused, and until then it could neither be read nor restored.
+/// Records that a replica needs a restore, if its bytes went to an archive. The tier mover would do so too, but not
+/// while moves are paused, and until then the replica could neither be read nor restored.
 pub async fn note_archive(
     to: &Destination<'_>,
     (key, version): (&ObjectKey, VersionSelector),
@@ -103,7 +104,7 @@ pub async fn note_archive(
         TierMove { transition: sent.transition, finished: false, archive: Some(class.to_owned()) };
     let set = SetPlacement::written(PlacementChange::in_move(Vec::new(), tier_move));
 
-    // It is rejected if the mover was first.
+    // The command is rejected if the tier mover was first.
     for operation in set.into_operations(&*ctx.catalog) {
         commit::commit(ctx, ctx.shard(&to.bucket, key), request_id::fresh(), operation).await?;
     }
@@ -111,7 +112,7 @@ pub async fn note_archive(
 }
 
 impl<'a> Destination<'a> {
-    /// Checks what new rules would need, and tells what each of their classes costs.
+    /// Checks that this bucket meets the needs of new replication rules, and returns the price of each class.
     pub async fn inspect(
         &self,
         storage_classes: &[String],

@@ -1,5 +1,5 @@
-//! Takes the versions of another region: stores their bytes by this cluster's rules, compares them with
-//! the checksum that was recorded when the client wrote, and commits them under their own ids.
+//! Receives the versions that another region replicates: stores their bytes by this cluster's settings, compares them
+//! with the checksum that was recorded when the client wrote them, and commits them under their original version IDs.
 
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_proto::catalog::queries;
@@ -38,7 +38,7 @@ pub(super) const MARKER: &[&str] = &["s3:ReplicateDelete"];
 const TAGS: &[&str] = &["s3:ReplicateObject", "s3:ReplicateTags"];
 /// Versions of one offer that are looked up or committed at a time.
 const OFFERED_AT_ONCE: usize = 64;
-/// More buckets than replicate one version.
+/// A limit above the number of buckets that one version replicates to.
 const ERASED_IN_MAX: usize = 64;
 
 pub async fn offer(to: &Destination<'_>, replicas: Vec<Replica>) -> Result<RegionAnswer, Error> {
@@ -155,7 +155,7 @@ pub async fn begin(to: &Destination<'_>, replica: Replica) -> Result<RegionAnswe
         return Ok(RegionAnswer::Done);
     }
     let (Version { id, owner, mut attributes, body, .. }, _) = new_version(to, &replica).await?;
-    // The upload tells its parts where to go, so its class must mean a tier.
+    // The parts go to the tier of the upload's class, so that class must map to a tier.
     to.tier(&replica.storage_class).await?;
     attributes.storage_class.clone_from(&replica.storage_class);
     let command = command(to, &replica.key, OBJECT, request_id::fresh());
@@ -246,7 +246,7 @@ fn actions(entry: &VersionEntry) -> &'static [&'static str] {
     }
 }
 
-/// An object that brings its bytes. Without a retention of its own it gets the bucket's, as at AWS.
+/// The version for a replica that comes with its bytes. Without a retention it gets the bucket's default, as at AWS.
 async fn new_version<'a>(
     to: &'a Destination<'_>,
     replica: &'a Replica,
@@ -278,7 +278,7 @@ fn upload_id(to: &Destination<'_>, key: &ObjectKey, version: VersionId) -> Uploa
     upload_of_replica(to.ctx.shard(&to.bucket, key), to.bucket.id, key, version)
 }
 
-/// The parts that are stored as they are described.
+/// The parts that are already stored and match their description.
 async fn arrived(
     to: &Destination<'_>,
     (key, version): (&ObjectKey, VersionId),
@@ -342,7 +342,7 @@ async fn commit(
 ) -> Result<(), Error> {
     let keeps_locks = Box::pin(locks::must_be_kept(to, replica)).await?;
 
-    // A late repeat gets the remembered answer, and does not bring back what was removed meanwhile.
+    // A late duplicate gets the stored response, and does not restore a version that was removed meanwhile.
     let mut fields = FieldHasher::default();
     fields.number(to.bucket.id.0);
     fields.number(u64::from(bytes == ReplicaBytes::Absent));

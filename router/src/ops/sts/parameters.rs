@@ -24,7 +24,7 @@ impl Parameters {
         if call.query.has("Action") || call.query.has("X-Amz-Signature") {
             return Ok(Self(call.query.clone()));
         }
-        // Nobody has to sign this, so it must not take the memory of a whole XML document.
+        // This request may be anonymous, so it must not reserve the memory of a whole XML document.
         let length = verify::announced_length(call)?;
         match length.ok_or_else(|| Error::new(Code::MissingContentLength))? {
             0 => return Err(missing("Action")),
@@ -84,7 +84,7 @@ impl Parameters {
         })
     }
 
-    /// What limits the session. Empty: nothing.
+    /// The session policy. Empty: there is none.
     pub fn policy(&self, ctx: &Context) -> Result<&str, Error> {
         // Without them the session could do more than its caller meant.
         if self.0.iter().any(|(name, _)| name.starts_with("PolicyArns.")) {

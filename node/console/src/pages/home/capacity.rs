@@ -1,4 +1,4 @@
-//! The object data in each tier, and how full the file systems of its disks are.
+//! The capacity section of the home page: the object data in each tier, and how full the file systems of its disks are.
 
 use std::collections::BTreeMap;
 

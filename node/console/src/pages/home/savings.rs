@@ -1,4 +1,4 @@
-//! The savings on the first page: the latest month, and the total over time.
+//! The savings from tiering on the home page: the latest month, and the total over time.
 
 use std::collections::BTreeMap;
 

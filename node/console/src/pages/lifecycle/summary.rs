@@ -1,4 +1,4 @@
-//! A lifecycle rule in words. Every filter is named, so that no rule appears to cover more than it does.
+//! Describes a lifecycle rule in words. Every filter is named, so that no rule appears to cover more than it does.
 
 use crate::html::words::counted;
 use crate::s3::xml::Element;

@@ -1,4 +1,4 @@
-//! The tags and locks of a version.
+//! The forms for the tags, the retention and the legal hold of an object version.
 
 use axum::http::{HeaderMap, Method, StatusCode};
 use maud::{Markup, html};
@@ -43,7 +43,7 @@ pub async fn section(
     };
     let may_tag = permissions.on_object(tag_actions, key).await?;
     let may_retain = permissions.on_object(&["s3:PutObjectRetention"], key).await?;
-    // The button depends on the present state, which only those who may read it are told.
+    // The button depends on the current state, which only users who may read it learn.
     let may_hold =
         permissions.on_object(&["s3:PutObjectLegalHold", "s3:GetObjectLegalHold"], key).await?;
 

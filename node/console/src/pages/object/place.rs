@@ -1,4 +1,4 @@
-//! Where an object lies, why, and what each tier would cost.
+//! The section of an object's page that shows its tier, why it is there, and what it would cost in each tier.
 
 use maud::{Markup, html};
 use vaultaire_learner::objects::hazards::likely_spans;

@@ -1,4 +1,4 @@
-//! The versions of one key.
+//! The list of versions on an object's page, with the buttons that restore or delete one.
 
 use axum::http::Method;
 use maud::{Markup, html};
@@ -15,10 +15,10 @@ use crate::s3::history::KeyHistory;
 use crate::s3::lists::{ListScope, Listed, Listing, PAGE_MAX};
 use crate::visit::Visit;
 
-/// Each line names the key three times.
+/// Kept small, because each row contains the key three times.
 const SHOWN_VERSIONS_MAX: usize = 25;
 
-/// Who may not list versions is shown none.
+/// The list is empty for a user who may not list versions.
 pub async fn list(visit: &Visit<'_>, permissions: &Permissions<'_>) -> PageResult<Markup> {
     let may_restore = permissions.on_object(&["s3:PutObject"], visit.field("key")).await?;
     let may_remove = permissions.on_object(&["s3:DeleteObjectVersion"], visit.field("key")).await?;
