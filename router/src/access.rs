@@ -1,6 +1,6 @@
 //! Access control. A bucket's owner may do everything that no policy denies, and everybody else only
-//! what a policy or an ACL allows. A restricted user, one to whom user or group policies apply, may do only
-//! what policies allow, in its own buckets too. The policy of an access key or a session can only narrow that.
+//! what a policy or an ACL allows. A *restricted* user, such as one with a policy of its own, may do only what
+//! policies allow, in its own buckets too. The policy of an access key or a session can only narrow that.
 //!
 //! Every operation on a bucket begins here. A decision can depend on the object's ACL or tags, so
 //! operations get versions only from [`object`], which returns the version that it authorized.

@@ -52,7 +52,7 @@ pub struct NewVersion<'a> {
     /// None: the version is written now.
     earlier: Option<Envelope>,
     write: WriteKind,
-    /// Of the object that the console copies. An MD5 that the source shows already needs no concealing.
+    /// The ETag of the object that the console copies. An MD5 that the source already shows needs no concealing.
     source_etag: Option<ETag>,
 }
 

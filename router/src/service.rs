@@ -111,7 +111,7 @@ struct Inner {
 struct Parties {
     user: Option<UserId>,
     session: Option<Arc<Session>>,
-    /// Of the bucket. S3 names it with every refusal.
+    /// The bucket's region, which S3 names with every refusal.
     region: Option<String>,
 }
 

@@ -182,7 +182,7 @@ struct Archive {
     /// None: it has ended.
     writer: Option<ZipWriter<StreamWriter<Written>>>,
     written: Written,
-    /// Of the announced `Content-Length`.
+    /// The bytes that remain of the announced `Content-Length`.
     remaining_bytes: u64,
     /// The names take memory until the download ends.
     _slot: Option<OwnedSemaphorePermit>,

@@ -61,7 +61,7 @@ async fn answer(request: &mut PageRequest) -> PageResult {
     let request = &*request;
     let limits = &request.console.limits;
     let (page, right) = match route {
-        // It applies its own limit, so that a refusal is JSON too.
+        // The handler applies its own limit, so that a refusal is JSON too.
         Route::Program(page) => return page(request).await,
         Route::Open(page) => return limits.sign_ins.run(&request.slot, page(request)).await,
         Route::SignedIn(page) => (page, ClusterRight::None),

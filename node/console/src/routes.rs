@@ -33,11 +33,11 @@ pub const BULK: [&str; 12] = [
 pub type Page = for<'a> fn(&'a Visit<'a>) -> BoxFuture<'a, PageResult>;
 
 pub enum Route {
-    /// It ignores cookies, so it may be called from anywhere.
+    /// An endpoint for programs. It ignores cookies, so it may be called from anywhere.
     Program(for<'a> fn(&'a PageRequest) -> BoxFuture<'a, PageResult>),
     Open(for<'a> fn(&'a PageRequest) -> BoxFuture<'a, PageResult>),
     SignedIn(Page),
-    /// It needs `vaultaire:Operate`, even to show its confirmation.
+    /// A page that needs `vaultaire:Operate`, even to show its confirmation.
     Operator(Page),
 }
 

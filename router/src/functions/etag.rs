@@ -12,7 +12,7 @@ use crate::functions::decoding::Encoding;
 
 const HALF: usize = 8;
 
-/// It looks like that of a multipart upload, so that no client takes it for an MD5.
+/// The ETag looks like that of a multipart upload, so that no client takes it for an MD5.
 ///
 /// Nothing derived from the object's content is hashed. A reader of a redacted result could otherwise
 /// test guesses of the original against the ETag.

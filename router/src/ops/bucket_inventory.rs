@@ -37,7 +37,7 @@ pub const FIELDS: [&str; 15] = [
     "ObjectOwner",
 ];
 
-/// It leaves room in a key for the names of the files.
+/// The longest destination prefix, which leaves room in a key for the names of the files.
 pub const PREFIX_BYTES_MAX: usize = 768;
 
 const ID_LEN_MAX: usize = 64;

@@ -21,7 +21,7 @@ pub const NODE: Level = Level::Of(FailureDomain::Node);
 /// The number of failure domains of each kind that hold a copy, up to the bucket's replication factor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Safety {
-    /// Of the kind that the bucket names.
+    /// The failure domains of the kind that the bucket names.
     pub domains: usize,
     pub nodes: usize,
     pub devices: usize,

@@ -29,7 +29,7 @@ static EDITION: LazyLock<String> = LazyLock::new(|| {
 const NOTICE: &str = "notice";
 const NOTICE_LEN_MAX: usize = 500;
 
-/// It is in the navigation only if the program was built with GraphQL.
+/// The GraphQL page, which is in the navigation only if the program was built with GraphQL.
 const QUERY_PATH: &str = "/ask";
 
 /// The entries of the navigation, who sees each, and what the paths of its pages begin with.

@@ -29,7 +29,7 @@ pub struct Progress {
     skipped: u64,
     /// Objects that changed after the confirmation page.
     changed: u64,
-    /// Of this batch.
+    /// The failures of this batch only.
     failures: Vec<(String, Problem)>,
 }
 

@@ -58,7 +58,7 @@ impl Element {
         self.children.iter().filter(move |child| child.name == name)
     }
 
-    /// Of the first element at a path such as `Expiration/Days`. Empty if there is none.
+    /// The text of the first element at a path such as `Expiration/Days`. Empty if there is none.
     pub fn text(&self, path: &str) -> &str {
         let found = path
             .split('/')

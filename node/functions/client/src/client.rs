@@ -11,7 +11,7 @@ use crate::call::{Call, Failure, Reply};
 use crate::child::{ChildRunner, PROGRAM};
 use crate::connection::{self, ExchangeError};
 
-/// Is told why a child runner was replaced.
+/// Receives the reason why a child runner was replaced.
 pub trait Observer: Debug + Send + Sync {
     fn runner_replaced(&self, cause: &str);
 }

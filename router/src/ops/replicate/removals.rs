@@ -1,5 +1,5 @@
-//! Receives the deletions of versions and delete markers that another region replicates to this one.
-//! `proto/src/state/removal.rs` decides their effect.
+//! Receives a *removal*: another region's report that it has deleted a version or a delete marker by its ID.
+//! `proto/src/state/removal.rs` decides the effect here. Unless the bucket is mirrored, data versions are kept.
 
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::RemoveReplica;
