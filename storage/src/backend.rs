@@ -1,5 +1,6 @@
-//! The trait that every backend implements. A backend stores streams of bytes under opaque
-//! write-once keys. Which blob goes where, and what it means, is decided elsewhere.
+//! The trait that every backend (a disk or a cloud bucket) implements. A backend stores blobs, which are
+//! immutable byte streams, under opaque write-once keys. The catalog, which is the cluster's replicated
+//! metadata, records which object each blob belongs to and where its copies are.
 
 use std::fmt::Debug;
 use std::ops::Range;
@@ -24,8 +25,8 @@ pub const LIST_PAGE_MAX: usize = 10_000;
 /// Between nodes, a range or a body of at most this size travels in one message, which costs much less.
 pub const SMALL_TRANSFER_BYTES_MAX: u64 = 64 << 10;
 
-/// A place that stores blobs. No method has a default, so that no backend forgets a question. Those around
-/// another one are a [`Layer`](crate::layer::Layer), which passes on what it does not change.
+/// A store for blobs. No method has a default, so every backend must implement each one. A backend that
+/// wraps another is a [`Layer`](crate::layer::Layer), which forwards the operations that it does not change.
 #[async_trait]
 pub trait Backend: Send + Sync + Debug {
     /// The id that placements refer to.
@@ -59,7 +60,7 @@ pub trait Backend: Send + Sync + Debug {
     /// Returns a blob's size without reading it.
     async fn head(&self, key: &BackendKey) -> Result<BlobInfo, Error>;
 
-    /// Returns what a blob says of itself without reading it. What nobody has told it is empty.
+    /// Returns the attributes stored with a blob, without reading it. Attributes that were not stored are empty.
     async fn describe(&self, key: &BackendKey) -> Result<BlobDescription, Error>;
 
     /// Deletes a blob. Succeeds if there is none.
@@ -84,41 +85,40 @@ pub trait Backend: Send + Sync + Debug {
         attributes: &BlobAttributes,
     ) -> Result<StoredBlob, Error>;
 
-    /// Makes an archived blob readable for some days. It asks the archive for that unless it was
-    /// done, and tells how far it is: repeat it until the blob can be read. Other blobs always can.
+    /// Requests a restore of an archived blob unless one was already requested, and returns its progress.
+    /// Callers repeat the call until the blob is readable. A blob that is not archived is always readable.
     async fn restore(&self, key: &BackendKey, order: RestoreOrder) -> Result<RestoreStatus, Error>;
 
-    /// Returns a blob to its archive, if that does not happen by itself when the time is over.
+    /// Returns a restored blob to its archive, if the store does not do so itself when the restore expires.
     async fn end_restore(&self, key: &BackendKey) -> Result<(), Error>;
 
     /// Aborts unfinished uploads of keys with the prefix, such as a killed process leaves, and
     /// returns their number. Some stores keep their bytes, and charge for them, without listing
-    /// them. The caller knows that nobody writes under the prefix any more.
+    /// them. The caller must ensure that nothing writes under the prefix any more.
     async fn abort_unfinished(&self, prefix: &str) -> Result<usize, Error>;
 
     /// How many deleted blobs with the prefix the store still has, and charges for, as old versions.
     async fn count_hidden(&self, prefix: &str) -> Result<usize, Error>;
 
-    /// Rules of the store's own that delete blobs or make them unreadable, each as a sentence.
+    /// Describes each of the store's own lifecycle rules that deletes blobs or makes them unreadable.
     async fn harmful_rules(&self) -> Result<Vec<String>, Error>;
 
     /// Whether the names of objects may be stored here. Another node may have to be asked.
     async fn stores_names(&self) -> Result<bool, Error>;
 
-    /// Verifies that this is still the right backend, without writing. It must be called before
-    /// blobs are deleted for lack of a row: at the place of another backend, no blob has one.
+    /// Verifies the backend's identity, without writing. Call it before deleting blobs that have no catalog
+    /// row: if the location belonged to another backend, none of its blobs would have one.
     async fn identify(&self) -> Result<(), Error>;
 
-    /// Verifies the same, and tells how much room is left for blobs. `None` where there is no limit,
-    /// or where nobody knows it.
+    /// Verifies the identity too, and returns the space left for blobs. `None` if it is unlimited or unknown.
     async fn space(&self) -> Result<Option<Space>, Error>;
 
-    /// Proves that a backend takes writes: one that hangs or is read-only may go on answering reads. A disk
-    /// fails within seconds, and can be asked as often as wanted. Other stores charge for it, and are only
-    /// written to after a failed write.
+    /// Verifies that the backend accepts writes: one that hangs or is read-only may still answer reads. A disk
+    /// fails within seconds, and can be probed at any rate. Cloud stores charge for requests, so they are
+    /// probed only after a failed write.
     async fn prove_writable(&self) -> Result<(), Error>;
 
-    /// Verifies that the backend is reachable, the right one, and writable if that can be told.
+    /// Verifies that the backend is reachable, has the right identity and, where detectable, is writable.
     async fn check(&self) -> Result<(), Error>;
 }
 
@@ -137,8 +137,8 @@ pub enum BackendKind {
 }
 
 impl BackendKind {
-    /// Whether the bytes are on one node, so that each node has its own backend of a name. Other
-    /// backends are the same from every node.
+    /// Whether the data is local to one node, so that each node has its own backend under this name. All
+    /// nodes share the other kinds.
     pub fn is_of_node(self) -> bool {
         match self {
             Self::Disk | Self::Memory => true,
@@ -193,7 +193,7 @@ pub struct Capabilities {
 pub struct RestoreOrder {
     pub speed: RestoreSpeed,
     pub days: u32,
-    /// A copy that expires earlier is renewed.
+    /// A restored copy that would expire before this time is renewed.
     pub until: TimeMs,
 }
 
@@ -202,12 +202,13 @@ pub struct RestoreOrder {
 pub enum RestoreStatus {
     Underway,
     Readable {
-        /// When the archive takes it back. None: it never does by itself.
+        /// When the restored copy expires. `None`: it never expires by itself.
         until: Option<TimeMs>,
     },
 }
 
-/// What a copy says about itself, so that a catalog can be rebuilt from backends alone.
+/// The object name and other facts stored with a blob (its label), so that a catalog can be rebuilt from
+/// backends alone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BlobAttributes {
     pub bucket: String,
@@ -218,8 +219,8 @@ pub struct BlobAttributes {
     pub size_bytes: Option<u64>,
     /// The content type, as the client gave it.
     pub content_type: Option<String>,
-    /// Bucket, key and version of an encrypted object, encrypted too. It is stored instead of them.
-    /// `None`: they are not secret.
+    /// The encrypted bucket, key and version of an encrypted object, stored instead of the plain names.
+    /// `None`: the names are not secret.
     pub encrypted_name: Option<Vec<u8>>,
     /// `None` for blobs that were written below command level 21.
     pub envelope: Option<Envelope>,

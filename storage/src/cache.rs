@@ -1,8 +1,9 @@
-//! The read cache: bytes that were fetched from stores, in memory and optionally in a directory.
+//! The read cache: bytes that were fetched from stores, in memory and optionally in a directory. Its unit is
+//! the piece: the part of one fixed-size block that a read requested.
 //!
-//! It is not a backend and not a layer, so nothing that verifies, repairs or deletes copies can reach
-//! it. It holds only immutable content, and callers find out first which content a client may read.
-//! Nothing is therefore invalidated, and the bytes of a deleted object are never read again and expire.
+//! It is not a backend or a wrapper around one, so code that verifies, repairs or deletes copies never reads
+//! cached bytes. It holds only immutable content, and callers first determine which content a client may
+//! read. Nothing therefore needs invalidation: a deleted object's bytes are never read again, and expire.
 
 pub mod piece;
 mod index;
@@ -174,7 +175,7 @@ impl ReadCache {
         }
     }
 
-    /// Of memory and directory together.
+    /// The combined capacity of memory and directory.
     pub fn capacity_bytes(&self) -> u64 {
         let on_disk = self.settings.directory.as_ref().map_or(0, |one| one.size_bytes);
         self.settings.memory_bytes.saturating_add(on_disk)

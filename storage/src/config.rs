@@ -43,7 +43,7 @@ pub struct DiskConfig {
     /// Instead of `path`: a folder on each disk. [`BackendConfig::split`] makes a backend of each.
     #[serde(default)]
     pub paths: Vec<PathBuf>,
-    /// For trials: the archive of AWS that the folder behaves as, `GLACIER` or `DEEP_ARCHIVE`.
+    /// For trials: the AWS archive class that the folder simulates, `GLACIER` or `DEEP_ARCHIVE`.
     #[serde(default)]
     pub acts_as: Option<String>,
     /// How long a restore takes there.
@@ -97,7 +97,7 @@ impl DiskConfig {
 #[serde(deny_unknown_fields)]
 pub struct MemoryConfig {}
 
-/// What is configured of every store that all nodes can reach.
+/// The settings that all cloud backends have in common.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreSettings {
     pub location: StoreLocation,
@@ -109,7 +109,7 @@ pub struct StoreSettings {
     pub conditional_put: bool,
     /// Whether deletions remove the versions that the bucket keeps.
     pub delete_versions: bool,
-    /// Whether the configuration says that these are to be kept.
+    /// Whether the configuration explicitly says to keep the bucket's versions.
     pub keeps_versions: bool,
     pub month_max: MonthlyCaps,
 }
@@ -138,7 +138,7 @@ impl BackendConfig {
         Ok(disk.paths.iter().map(at).collect())
     }
 
-    /// The settings of a store that all nodes can reach, and `None` for others.
+    /// The common settings of a cloud backend. `None` for other kinds.
     pub fn store(&self) -> Option<StoreSettings> {
         match self {
             Self::Disk(_) | Self::Memory(_) => None,
@@ -161,7 +161,7 @@ impl BackendConfig {
         archive_class(&self.storage_class()?)
     }
 
-    /// Refuses what could never work, with the setting that is wrong.
+    /// Validates the settings. The error names the setting that is wrong.
     pub fn check(&self) -> Result<(), (&'static str, String)> {
         match self {
             Self::Disk(config) => config.check(),

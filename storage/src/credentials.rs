@@ -1,5 +1,5 @@
-//! Credentials of an endpoint: the configured ones, or those that AWS's own tools would use. The
-//! latter may expire or be replaced, so they are looked up again in time.
+//! Provides the credentials for an S3 endpoint: the configured ones, or those that the AWS credential chain
+//! finds. The latter may expire or be replaced, so they are cached and refreshed in time.
 
 mod places;
 mod environment;
@@ -76,8 +76,8 @@ pub fn looked_up(
     Ok(Arc::new(FoundCredentials::new(places)))
 }
 
-/// What a place gives. After `not_loaded` the next place is searched. A `provider_error` may pass by
-/// itself, and an `invalid_configuration` does not.
+/// The result of one credential source. After `not_loaded` the next source is tried. A `provider_error` may
+/// be transient, and an `invalid_configuration` is permanent.
 type Found<T = Credentials> = Result<T, CredentialsError>;
 
 /// Where credentials are looked up.
@@ -134,7 +134,7 @@ impl<S: Source> CredentialProvider for FoundCredentials<S> {
         let valid = self.held().filter(Held::is_valid);
         let _turn = match &valid {
             Some(held) if !held.is_due() => return Ok(Arc::clone(&held.credential)),
-            // The others go on with what is still valid.
+            // During a refresh, other requests use the credentials that are still valid.
             Some(held) => match self.turn.try_lock() {
                 Ok(turn) => turn,
                 Err(_) => return Ok(Arc::clone(&held.credential)),
@@ -181,7 +181,7 @@ impl<S: Source> CredentialProvider for FoundCredentials<S> {
     }
 }
 
-/// Credentials that can sign. The library panics at a key or a token that no header can hold.
+/// Validates credentials. The library panics on a key or token that is not a valid header value.
 fn usable(key_id: &str, secret: &str, token: Option<&str>, expires: Option<SystemTime>) -> Found {
     let token = token.filter(|token| !token.is_empty());
     if token.into_iter().chain([key_id]).any(|text| HeaderValue::from_str(text).is_err()) {
@@ -192,7 +192,7 @@ fn usable(key_id: &str, secret: &str, token: Option<&str>, expires: Option<Syste
     Ok(Credentials::new(key_id, secret, token.map(str::to_owned), expires, "found"))
 }
 
-/// An error with its causes, which alone say what was wrong.
+/// Formats an error with its causes, because only those say what was wrong.
 fn told(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(error.source(), |cause| cause.source());
     causes.fold(error.to_string(), |told, cause| format!("{told}: {cause}"))

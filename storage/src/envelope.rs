@@ -1,5 +1,5 @@
-//! The facts that recovery needs to use a blob without its row. They are stored with the blob's names,
-//! in a label or in the metadata of a store, and contain nothing secret.
+//! The envelope: the facts that disaster recovery needs to use a blob whose catalog row is lost. It is stored
+//! with the blob's object name, in its label or in a cloud store's metadata, and contains nothing secret.
 //!
 //! | Bytes, little-endian | |
 //! |---|---|
@@ -43,22 +43,23 @@ pub struct Envelope {
     /// When the object was written. A move or a repair does not make it newer.
     pub created: TimeMs,
     /// Whether `created` is the start of the upload. Overlapping uploads take effect in the order in
-    /// which they end, which the backend's own time tells.
+    /// which they end, which the backend's own timestamp shows.
     pub is_upload_start: bool,
     /// Whether the object came from the source of a migration, whose clock gave `created`. False: it
     /// is not known. Readers that do not know this flag ignore it.
     pub is_migrated: bool,
     pub is_compressed: bool,
     pub is_encrypted: bool,
-    /// Of the stored bytes. A PUT does not know it in advance, so the backend adds it if it writes
-    /// the envelope after it has seen the whole body.
+    /// The checksum of the stored bytes. A PUT does not know it in advance, so the backend adds it if it
+    /// writes the envelope after it has seen the whole body.
     pub crc64nvme: Option<u64>,
     pub settings: Settings,
     pub write: WriteKind,
     pub bucket: Option<BucketDigest>,
 }
 
-/// A blob is stored before its request is decided, so that of a conditional write may have been refused.
+/// How a blob was written. A blob is stored before its request commits, so a conditional write that was
+/// refused may have left one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteKind {
     /// Also a move, a repair, or any write of an earlier release.
@@ -67,7 +68,7 @@ pub enum WriteKind {
     IfMatch,
     /// A copy of another blob that had no row.
     Salvage,
-    /// A copy of deleted data that backups retain. A restore may relink it, and never salvages it.
+    /// A copy of deleted data that backups retain. A restore may attach it to its row again, but never salvages it.
     Retained,
 }
 
@@ -168,7 +169,7 @@ impl Envelope {
         Self { settings: Settings::of(attributes), ..self }
     }
 
-    /// Records the bucket, once every node can read that.
+    /// Records the bucket's digest, once every node's release can read that format.
     pub fn in_bucket(self, catalog: &dyn Catalog, bucket: &Bucket) -> Self {
         Self {
             bucket: catalog.supports(DEFAULT_BACKUPS_LEVEL).then(|| BucketDigest::of(bucket)),

@@ -12,8 +12,8 @@ use crate::failure::Failure;
 /// The cause beneath an error, whatever library it came from.
 pub type Source = Box<dyn std::error::Error + Send + Sync>;
 
-/// How long a backend is left alone whose owner has limited it. Limits of a day end at midnight, and
-/// whoever raises one expects writes to go on soon.
+/// How long a backend is avoided after it reaches a usage limit set by its owner. Daily limits reset at
+/// midnight, and an owner who raises a limit expects writes to resume soon.
 const LIMIT_PAUSE: Duration = Duration::from_secs(600);
 
 /// What went wrong, with what, and what to do next.
@@ -49,8 +49,8 @@ pub enum Error {
     Full { backend: BackendId, operation: &'static str, source: io::Error },
     #[error("{place} should hold {expected} but holds {found}: {advice}")]
     IdentityMismatch { place: String, expected: String, found: String, advice: &'static str },
-    /// The cluster goes on without the node that asks, from a backup or from another node's rows. Equal
-    /// generations are those of two nodes that both went on alone.
+    /// The cluster was recovered without this node, from a backup or from another node's metadata, and now owns
+    /// the location. Equal generations mean that two nodes were recovered separately.
     #[error("{place} belongs to {}", successor(.found, .ours))]
     Superseded { place: String, found: u32, ours: u32 },
     #[error("{place} has no identity file, although {reason}: {advice}")]
@@ -76,8 +76,7 @@ pub enum Error {
         answer: String,
         source: Source,
     },
-    /// The owner of the account or bucket has limited what may be stored or asked there. Nothing was
-    /// written.
+    /// A storage or request limit set by the owner of the account or bucket was reached. Nothing was written.
     #[error(
         "backend {backend} refuses to {operation} {subject}, since a limit of its account or \
          bucket is reached ({answer}); raise the limit at the provider, free space there, or wait \
@@ -96,8 +95,8 @@ pub enum Error {
         connection_failure(.source)
     )]
     Unavailable { backend: BackendId, operation: &'static str, subject: String, source: Source },
-    /// The effect of a write is not known. The key must not be used again; the sweep of its epoch
-    /// deletes what was left.
+    /// The effect of a write is not known. The key must not be used again. The cleanup of its write epoch
+    /// deletes anything that was stored.
     #[error(
         "backend {backend} gave no definite answer to {operation} of {key}; write under a fresh key{}",
         connection_failure(.source)
@@ -126,7 +125,7 @@ fn connection_failure(source: &Source) -> String {
     }
 }
 
-/// Who has a place now, and what to do with the machine that took it for its own.
+/// Describes the cluster that now owns a location, and what to do with the superseded node.
 fn successor(found: &u32, ours: &u32) -> String {
     const JOIN: &str = "join it as a new node, with a new directory for `data_dir`";
     match found == ours {

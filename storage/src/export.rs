@@ -1,5 +1,5 @@
-//! Objects under their own keys, for programs that know nothing of Vaultaire: in a folder, or in a
-//! bucket of any provider.
+//! The destination of an export: a folder, or a bucket of any provider. Objects are written under their own
+//! keys, so that any program can read them without Vaultaire.
 
 mod folder;
 
@@ -21,7 +21,7 @@ pub enum Destination {
 }
 
 impl Destination {
-    /// Refuses a place that holds the blobs of a cluster, whose keys mean something else.
+    /// Refuses a location that holds a cluster's blobs, whose keys are not object keys.
     pub async fn open(name: &str, config: &BackendConfig) -> Result<Self, Error> {
         let refuse = |reason: &str| Error::Config { name: name.to_owned(), reason: reason.into() };
         let destination = match config {
@@ -43,7 +43,7 @@ impl Destination {
         }
     }
 
-    /// What is stored under a key.
+    /// Looks up the object that is stored under a key.
     pub async fn find(&self, key: &str) -> Result<Option<ExistingObject>, Error> {
         match self {
             Self::Folder(folder) => folder.find(key).await,
@@ -51,8 +51,7 @@ impl Destination {
         }
     }
 
-    /// Writes an object, or replaces the one that is there. Nothing is left of one whose bytes end
-    /// early.
+    /// Writes or replaces an object. If the body ends early, no partial object is left.
     pub async fn put(&self, object: &PlainObject, body: ByteStream) -> Result<(), Error> {
         let body = whole(object, body);
         match self {

@@ -1,6 +1,6 @@
-//! Classifies what went wrong with a request: whether another attempt can succeed, and whether the
-//! server may have executed this one. What an error means for a blob, an object or a replica is decided
-//! by the caller. No message contains a URL, which may be signed or contain a token.
+//! Classifies the failure of an outbound HTTP request: whether a retry can succeed, and whether the server
+//! may have executed this attempt. The caller decides what that means for a blob, an object or a replica.
+//! No message contains a URL, which may be signed or contain a token.
 
 use std::error::Error;
 use std::io;

@@ -1,11 +1,11 @@
-//! The identity of the place where a backend stores its blobs. A place without the expected
-//! identity is lost or the wrong one. Opened as an empty backend, it would have no rows, and a
-//! sweep would delete every blob in it. Each backend stores its identity in its own way.
+//! The identity file, which names the cluster and backend that own a disk or bucket prefix. A location
+//! without the expected identity is lost or the wrong one. If it were opened anyway, its blobs would have no
+//! catalog rows, and garbage collection would delete them. Each kind of backend stores the file itself.
 //!
-//! An identity also has the generation of its cluster. A node that goes on alone raises it. The nodes
-//! that it goes on without find a newer one if they come back, and may not delete anything there. Two
-//! nodes may go on alone after the same disaster and begin the same generation, each without knowing
-//! what the other stores. So the identity also names the recovered node, and the first one has the place.
+//! The identity also has the cluster's generation, which each disaster recovery increases. Nodes that were
+//! left out of a recovery find a newer generation if they return, and may not delete anything there. Two
+//! nodes may be recovered separately after the same disaster, and begin the same generation without knowing
+//! each other's blobs. So the identity also names the recovered node, and the first to write it owns the location.
 
 use std::cmp::Ordering;
 
@@ -15,33 +15,33 @@ use vaultaire_proto::{BackendId, NodeId};
 use crate::backend::BackendKind;
 use crate::error::Error;
 
-/// The newest version of a backend's layout that this release reads. It names a recovered node. Each
-/// identity has the oldest version that can say what it says, so that an older release can be started
-/// again. One that knows no survivors refuses this version.
+/// The newest format that this release reads, which names a recovered node. Each identity is written in the
+/// oldest format that can express it, so that an older release can be started again. Releases that do not
+/// record recovered nodes refuse this format.
 const FORMAT_VERSION: u32 = 3;
 
-/// The version that has a generation, and the first, which has none.
+/// Format 2 has a generation, and format 1 has none.
 const FORMAT_VERSION_OF_LATER: u32 = 2;
 const FORMAT_VERSION_OF_FIRST: u32 = 1;
 
 pub const FIRST_GENERATION: u32 = 1;
 
-/// Expected by those who only read, whatever the generation is.
+/// Matches every generation. For callers that only read.
 pub const ANY_GENERATION: u32 = 0;
 
 /// The name under which durable backends store their identity.
 pub const NAME: &str = "identity.json";
 
-/// What is known about a place before its backend is opened.
+/// Which identity a location may have when its backend is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExpectedIdentity {
-    /// The backend is being added, so an empty place becomes it.
+    /// The backend is being added, so an empty location is claimed for it.
     FreshOrOurs,
-    /// The backend was opened before, so a place without an identity is lost.
+    /// The backend was opened before, so a location without an identity has lost its data.
     Ours,
 }
 
-/// The backend that a node takes a place for.
+/// The backend that a node expects to find at a location.
 #[derive(Clone, Debug)]
 pub struct Claim {
     pub id: BackendId,
@@ -50,9 +50,9 @@ pub struct Claim {
     pub cluster: String,
     /// The generation of the cluster.
     pub generation: u32,
-    /// The node that began this generation alone, which all members of the cluster know from its row.
+    /// The single node from which this generation was recovered. All members know it from the cluster's row.
     pub recovered_node: Option<NodeId>,
-    /// Whether an empty place may become this backend.
+    /// Whether an empty location may be claimed for this backend.
     pub expect: ExpectedIdentity,
 }
 
@@ -87,11 +87,11 @@ fn first_generation() -> u32 {
     FIRST_GENERATION
 }
 
-/// What a stored identity says about the generation of the one that was expected.
+/// How a stored identity's generation compares with the expected one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
     Current,
-    /// A new generation has begun and uses the place for the first time: its identity is written.
+    /// The stored identity is from an earlier generation, and must be replaced.
     Outdated,
 }
 
@@ -193,7 +193,7 @@ impl Identity {
         Error::IdentityMissing { place: place.name.clone(), reason, advice }
     }
 
-    /// The error for a new backend at a store that has objects already. Most who get it want to use these.
+    /// The error for a new backend whose store already has objects. The operator usually wants to serve those.
     pub fn occupied(&self, place: &IdentityPlace) -> Error {
         let advice = format!(
             "a backend stores blobs in a layout of its own, and needs an empty bucket or prefix. \

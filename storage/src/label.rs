@@ -1,4 +1,5 @@
-//! Says whose a blob is, beside its bytes. The catalog knows that too: this is for bytes that outlive it.
+//! Encodes a blob's label: its bucket, key, version and envelope (facts for recovery), stored beside its
+//! bytes. The catalog has the same information. Labels let objects be re-created after the catalog is lost.
 
 use crc_fast::crc32_iscsi as crc32c;
 
@@ -6,15 +7,15 @@ use crate::backend::BlobAttributes;
 use crate::envelope::Envelope;
 use crate::pipeline::encrypt::{self, MasterKey};
 
-/// The first byte tells the format. A plain label goes on with bucket, version, size and key, with a zero
-/// between them. Only the key may contain one.
+/// The first byte identifies the format. A plain label continues with bucket, version, size and key,
+/// separated by zero bytes. Only the key may contain a zero.
 const PLAIN: u8 = 1;
 const ENCRYPTED: u8 = 2;
 
 /// Followed by the envelope, a plain or encrypted label, and the CRC-32C of all bytes before it.
 const ENVELOPED: u8 = 3;
 
-/// Empty: there is nothing to say.
+/// Returns no bytes if there are no attributes to store.
 pub fn encode(attributes: &BlobAttributes) -> Vec<u8> {
     let names = encode_names(attributes);
     let Some(envelope) = attributes.envelope else { return names };
@@ -80,8 +81,8 @@ fn decode_names(label: &[u8]) -> Option<BlobAttributes> {
     }
 }
 
-/// The attributes of an encrypted blob, whose names are encrypted with its master key. Without an
-/// envelope, the names of a blob may be encrypted only once.
+/// Encrypts the names of an encrypted blob with its master key. Without an envelope the nonce is fixed, so
+/// the names of such a blob may be encrypted only once.
 pub fn encrypt(attributes: &BlobAttributes, master: &MasterKey, salt: &[u8; 32]) -> BlobAttributes {
     let names = plain(attributes);
     let encrypted = if attributes.envelope.is_some() {
@@ -92,7 +93,7 @@ pub fn encrypt(attributes: &BlobAttributes, master: &MasterKey, salt: &[u8; 32])
     BlobAttributes { encrypted_name: Some(encrypted), ..attributes.clone() }
 }
 
-/// The names of an encrypted blob. `None`: it has none, or this is not its key.
+/// Decrypts the names of an encrypted blob. `None`: it has none, or this is the wrong key.
 pub fn open(encrypted_name: &[u8], master: &MasterKey, salt: &[u8; 32]) -> Option<BlobAttributes> {
     let names = encrypt::open_name(master, salt, encrypted_name)
         .or_else(|_| encrypt::open_text(master, salt, encrypted_name));

@@ -1,5 +1,5 @@
-//! Backends around another one, such as one that counts requests. A layer defines the operations that it
-//! changes. All others are passed on, also those that the trait [`Backend`] gets later.
+//! A layer is a backend that wraps another, for example to count requests. It defines only the operations
+//! that it changes. All others are forwarded, including any that are added to [`Backend`] later.
 
 use std::fmt::Debug;
 use std::ops::Range;
@@ -14,14 +14,14 @@ use crate::backend::{
 use crate::error::Error;
 use crate::space::Space;
 
-/// Writes each operation down once, for the layer and for the backend that it is. Both return the future
-/// of the inner backend itself, as one more around it slows small reads: so these are the signatures
-/// that `async_trait` makes, with a lifetime for each reference.
+/// Declares each operation once, for both `Layer` and its `Backend` implementation. Both return the inner
+/// backend's future directly, because another wrapping future slows small reads. The signatures are
+/// therefore those that `async_trait` generates, with a lifetime for each reference.
 macro_rules! operations {
     ($(fn $name:ident [$($life:lifetime)*] ($($argument:ident: $type:ty),*) -> $output:ty;)*) => {
         /// A backend around another one. Its implementations need `#[async_trait]`, too.
         pub trait Layer: Send + Sync + Debug {
-            /// The backend that gets what this one does not define.
+            /// The wrapped backend, which receives the operations that this layer does not define.
             fn inner(&self) -> &dyn Backend;
 
             $(fn $name<'this, $($life,)* 'answer>(

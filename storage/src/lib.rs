@@ -1,5 +1,6 @@
-//! Storage: backends behind one trait, and the checksums of bytes on their way to and from them. It
-//! knows nothing of buckets, Raft or prices: a blob is bytes at a write-once key.
+//! Stores blobs (immutable bytes under write-once keys) on disks and in cloud buckets, behind one trait, and
+//! checksums, compresses and encrypts them. It also has the read cache, and the clients for other stores and
+//! regions. It knows nothing of Raft or the S3 front end.
 
 pub mod backend;
 pub mod backends;

@@ -1,6 +1,6 @@
-//! Records what this process does at cloud backends that their providers charge for: each attempt of
-//! a request, the bytes of its response, restores and deletions. It knows no prices and no buckets.
-//! The node takes the journal every few seconds, and attributes it by the keys of the blobs.
+//! Records this process's billable activity at cloud backends: each request attempt, the bytes of its
+//! response, restores and deletions. It knows no prices and no buckets. The node collects this in-memory
+//! journal every few seconds, and attributes the usage by the keys of the blobs.
 //!
 //! `outbound::traffic` counts the same requests for metrics, by operation instead of by blob.
 

@@ -1,15 +1,17 @@
-//! The layout of a pack: one blob in which small ones travel to a tier. It is written whole and never
-//! changes. Disks keep new blobs in files of another kind (`backends::disk::pack`), which do.
+//! The layout of a tier pack: one blob that holds many small blobs (its members) in a storage tier. It is
+//! written whole and never changes. Disks store new blobs in mutable packs of another format
+//! (`backends::disk::pack`).
 //!
 //! ```text
 //! MAGIC, number of members (4)
 //! for each member: offset (4), size (4), CRC-64/NVME (8)
 //! the CRC-64/NVME of all bytes so far (8)
-//! for each member: its line of the table again, its bytes, the size of its label (2), its label
+//! for each member: a copy of its table entry, its bytes, the size of its label (2), its label
 //! ```
 //!
-//! Numbers are little-endian. Rows know where members lie: table and labels are for packs that outlive them.
-//! Earlier releases wrote neither the checksum nor the repeated lines. They read by offset, and skip both.
+//! Numbers are little-endian. The catalog stores each member's offset, so the table and the labels (object
+//! names) are needed only if the catalog is lost. Earlier releases wrote neither the table's checksum nor
+//! the copied entries. They read by offset, and skip both.
 
 pub mod index;
 pub mod members;
@@ -33,7 +35,7 @@ const CHECKSUM_BYTES: usize = 8;
 /// More than a label with the longest key has.
 const LABEL_BYTES_MAX: usize = 2048;
 
-/// A line of the table.
+/// An entry of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TableEntry {
     pub extent: Extent,
@@ -54,7 +56,7 @@ impl TableEntry {
         Some(Self { extent: Extent { offset, size_bytes }, crc64nvme })
     }
 
-    /// Copies the member and its names out of the bytes of its pack from `start` on. None: it is damaged or cut.
+    /// Extracts the member and its label from `bytes`, the pack from offset `start`. `None`: damaged or truncated.
     pub fn extract(self, bytes: &[u8], start: u64) -> Option<(Bytes, BlobAttributes)> {
         let offset = usize::try_from(u64::from(self.extent.offset).checked_sub(start)?).ok()?;
         let (member, after) =
@@ -72,7 +74,7 @@ pub fn assemble(members: &[(Bytes, BlobAttributes)]) -> (Bytes, Vec<TableEntry>)
         let offset = (pack.len() + ENTRY_BYTES) as u32;
         let extent = Extent { offset, size_bytes: bytes.len() as u32 };
 
-        // Compaction carries corrupt members over, and they must not get a checksum that fits.
+        // Compaction copies corrupt members too, and they must not get a matching checksum.
         let recorded = attributes.envelope.and_then(|envelope| envelope.crc64nvme);
         let entry = TableEntry { extent, crc64nvme: recorded.unwrap_or_else(|| crc64nvme(bytes)) };
         entry.write(&mut pack);
@@ -102,13 +104,13 @@ pub fn table(pack: &[u8]) -> Option<Vec<TableEntry>> {
     (0..count).map(|_| TableEntry::read(&mut rest)).collect()
 }
 
-/// The bytes that have the label of a member, however long it is.
+/// A byte range that contains a member's label, however long that is.
 pub fn label_range(member: Extent) -> Range<u64> {
     let end = member.range().end;
     end..end + (size_of::<u16>() + LABEL_BYTES_MAX) as u64
 }
 
-/// Whose a member is, from the bytes that follow it.
+/// Decodes a member's label from the bytes that follow the member.
 fn attributes(mut after: &[u8]) -> Option<BlobAttributes> {
     let size = after.try_get_u16_le().ok()?;
     label::decode(after.get(..size.into())?)

@@ -1,5 +1,5 @@
-//! What happens to bytes on their way. Going in, they are hashed, compressed and encrypted; `decode` takes
-//! them the same way back. Whoever only copies them uses `verify`.
+//! The transformations of blob data. On a write, bytes are hashed, compressed and encrypted. On a read,
+//! `decode` reverses that. Code that only copies stored bytes checks them with `verify`.
 
 pub mod blocks;
 pub mod checksum;

@@ -28,7 +28,7 @@ pub enum Verdict {
     Works,
     /// The backend is an archive, where this needs a restore first.
     Archived,
-    /// Only a node that has the backend in its configuration can tell.
+    /// Not checked: only a node that has the backend in its configuration can check this.
     Unasked,
     /// The credentials may not read the lifecycle rules of the bucket.
     RulesHidden,
@@ -136,7 +136,7 @@ impl Probe<'_> {
                     set delete_versions = true, or false to keep them";
                 (*hidden > 0).then(|| advice.to_owned())
             }),
-            // They belong to the management API of the account.
+            // Azure's lifecycle rules belong to the account's management API.
             _ if self.backend.kind() == BackendKind::Azure => Verdict::RulesHidden,
             _lifecycle_rules => match self.backend.harmful_rules().await {
                 Err(Error::Denied { .. }) => Verdict::RulesHidden,

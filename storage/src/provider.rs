@@ -1,4 +1,4 @@
-//! What an outside store does where stores differ from Amazon S3.
+//! Describes how an external object store differs from Amazon S3.
 //!
 //! Services that accept S3 requests do not all behave like Amazon S3. Some list keys in another
 //! order, rewrite keys, ignore conditions or refuse headers. [`Capabilities`] describes these

@@ -1,4 +1,5 @@
-//! Another region, as one that sends to it sees it. `vaultaire_proto::region` has what can be asked.
+//! The client interface to a remote: another cluster or S3 service that buckets replicate to.
+//! `vaultaire_proto::region` defines the requests.
 
 pub mod client;
 pub mod foreign;
@@ -25,7 +26,7 @@ pub trait Region: Send + Sync + Debug {
     /// Sends a request that is answered with bytes.
     async fn fetch(&self, request: RegionRequest) -> Result<ByteStream, RegionError>;
 
-    /// The remote, if it is a plain S3 service. Versions go there by its own requests, and none comes back.
+    /// The remote, if it is a plain S3 service. Versions go there as ordinary S3 requests, and none comes back.
     fn foreign(&self) -> Option<&ForeignStore> {
         None
     }
@@ -37,7 +38,7 @@ pub struct Payload {
     pub stream: ByteStream,
 }
 
-/// The texts follow the name of the region.
+/// Each message is printed after the name of the region.
 #[derive(Debug, thiserror::Error)]
 pub enum RegionError {
     /// The request may have been carried out.
@@ -55,7 +56,7 @@ pub enum RegionError {
 }
 
 impl RegionError {
-    /// For an answer to another request.
+    /// The error for a response whose type does not match the request.
     pub fn unexpected(answer: &RegionAnswer) -> Self {
         Self::Garbled(format!("{answer:?}").chars().take(80).collect())
     }

@@ -27,7 +27,7 @@ pub struct Registry {
 }
 
 impl Registry {
-    /// Like [`open`], for a backend that is to be added here.
+    /// Like [`open`], for a backend that will be added to this registry.
     pub async fn open(
         &self,
         config: &BackendConfig,
@@ -36,7 +36,7 @@ impl Registry {
         open_boxed(config, claim, Arc::clone(&self.writes_packs)).await
     }
 
-    /// Lets its disks write packs, which older releases cannot read.
+    /// Lets the disks write packs of small blobs, which older releases cannot read.
     pub fn allow_packs(&self) {
         self.writes_packs.store(true, Ordering::Relaxed);
     }
@@ -75,11 +75,11 @@ impl Registry {
     }
 }
 
-/// What opening a backend needs beyond its configuration, in a cluster without a recovered node.
+/// The parameters for opening a backend, in a cluster that was never recovered from a single node.
 pub type OpenOptions = Opening;
 
-/// Opens a backend. A cluster that one node has carried on alone must name that node, with
-/// [`Opening::of_recovered_node`], or the place could be another recovered node's.
+/// Opens a backend. A cluster that was recovered from a single node must name that node with
+/// [`Opening::of_recovered_node`], because the location could belong to another recovered node.
 pub async fn open(
     config: &BackendConfig,
     claim: impl Into<Claim>,

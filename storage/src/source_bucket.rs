@@ -1,6 +1,6 @@
-//! The source bucket of an adopted bucket: a bucket at an S3 service or a container of Azure, which gets requests
-//! for its own keys. It is no backend. Answers are not interpreted, except that a fault of the store or of the
-//! cluster's key is told from the refusal of one request.
+//! The client for a source bucket: an existing S3 bucket or Azure container that the cluster has adopted and
+//! serves in place. Unlike a backend, it holds objects under their own keys. Responses are not interpreted,
+//! except to distinguish a failure of the store or of the cluster's credentials from a refusal of one request.
 
 pub mod refusal;
 pub mod survey;
@@ -49,7 +49,7 @@ use crate::outbound::transport::Transport;
 use crate::provider::{Capabilities, Profile, Provider, Support};
 use crate::signer::{Signer, SigningError};
 
-/// The clusters that a request has passed. One that finds itself there ends the loop.
+/// The header that lists the clusters that a request has passed. A cluster that finds itself there refuses it.
 pub const VIA: &str = "x-vaultaire-via";
 
 /// SDKs give up after a minute, and should get their answer before.
@@ -58,8 +58,8 @@ const READ_SILENCE_MAX: Duration = Duration::from_secs(30);
 const WRITE_SILENCE_MAX: Duration = Duration::from_secs(90);
 /// A store that hangs must leave connections for the other buckets.
 const REQUESTS_MAX: usize = 2048;
-/// The writes that may be repeated after a lost response. A repeated conditional write would meet its
-/// own effect, and any other write of an object could undo a change that somebody made in between.
+/// The writes that may be repeated after a lost response. A repeated conditional write would conflict with
+/// its first attempt, and any other write of an object could undo a change made in between.
 const IDEMPOTENT_WRITES: [&str; 3] =
     ["PutObjectTagging", "DeleteObjectTagging", "AbortMultipartUpload"];
 /// A page of a thousand long keys, each byte escaped.
@@ -79,7 +79,7 @@ enum Dialect {
     Azure(AzureCredentialProvider),
 }
 
-/// How persistently a request is sent.
+/// The retry settings of one request.
 #[derive(Clone, Copy)]
 struct Effort {
     retries: RetryPolicy,
@@ -113,7 +113,7 @@ pub enum Payload {
 pub type AnswerBody = BoxStream<'static, Result<Bytes, SourceError>>;
 
 impl SourceClient {
-    /// Without a secret, the key is looked for as by AWS's tools.
+    /// Without a secret, credentials come from the AWS credential chain.
     pub fn new(
         from: ClusterId,
         source_bucket: SourceBucket,
@@ -124,7 +124,7 @@ impl SourceClient {
         Self::with_client(http, from, source_bucket, secret)
     }
 
-    /// The same over something else than the network.
+    /// The same over a custom transport.
     pub fn over(
         transport: Arc<dyn Transport>,
         from: ClusterId,
@@ -223,7 +223,7 @@ impl SourceClient {
         }
         let is_vague = [StatusCode::BAD_REQUEST, StatusCode::FORBIDDEN].contains(&answer.status());
         let error = refusal::of(answer).await;
-        // The answer to a HEAD does not say whether the key is at fault.
+        // A HEAD response has no error code, so a listing checks whether every request would fail.
         if is_head && is_vague {
             let query = vec![("list-type", "2"), ("max-keys", "1")];
             let request = SourceRequest { query, ..SourceRequest::default() };
@@ -343,7 +343,7 @@ impl Effort {
         // A migration may delete a key only while its claim on the key lasts, which the caller checks.
         let has_deadline = operation == "DeleteObject" && !is_idempotent;
 
-        // Every answer but an object is a document. That of a forwarded request is passed on as it comes.
+        // Every response but an object is XML. The response to a forwarded request is streamed instead.
         let is_document = operation != "GetObject" && self.retries != RetryPolicy::NEVER;
         SendOptions {
             operation,

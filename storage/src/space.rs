@@ -1,4 +1,4 @@
-//! The room of a file system.
+//! Measures the total and free space of a file system.
 
 use rustix::fs::StatVfs;
 

@@ -1,4 +1,5 @@
-//! Translates errors of backends to protobuf and back, so that callers can still tell them apart.
+//! Translates backend errors to gRPC statuses and back, so that a node that uses another node's backend can
+//! distinguish them like local errors.
 
 use tonic::{Code, ConnectError, Status};
 use vaultaire_proto::convert::details::decode_fault;
@@ -96,7 +97,7 @@ impl BlobCall {
         }
     }
 
-    /// Translates a status to an error. One without details is from the connection or the guard.
+    /// Translates a status to an error. One without details comes from the connection or the peer admission check.
     pub fn status_error(&self, effect: Effect, status: &Status) -> Error {
         let Some(fault) = decode_fault(status.details()) else {
             // These calls never reached the backend.
@@ -129,7 +130,7 @@ impl BlobCall {
             (Kind::OutcomeUnknown, _) => self.no_answer(Effect::Maybe, fault.message),
             (Kind::Unsupported, _) => Error::Unsupported { backend, operation },
             (Kind::Operator, _) => Error::Config { name: self.name.clone(), reason: fault.message },
-            // Repair must tell a bad sector from a node that does not answer.
+            // Repair must distinguish a bad sector from a node that does not answer.
             (Kind::Unavailable, Some(_))
                 if number(0) == FILE_ERROR && effect == Effect::Nothing =>
             {

@@ -1,10 +1,9 @@
-//! Access to the backends of other nodes over gRPC. To its users a remote backend is like any
-//! other. The server's `backends::sync` decides which ones exist.
+//! Access to the backends (disks and cloud buckets) of other nodes over gRPC. Callers use a remote backend
+//! like a local one. The server's `backends::sync` decides which ones exist.
 //!
-//! In reading order: `upload` (a body as messages),
-//! `client` (a backend of another node), `relay` (a shared store that only other nodes have
-//! configured), `server` (serves this node's backends), `reserve` and `backup_reserve` (space on a disk for the node
-//! itself), `capped` (what a store may cost in a month).
+//! In reading order: `upload` (a body as messages), `client` (a backend of another node), `relay` (a cloud
+//! backend that only other nodes have configured), `server` (serves this node's backends), `reserve` and
+//! `backup_reserve` (disk space that blobs may not use), `capped` (monthly usage limits of a cloud backend).
 
 pub mod attributes;
 mod backup_reserve;

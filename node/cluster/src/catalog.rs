@@ -1,6 +1,6 @@
-//! The replicated metadata of the cluster, as the rest of the node uses it: the trait `Catalog`
-//! over Raft, and commands on top of any catalog. What rows mean is decided in
-//! proto's `state`. A gateway has `gateway::catalog` instead of `raft`.
+//! The catalog: the cluster's replicated metadata, as the rest of the node uses it. `raft` implements the
+//! trait `Catalog` over this node's Raft groups, and `commands` commits commands to any catalog. The proto
+//! crate's `state` defines what rows mean. A gateway (a node without metadata) uses `gateway::catalog`.
 
 pub mod raft;
 mod recent;

@@ -1,4 +1,4 @@
-//! The data directory of a node and its small files: identity, addresses for commands, and secrets.
+//! The data directory of a node and its small files: identity, addresses for the command line, and secrets.
 //! Its large contents belong to `journal`, `tables`, and the disk backends of the storage crate.
 
 pub mod identity;

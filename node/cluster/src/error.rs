@@ -94,11 +94,11 @@ pub enum Error {
     )]
     Undecryptable { subject: String, path: PathBuf },
 
-    /// A part of the process did not start, or stopped: journal, tables, Raft, a server, a stream.
+    /// A component failed to start, or stopped: the journal, the tables, Raft, a server or a stream.
     #[error("{what}: {why}")]
     Engine { what: &'static str, why: String },
 
-    /// An error of the learner, which this crate does not know.
+    /// An error of the tiering planner, whose type this crate does not know.
     #[error(transparent)]
     Simulation(Box<dyn std::error::Error + Send + Sync>),
 
@@ -109,7 +109,7 @@ pub enum Error {
     #[error("backend {name} cannot be reached from this node: {why}")]
     BackendAbsent { name: String, why: String },
 
-    /// The mass-deletion guard holds the deletions of a shard on a backend.
+    /// The mass-deletion guard has paused a shard's deletions on a backend.
     #[error(
         "deletions of shard {shard} on backend {backend} are held by the mass-deletion guard; \
          they resume within an hour, or `vaultaire backend list` on this node shows how to allow \

@@ -1,4 +1,5 @@
-//! Refusals that tell a node that it must not run, and their codes on the wire.
+//! An exclusion is a peer's refusal that tells a node to stop: it was removed, it was fenced (left out of a
+//! disaster recovery), or its Raft log has diverged or lost entries. This file has the reasons and their codes.
 //!
 //! Releases up to `9a8d5c8` send no code, and recognise these refusals by the sentences below. So a
 //! message must keep its sentence, and a refusal without a code is classified by its text.

@@ -1,5 +1,5 @@
-//! Derives the request ids of a call's commands from its idempotency key. `apply` then recognises a
-//! repeated call, on any node and whichever handler answers it.
+//! Derives the request IDs of an admin call's commands from its idempotency key. The state machine then
+//! recognises a retried call, whichever node and handler receive it.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -34,7 +34,7 @@ pub async fn as_caller<T>(access_key: String, call: impl Future<Output = T>) -> 
     CALLER_KEY.scope(access_key, call).await
 }
 
-/// The access key of whoever makes the running call. Empty: the admin token.
+/// The access key of the running call's caller. Empty: the admin token.
 pub fn caller_key() -> String {
     CALLER_KEY.try_with(String::clone).unwrap_or_default()
 }
@@ -58,7 +58,7 @@ pub fn derive(fields: &[&[u8]]) -> RequestId {
     RequestId(id)
 }
 
-/// Commands of shards get none: a repeated call needs its own write epochs, for example.
+/// Shard commands get no derived ID: a retried call needs its own write epochs, for example.
 pub(crate) fn command_id(group: GroupId, operation: &Operation) -> Option<RequestId> {
     let next = |call: &Option<Call>| {
         let call = call.as_ref().filter(|_| !group.is_shard())?;

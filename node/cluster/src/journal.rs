@@ -1,5 +1,5 @@
-//! The journal that all Raft groups of a node share. One thread writes, and one sync serves
-//! everything that waits. Payloads are plain bytes; `raft::log_store` adapts them to openraft.
+//! The journal: the write-ahead log that all Raft groups of a node share, stored in segment files. One thread
+//! writes, and one sync covers all waiting changes. Payloads are bytes; `raft::log_store` adapts them to openraft.
 //!
 //! A change that was completed with `Ok` survives any crash. If the disk broke that promise, the
 //! journal refuses to open instead of losing entries silently. Entries can be read before they are
@@ -120,7 +120,7 @@ impl Options {
     }
 }
 
-/// After a failed sync the kernel calls pages clean that the disk never got, so going on would
+/// After a failed sync, the kernel marks pages as clean that never reached the disk. Continuing would
 /// acknowledge lost writes.
 fn abort(reason: &str) {
     tracing::error!(
@@ -130,7 +130,7 @@ fn abort(reason: &str) {
     std::process::abort();
 }
 
-/// What opening found.
+/// The state in which the journal was found when it was opened.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// There was no journal. The caller knows whether this is a first start or a lost directory.

@@ -1,5 +1,5 @@
-//! The replicated catalog of one node, and its calls to other nodes. It knows nothing of S3, of
-//! operators or of the learner.
+//! A node's replica of the catalog (the cluster's Raft-replicated metadata), and its calls to other nodes. It
+//! knows nothing of the S3 front end, the admin API or the tiering planner.
 //!
 //! `catalog` reads and changes the rows; a `gateway` asks other nodes for them. `raft` replicates
 //! them, on top of `journal` and `tables`. `peer` and `blobs` talk to other nodes. Simulations

@@ -1,5 +1,5 @@
-//! The machine under a node: its disks, its threads, and how the process ends when a group has
-//! failed. Simulations bring machines whose disks lose, tear and refuse writes.
+//! The trait for a node's environment: its disks, its threads, and how the process ends when a Raft group has
+//! failed. Simulations implement it with disks that lose, tear and refuse writes.
 
 use std::fmt::Debug;
 use std::path::Path;

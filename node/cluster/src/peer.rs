@@ -1,7 +1,7 @@
 //! Calls between the nodes of a cluster, over gRPC and mutual TLS. `peer_services` answers them.
 //!
-//! `authority` (who is trusted), `token` (invitations), `calls` (to other nodes), `pool` (their
-//! connections), `exchange` (one stream for small calls), `seeds` (nodes that have moved), `guard` (who may call).
+//! `authority` (the cluster's CA), `token` (join tokens), `calls` (the client), `pool` (connections),
+//! `exchange` (one stream for small calls), `seeds` (finds moved nodes), `guard` (checks incoming calls).
 
 pub mod authority;
 pub mod calls;
@@ -20,19 +20,19 @@ pub const CLUSTER: &str = "vaultaire-cluster";
 /// The calling node.
 pub const FROM: &str = "vaultaire-from";
 
-/// The node that is meant, since another one may have got its address.
+/// The intended recipient, since another node may have taken over its address.
 pub const TO: &str = "vaultaire-to";
 
-/// The generation of the cluster that the caller is of. Without it, it is of the first.
+/// The caller's cluster generation, which each disaster recovery increases. If absent, it is the first.
 pub const GENERATION: &str = "vaultaire-generation";
 
 /// The group of a stream whose messages do not name it.
 pub const GROUP: &str = "vaultaire-group";
 
-/// The last log index of a node that starts, with which it asks whether it may go on.
+/// The last log index of a starting node, which asks the leader whether it may rejoin with that log.
 pub const LOG_END: &str = "vaultaire-log-end";
 
-/// The position of its last applied entry, as `term-index`. Without it, it has applied none, or is of an
+/// The position of that node's last applied entry, as `term-index`. Absent if it has applied none, or runs an
 /// earlier release.
 pub const APPLIED: &str = "vaultaire-applied";
 

@@ -5,8 +5,8 @@
 //! `snapshot` and `network` implement its traits. `rpc_handler` answers other members,
 //! `snapshot_inbox` keeps partly received snapshots. Commands enter through `proposer`, batched by
 //! `sync_batcher`; reads through `barrier`, which compares `positions`.
-//! `replica` runs one group and `group` all of them, from
-//! `startup` on. `takeover` lets one node go on alone.
+//! `replica` runs one group, `group` runs all of them, and `startup` opens them. `takeover` makes one node
+//! the only member in a disaster recovery.
 
 pub mod agreement;
 pub mod barrier;

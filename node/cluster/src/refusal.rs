@@ -1,4 +1,4 @@
-//! Why a call of another member is refused.
+//! The reasons for which a Raft group on this node refuses a call from another member.
 
 use crate::error::Error;
 

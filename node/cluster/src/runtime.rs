@@ -1,5 +1,5 @@
-//! Where and when work runs: clocks, random numbers, threads for blocking work, rate limits, and
-//! common moments for regular work. Simulations replace the first three, so that a run can be repeated.
+//! Clocks, random numbers, threads for blocking work, rate limits, and shared wake-up times for periodic work.
+//! Simulations replace the first three, so that a run can be repeated.
 
 pub mod clock;
 pub mod random;

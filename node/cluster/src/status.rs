@@ -58,7 +58,7 @@ pub fn foreign_peer(why: &str) -> Status {
     Status::permission_denied(why)
 }
 
-/// A call between two nodes of which one must not run.
+/// Refuses a call because one of the two nodes must stop, for example after its removal.
 pub fn of_exclusion(exclusion: &Exclusion) -> Status {
     let why = exclusion.message.as_str();
     let refusal = match exclusion.reason {
@@ -88,7 +88,7 @@ pub fn of_refusal(refusal: &Refusal) -> Status {
     Status::new(code, refusal.to_string())
 }
 
-/// A call in an exchange that has taken longer than any caller waits.
+/// A call on the shared peer stream (an exchange) that has taken longer than any caller waits.
 pub fn call_timed_out() -> Status {
     Status::deadline_exceeded("the call took too long")
 }
@@ -138,7 +138,7 @@ pub fn code_of(error: &Error) -> Code {
         | Error::DeletionsPaused
         | Error::Join { .. } => Code::FailedPrecondition,
         Error::Undecryptable { .. } | Error::Damaged { .. } => Code::DataLoss,
-        // What no call should run into.
+        // No call should cause the remaining errors.
         _ => Code::Internal,
     }
 }

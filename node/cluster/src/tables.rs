@@ -1,11 +1,11 @@
-//! The replicated rows of a node, with one writer and snapshots for readers. `raft::state_machine`
-//! applies entries through it; only proto knows what the rows mean.
+//! The tables: a node's local store of the replicated metadata rows, with one writer and snapshots for readers.
+//! `raft::state_machine` applies log entries to them. Only the proto crate knows what the rows mean.
 //!
-//! Storage: `engine` is the trait, `on_disk` implements it, with `pointer` (the current keyspace),
-//! `tail`, `continuity` and `inspection` (corruption), `gaps` (where only deleted rows lie) and `meta` (how far a group has applied).
-//! Access: `table` is one group, `view` reads it, `writer` applies entries through `overlay` and the
-//! cache `recent`. Replication: `stream` encodes snapshots, `pinned` keeps the one being sent, `digest`
-//! compares replicas.
+//! Storage: `engine` is the trait, and `on_disk` implements it with the LSM library fjall, using `pointer` (the
+//! current keyspace), `tail`, `continuity` and `inspection` (corruption checks), `gaps` (skips deleted rows)
+//! and `meta` (the applied position). Access: `table` is one Raft group's rows, `view` reads them, and `writer`
+//! applies entries through `overlay` and the cache `recent`. Replication: `stream` encodes snapshots, `pinned`
+//! keeps the one being sent, and `digest` compares replicas.
 //!
 //! If the rows cannot be read or written, the process stops: half an applied entry would make this
 //! replica differ from the others.
@@ -72,7 +72,7 @@ impl Store {
         Self::over(Arc::new(engine), directory, Executor::Threads)
     }
 
-    /// Uses the tables of `engine`. With `Place::Here`, this must be called in a runtime.
+    /// Uses the tables of `engine`. With `Executor::Here`, this must be called in a runtime.
     pub fn over(engine: Arc<dyn Engine>, directory: &Path, place: Executor) -> Result<Self, Error> {
         let writer = Writer::start(Arc::clone(&engine), &place)
             .map_err(|source| Error::file("start the writing thread of", directory, source))?;

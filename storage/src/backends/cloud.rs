@@ -1,7 +1,7 @@
-//! A bucket that every node can reach: behind any S3 endpoint, at Google Cloud Storage, or a
-//! container at Azure. It relies on the store for durability and ordered listings. A body that fits
-//! one request is written on the condition that its key is free. A larger one is uploaded in parts,
-//! after a look at its key. All blobs have the backend's storage class and keep it.
+//! The backend for cloud buckets, which all nodes share: any S3 endpoint, Google Cloud Storage, or an Azure
+//! container. It relies on the store for durability and ordered listings. A body that fits one request is
+//! written on the condition that its key does not exist. A larger one is a multipart upload, after a check
+//! that the key is unused. All blobs have the backend's storage class and keep it.
 
 mod amazon;
 mod archive;
@@ -65,21 +65,21 @@ const ENDPOINT_PAGE_MAX: usize = 1000;
 /// The largest object that S3 copies in one request. Larger ones are copied through this process.
 const SERVER_COPY_BYTES_MAX: u64 = 5 * 1024 * 1024 * 1024;
 
-/// Which backend a bucket should be, in a cluster without a recovered node.
+/// The identity that a bucket must have, in a cluster that was never recovered from a single node.
 #[derive(Clone, Debug)]
 pub struct Opening {
     pub id: BackendId,
     pub name: String,
     /// The cluster that owns it, as text.
     pub cluster: String,
-    /// The generation of the cluster.
+    /// The cluster's generation, which each disaster recovery increases.
     pub generation: u32,
     /// Whether an empty prefix may become this backend.
     pub expect: ExpectedIdentity,
 }
 
 impl Opening {
-    /// The same, in a generation that one node began alone.
+    /// Adds the node, if any, from which the cluster was recovered in this generation.
     pub fn of_recovered_node(self, recovered_node: Option<NodeId>) -> Claim {
         let Self { id, name, cluster, generation, expect } = self;
         Claim { id, name, cluster, generation, recovered_node, expect }
@@ -278,7 +278,7 @@ impl Cloud {
         }
     }
 
-    /// A HEAD has no body, so a missing bucket looks like a missing blob. A listing tells.
+    /// A HEAD response has no body, so a missing bucket looks like a missing blob. A listing distinguishes them.
     async fn confirm_missing(&self, key: &BackendKey) -> Error {
         match self.list(key.as_str(), None, 1).await {
             Ok(_listed) => Error::NotFound { backend: self.id, key: key.clone() },
@@ -452,8 +452,8 @@ impl Backend for Cloud {
         limit: usize,
     ) -> Result<Vec<ListedBlob>, Error> {
         let limit = limit.min(LIST_PAGE_MAX);
-        // The library leaves out the blob at Azure whose name is the prefix, so a shorter one is
-        // listed. No name ends in a slash.
+        // At Azure, the library omits a blob whose name equals the prefix, so a shorter prefix is
+        // listed. No blob name ends in a slash.
         let is_whole = self.kind != BackendKind::Azure || prefix.ends_with('/');
         let listed_prefix = match prefix.char_indices().next_back() {
             Some((last, _)) if !is_whole => self.full_key(prefix.get(..last).unwrap_or_default()),
@@ -475,7 +475,7 @@ impl Backend for Cloud {
             // Other names were not written by this backend, and are left alone.
             rows.extend(page.result.objects.into_iter().filter_map(|object| {
                 let key = BackendKey::parse(object.location.as_ref().get(start..)?).ok()?;
-                // Azure begins with the offset itself, and its emulator ignores it.
+                // Azure's listing includes the start key itself, and its emulator ignores that parameter.
                 let is_new = after.is_none_or(|after| key > *after);
                 let is_wanted = is_new && key.as_str().starts_with(prefix);
                 (is_wanted && !is_reserved(&key))

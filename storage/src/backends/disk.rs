@@ -1,13 +1,13 @@
-//! A folder on a local file system as a backend. A blob survives crashes of the process and of the
-//! machine from the moment `put` returns. Whoever reads a whole blob verifies it (`pipeline/verify.rs`).
-//! What a blob is called is stored where the file system can (`label`).
+//! The backend for a folder on a local file system. A blob survives crashes of the process and of the
+//! machine from the moment `put` returns. Readers verify checksums themselves (`pipeline/verify.rs`). A
+//! blob's label, which names its object, is stored if the file system supports that (`label`).
 //!
 //! ```text
-//! identity.json     whose disk this is; a disk without it is lost, not empty
+//! identity.json     the cluster and backend that own the disk; a disk without it is lost, not empty
 //! incoming/<n>      bodies being written; emptied when the disk is opened
-//! incoming/probe    written and removed to prove that the disk takes writes
+//! incoming/probe    written and removed to check that the disk accepts writes
 //! blobs/<key>       the key's own path, its last segment marked with `@`
-//! blobs/<epoch>/%n  a pack of small blobs
+//! blobs/<epoch>/%n  a pack: one file with many small blobs of one write epoch
 //! ```
 
 pub mod directories;
@@ -51,15 +51,15 @@ use crate::error::Error;
 use crate::identity::Claim;
 use crate::space::Space;
 
-/// How many of the runtime's threads for blocking work a disk holds at most, as one that hangs does.
-/// A runtime needs so many for each disk, beyond those for everything else.
+/// The most blocking threads that one disk occupies, as it does when it hangs. The runtime needs this many
+/// for each disk, in addition to those for other work.
 pub const THREADS_MAX: usize = root::WRITES_MAX + root::READS_MAX;
 
 #[derive(Debug)]
 pub struct Disk {
     name: String,
     root: Arc<DiskRoot>,
-    /// Whether small blobs go into packs. Those that are there are always read.
+    /// Whether new small blobs are written to packs. Existing packs are always readable.
     writes_packs: Arc<AtomicBool>,
 }
 

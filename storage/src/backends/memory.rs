@@ -1,5 +1,5 @@
-//! A backend in memory, for tests. It is as strict as the others and, with `Faults`, as unreliable
-//! as the worst of them. Nothing survives the process, so no real cluster uses it.
+//! An in-memory backend for tests. It enforces the same rules as the real backends, and `Faults` injects
+//! their failures. Nothing survives the process, so no real cluster uses it.
 
 pub mod faults;
 
@@ -31,7 +31,7 @@ pub struct Memory {
     id: BackendId,
     name: String,
     faults: Faults,
-    /// The generation of the cluster that uses it, and the node that began it alone.
+    /// The cluster generation (count of recoveries) of this handle, and the node that it was recovered from.
     tenant: Tenant,
     state: Arc<Mutex<MemoryState>>,
 }
@@ -45,7 +45,7 @@ struct MemoryState {
     operations: u64,
     /// Whether it claims to be another backend.
     is_mistaken: bool,
-    /// The first that opened it in the latest generation.
+    /// The current owner: the first to open the backend in the latest generation.
     tenant: Tenant,
 }
 
@@ -75,8 +75,8 @@ impl Memory {
         self.for_recovered_node(generation, None)
     }
 
-    /// The same for a generation that one node began alone. Another recovered node of that generation may have
-    /// been first.
+    /// The same for a generation that was recovered from a single node. Another recovered node of that
+    /// generation may have claimed the backend first.
     pub fn for_recovered_node(&self, generation: u32, recovered_node: Option<NodeId>) -> Self {
         let (state, tenant) = (Arc::clone(&self.state), (generation, recovered_node));
         {
@@ -88,7 +88,7 @@ impl Memory {
         Self { id: self.id, name: self.name.clone(), faults: self.faults, tenant, state }
     }
 
-    /// From now on it claims to be another backend, like a place that two backends share.
+    /// Makes identity checks fail from now on, as if the location belonged to another backend.
     pub fn mistake(&self) {
         self.state.lock().is_mistaken = true;
     }

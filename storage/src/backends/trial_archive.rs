@@ -1,6 +1,6 @@
-//! A backend that behaves as an archive of AWS does, for trials without an account. Its blobs must be
-//! restored before they can be read, which takes a while, and too many restores at once are refused.
-//! A journal beside the blobs has all that AWS would charge for; `bill.rs` adds it up.
+//! Simulates an AWS archive class on top of another backend, for trials without an AWS account. Blobs must
+//! be restored before they can be read, restores take time, and too many concurrent restores are refused.
+//! A journal file records everything that AWS would charge for, and `bill.rs` computes the cost.
 
 pub mod bill;
 mod journal;
@@ -77,7 +77,7 @@ impl TrialArchive {
         self.journal.lock().append(entry)
     }
 
-    /// The status of a restore. `None`: nobody has asked for one, or its copy has expired.
+    /// The status of a restore. `None`: none was requested, or the restored copy has expired.
     fn status(&self, key: &BackendKey) -> Option<RestoreStatus> {
         let now = self.clock.now();
         let (asked, until) = self.journal.lock().restored(key)?;

@@ -1,4 +1,4 @@
-//! The cache's level on disk: one file for each piece, and an index in memory.
+//! The read cache's disk level: one file for each piece (a cached byte range), and an index in memory.
 //!
 //! Every file is encrypted and authenticated with AES-256-GCM, under a key that exists only in this
 //! process. So nothing is on disk in plain text, whatever its store does, and a corrupt, truncated or
@@ -41,14 +41,14 @@ const TAG_BYTES: usize = 16;
 const FILE_WEIGHT_BYTES_MIN: u64 = 64 * 1024;
 const FILE_SYSTEM_BLOCK_BYTES: u64 = 4096;
 
-/// The smaller of these two stays free. It is twice the space at which a disk backend counts as low.
+/// The smaller of these two stays free. It is twice the free space at which a disk backend counts as low.
 const RESERVE_BYTES: u64 = 2 << 30;
 const RESERVE_PART: u64 = 10;
 
 /// If the disk is slower than the stores, further pieces are not written.
 const QUEUED_WRITES_MAX: usize = 128;
 
-/// A disk that hangs holds no more threads than this, and no read for longer.
+/// Limits on the threads that a hung disk can occupy, and on how long a read waits for it.
 const READS_MAX: usize = 32;
 const READ_WAIT_MAX: Duration = Duration::from_secs(2);
 
@@ -67,7 +67,7 @@ struct Files {
     path: PathBuf,
     key: LessSafeKey,
     index: Index<PieceFile>,
-    /// The latest bytes that wait for the writer. No others enter the index.
+    /// The latest queued bytes of each piece. Only these may enter the index.
     queued: Mutex<HashMap<Piece, Bytes>>,
     errors: AtomicU64,
     warned: Mutex<Option<Instant>>,
@@ -75,7 +75,7 @@ struct Files {
 
 /// The file is deleted once neither the index nor a read holds this.
 pub(super) struct PieceFile {
-    /// The name and the nonce. It is never used twice.
+    /// The file's name and its encryption nonce. It is never used twice.
     number: u64,
     unused: Arc<Mutex<Vec<u64>>>,
 }

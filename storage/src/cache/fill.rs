@@ -1,8 +1,8 @@
-//! A fill is one response of a store on its way into the cache, which concurrent reads share.
+//! A fill is one response from a store that is being copied into the read cache. Concurrent reads share it.
 //!
 //! No task drives it. Whichever read needs more bytes takes them from the response, and slower reads
 //! find them in the cache. So a stalled client delays nobody, nothing is read ahead, and the request
-//! ends with its last read. Only complete pieces are stored.
+//! ends with its last read. Only complete pieces (the cache's units, at most one block each) are stored.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -50,7 +50,7 @@ pub(super) enum FillOutcome {
     /// The fill has passed the offset, or ends before it.
     Elsewhere,
     Failed(Error),
-    /// It has failed during another read, or that read has been waiting for too long.
+    /// The fill failed during another read, or that read has been waiting for too long.
     Unavailable,
 }
 

@@ -1,5 +1,6 @@
-//! Holds keep the bytes of a range until its reads have ended, even if the cache evicts them. A source
-//! bucket can replace an object at any time, and a response that has begun could then not be completed.
+//! A hold pins a range of cached bytes until its reads have ended, even if the read cache evicts them. The
+//! source bucket of an adopted bucket can replace an object at any time, so a response that has begun could
+//! not be completed by fetching the bytes again.
 //!
 //! All reads of one range share one hold. Together, holds keep at most as much memory as the cache has.
 
@@ -17,7 +18,7 @@ use super::index::Entry;
 use super::piece::{Content, Piece};
 use crate::backend::ByteStream;
 
-/// Misses may use only this part of the memory for holds, so that a scan leaves room for hits.
+/// Cache misses may use only 1/N of the memory for holds, so that a scan leaves room for hits.
 const MISSES_PART: u64 = 2;
 
 pub struct Hold {

@@ -1,6 +1,6 @@
-//! The pieces in one level of the cache, and their eviction. Once the level is full, a new piece is on
-//! probation: unless it is read again, it displaces only other new pieces. So a scan evicts nothing
-//! that is popular.
+//! The index and eviction policy of one level of the read cache, memory or disk. Once the level is full, a
+//! new piece (a cached byte range) is on probation: unless it is read again, it displaces only other new
+//! pieces. A scan therefore evicts nothing that is popular.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,7 +27,7 @@ pub(super) struct Index<T> {
 pub(super) struct Entry<T> {
     pub value: T,
     weight_bytes: u64,
-    /// The age of the index at the last read.
+    /// The time of the last read, counted from the creation of the index.
     last_read_ms: AtomicU64,
 }
 

@@ -1,5 +1,5 @@
-//! One read of a range. It takes each piece from its fill, from memory or from the directory, and
-//! otherwise joins a fill or starts one.
+//! One range read through the read cache. It takes each piece (at most one block) from its fill (a store's
+//! response that is being cached), from memory or from disk. On a miss it joins a fill or starts one.
 //!
 //! A read sends one request at most, and a second one only if another read has overtaken it by more
 //! than the cache holds, or has met an error in its response.
@@ -54,7 +54,7 @@ impl Reader {
         }
     }
 
-    /// `role` is its part in the hold's response, if there is one.
+    /// `role` is this read's role in the response that fills the hold, if there is one.
     pub fn of_hold(hold: Arc<Hold>, fetch: Fetch, role: Role) -> Self {
         let mut reader =
             Self::new(Arc::clone(&hold.cache), hold.content, hold.range.clone(), fetch);

@@ -1,4 +1,5 @@
-//! The keys that say how a cloud backend, or the console's identity provider, is reached.
+//! The connection settings (certificates, proxy, plain HTTP) of a cloud backend or of the console's identity
+//! provider.
 
 use std::path::{Path, PathBuf};
 

@@ -49,7 +49,7 @@ pub struct GoogleConfig {
     /// Whether the names of objects are stored beside their bytes.
     #[serde(default = "yes")]
     pub store_names: bool,
-    /// The most that a node asks of it in a month.
+    /// Each node's monthly limits on requests and bytes read.
     #[serde(default)]
     pub month_max: MonthlyCaps,
 }

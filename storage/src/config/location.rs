@@ -1,6 +1,6 @@
-//! Ensures that backends do not share a place. No row of one knows the blobs of the other, so its
-//! sweep would delete them. Identities also prevent that, when backends are opened. This check
-//! comes before anything starts, and names both backends.
+//! Rejects a configuration in which two backends overlap. The blobs of one would have no catalog rows in the
+//! other, whose garbage collection would delete them. Identity files also prevent that when backends are
+//! opened, but this check runs before anything starts, and names both backends.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -62,7 +62,7 @@ pub fn ensure_apart(backends: &[(&str, &BackendConfig)]) -> Result<(), Error> {
     Ok(())
 }
 
-/// The paths of the disks without links. It lacks those whose file systems do not answer in time.
+/// The disks' paths with symbolic links resolved. Omits those whose file systems do not respond in time.
 fn resolve_disks(backends: &[(&str, &BackendConfig)]) -> BTreeMap<PathBuf, PathBuf> {
     let (sender, receiver) = mpsc::channel();
 
@@ -71,7 +71,7 @@ fn resolve_disks(backends: &[(&str, &BackendConfig)]) -> BTreeMap<PathBuf, PathB
         let path = disk.path.clone();
         let sender = sender.clone();
 
-        // Without its thread, a path is compared as it is written.
+        // If the thread cannot start, the path is compared as it is written.
         let _spawned = thread::Builder::new().spawn(move || {
             let resolved = canonical(&path);
             sender.send((path, resolved))
@@ -105,7 +105,7 @@ fn is_below(prefix: &str, above: &str) -> bool {
         || prefix.strip_prefix(above).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// The path without links. A missing folder is found through its parent, which must exist.
+/// Resolves symbolic links. A missing folder is resolved through its parent, which must exist.
 fn canonical(path: &Path) -> PathBuf {
     if let Ok(found) = path.canonicalize() {
         return found;

@@ -1,9 +1,9 @@
-//! How much a node asks of a store in a month.
+//! The settings that limit a node's monthly requests to a cloud backend, and the bytes that it reads there.
 
 use bytesize::ByteSize;
 use serde::{Deserialize, Deserializer, de};
 
-/// The most in a calendar month (UTC). What is not given has no limit.
+/// The limits for one calendar month (UTC). An omitted value is unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MonthlyCaps {

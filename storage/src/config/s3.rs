@@ -62,7 +62,7 @@ pub struct S3Config {
     /// bucket.
     #[serde(default = "yes")]
     pub store_names: bool,
-    /// The most that a node asks of it in a month.
+    /// Each node's monthly limits on requests and bytes read.
     #[serde(default)]
     pub month_max: MonthlyCaps,
 }
@@ -135,7 +135,7 @@ impl S3Config {
         }
     }
 
-    /// Refuses what could never work, with the setting that is wrong.
+    /// Validates the settings. The error names the setting that is wrong.
     pub fn check(&self) -> Result<(), (&'static str, String)> {
         self.check_storage_class().map_err(|why| ("storage_class", why))?;
         let refuse = |setting, why: &str| Err((setting, why.to_owned()));
@@ -152,7 +152,7 @@ impl S3Config {
         }
     }
 
-    /// Refuses names that no provider can mean.
+    /// Rejects storage class names that cannot be valid at any provider.
     fn check_storage_class(&self) -> Result<(), String> {
         let Some(class) = &self.storage_class else {
             return Ok(());

@@ -1,4 +1,5 @@
-//! What checks work with: their part of a backend, and how they say that a promise was broken.
+//! Helpers for the backend conformance checks: each check's own key prefix, and the error that reports a
+//! violated guarantee.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,5 +1,4 @@
-//! The role of an ECS task, or of an EKS pod with a pod identity. An agent beside the container gives
-//! its credentials.
+//! Fetches the credentials of an ECS task role or an EKS pod identity from the container's local agent.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! The JSON in which programs, containers and machines give credentials. Errors name fields and never
-//! quote secrets, as those of serde would.
+//! Parses the JSON credentials from a `credential_process`, a container agent or the EC2 metadata service.
+//! Errors name fields and never quote secrets, as serde's errors would.
 
 use std::time::SystemTime;
 

@@ -1,5 +1,5 @@
-//! Environment variables as a value, so that tests need not change those of the process, and the
-//! keys that they hold.
+//! A copy of the environment variables, and the AWS access key that they hold. Tests can supply their own
+//! copy instead of changing the process's environment.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -11,7 +11,7 @@ use super::{Found, usable};
 pub struct Environment(HashMap<String, String>);
 
 impl Environment {
-    /// Variables that are no text count as not set.
+    /// Variables that are not valid Unicode count as not set.
     pub fn of_process() -> Self {
         let texts = std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))

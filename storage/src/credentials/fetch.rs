@@ -1,5 +1,5 @@
-//! Reads what the places of credentials give, within bounds of size, time and attempts. It does not
-//! know what their answers mean.
+//! Reads raw data from AWS credential sources, with limits on size, time and attempts. The callers
+//! interpret it.
 
 use std::io;
 use std::path::Path;
@@ -23,11 +23,11 @@ const CONNECT_MAX: Duration = Duration::from_secs(3);
 /// The pauses between attempts.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(2));
 
-/// How long and how often a service is asked.
+/// The timeout and retry policy for a credential service.
 pub struct Patience {
     pub attempt_max: Duration,
     pub attempts_max: usize,
-    /// Whether another attempt may end better.
+    /// Whether the result is transient, so that a retry may succeed.
     pub may_pass: fn(&FetchResult) -> bool,
 }
 

@@ -1,5 +1,5 @@
-//! The role of an EC2 machine, from version 2 of its metadata service. Version 1, which needs no
-//! token, is never tried.
+//! Fetches the credentials of an EC2 instance role from the instance metadata service (IMDSv2). IMDSv1,
+//! which needs no token, is never tried.
 
 use std::time::{Duration, SystemTime};
 
@@ -19,7 +19,7 @@ const ROLES_PATH: &str = "/latest/meta-data/iam/security-credentials/";
 /// How long a token of the service is valid. It serves a single lookup.
 const TOKEN_SECONDS: &str = "300";
 
-/// While AWS cannot renew the credentials of machines, it goes on accepting the expired ones.
+/// While AWS cannot renew instance credentials, it continues to accept the expired ones.
 const EXPIRED_USED_FOR: Duration = Duration::from_secs(15 * 60);
 
 const PATIENCE: Patience =
@@ -66,7 +66,7 @@ async fn document(places: &Places, endpoint: &str) -> Found<Document> {
     body.and_then(|body| Document::parse(&body)).map_err(failed)
 }
 
-/// Silence is not tried again: it is what every machine outside EC2 gets.
+/// A request without a response is not retried, because that is the normal result outside EC2.
 fn may_pass(outcome: &FetchResult) -> bool {
     outcome.as_ref().is_ok_and(|answer| answer.is_transient() || answer.status == 401)
 }

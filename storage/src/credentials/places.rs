@@ -4,13 +4,13 @@ use parking_lot::Mutex;
 
 use super::environment::Environment;
 
-/// What a search starts from.
+/// The inputs of a search for AWS credentials.
 #[derive(Debug)]
 pub struct Places {
     /// The backend or bucket that needs the credentials.
     pub name: String,
     pub environment: Environment,
-    /// The profile that the backend names, which goes before that of the environment.
+    /// The backend's configured profile, which takes precedence over the environment's.
     pub profile: Option<String>,
     /// The region in which roles are assumed.
     pub region: String,

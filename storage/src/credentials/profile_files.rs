@@ -33,7 +33,7 @@ pub struct Profile<'files> {
 }
 
 impl ProfileFiles {
-    /// Where both files have a key of a profile, that of the credentials holds.
+    /// If both files set the same key of a profile, the credentials file takes precedence.
     pub async fn read(environment: &Environment) -> Found<Self> {
         let config = sections(environment, "AWS_CONFIG_FILE", "~/.aws/config").await?;
         let credentials =
@@ -97,8 +97,8 @@ pub fn shown(value: &str) -> &str {
     value.lines().next().unwrap_or_default()
 }
 
-/// A file that cannot be read counts as empty: a service is often kept out of home folders, and has
-/// the role of its machine.
+/// An unreadable file counts as empty: a service often has no access to home folders, and uses its
+/// instance role.
 async fn sections(
     environment: &Environment,
     variable: &str,
@@ -173,14 +173,14 @@ impl Parser {
     }
 }
 
-/// After a value, a comment needs a blank before it, since secrets and commands may have its signs.
+/// After a value, a comment must follow white space, since secrets and commands may contain comment markers.
 fn without_comment(line: &str) -> &str {
     let mut before_signs = line.match_indices(COMMENT_SIGNS).map(|(at, _)| &line[..at]);
     before_signs.find(|before| before.ends_with(char::is_whitespace)).unwrap_or(line)
 }
 
 impl Environment {
-    /// A setting that a profile can have, too. Its variable is `AWS_` and the key in capitals.
+    /// A setting from the environment or a profile. Its variable is `AWS_` and the key in capitals.
     pub fn setting<'a>(&'a self, key: &str, profile: Option<Profile<'a>>) -> Option<&'a str> {
         self.get(&format!("AWS_{}", key.to_ascii_uppercase())).or_else(|| profile?.get(key))
     }

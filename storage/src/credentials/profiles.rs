@@ -1,5 +1,5 @@
-//! The credentials of a profile: where the first ones come from, and which roles are assumed with
-//! them, one after the other.
+//! Resolves an AWS profile to credentials: it finds the base credentials, and then assumes each role in the
+//! profile's `source_profile` chain.
 
 use aws_credential_types::Credentials;
 use aws_credential_types::provider::error::CredentialsError;
@@ -13,7 +13,7 @@ use super::{Found, container, machine, process, usable};
 /// The most profiles that may lead from one to the next with `source_profile`.
 const CHAIN_MAX: usize = 32;
 
-/// The keys of profiles for which a person signs in, which only AWS's own tools can renew.
+/// The keys of profiles that need an interactive sign-in, which only AWS's own tools can renew.
 const SIGN_IN_KEYS: [&str; 6] = [
     "sso_session",
     "sso_start_url",
@@ -71,7 +71,7 @@ fn chain<'a>(files: &'a ProfileFiles, mut name: &'a str) -> Found<(Origin<'a>, V
         visited.push(name);
         let Some(profile) = files.profile(name) else {
             let why = format!("there is no profile `{}`", shown(name));
-            // Searching on would sign as somebody else than the role that was asked for.
+            // Continuing the search would sign with another identity than the requested role.
             return Err(if is_source {
                 CredentialsError::invalid_configuration(format!(
                     "{why}: create it, or correct the `source_profile` that names it"
@@ -80,7 +80,7 @@ fn chain<'a>(files: &'a ProfileFiles, mut name: &'a str) -> Found<(Origin<'a>, V
                 CredentialsError::not_loaded(why)
             });
         };
-        // A source that has keys gives them, even if it has a role of its own.
+        // A source profile that has access keys supplies them, even if it also names a role.
         if is_source && let Ok(keys) = keys(profile) {
             return Ok((Origin::Keys(keys), roles));
         }

@@ -1,8 +1,8 @@
-//! Searches the places where AWS's own tools look for credentials, in the order of its SDK for Rust. No
-//! credentials are remembered here: each lookup reads the files again.
+//! The AWS credential chain: tries each source of credentials, in the order of the AWS SDK for Rust. Nothing
+//! is cached here, so each lookup reads the files again.
 //!
-//! `object_store` knows some of these places. It does not tell when their credentials expire, nor
-//! whether a place is absent or down, and it reads answers of any size.
+//! `object_store` supports some of these sources. It does not report when their credentials expire or
+//! whether a source is absent or down, and it reads responses of any size.
 
 use std::error::Error as _;
 
@@ -15,12 +15,12 @@ use crate::credentials::places::Places;
 use crate::credentials::profile_files::{ProfileFiles, shown};
 use crate::credentials::{Found, Source, container, machine, profiles, sts, told};
 
-/// Why each of the places that were searched has no credentials.
+/// Why each source that was tried has no credentials.
 #[derive(Default)]
 pub struct Absent(Vec<String>);
 
 impl Absent {
-    /// A place that fails ends the search, too: the next one would give somebody else's permissions.
+    /// A source that fails also ends the search, because the next one would supply another identity.
     fn ends_with(&mut self, found: Found) -> Option<Found> {
         let Err(error @ CredentialsError::CredentialsNotLoaded(_)) = &found else {
             return Some(found);
@@ -60,7 +60,7 @@ impl Source for Places {
 }
 
 impl Places {
-    /// Searches the places after the profile. Also returns the name of the one that has credentials.
+    /// Tries the sources that follow the profile. Also returns the name of the one that has credentials.
     async fn role_of_workload(
         &self,
         files: &ProfileFiles,
@@ -73,7 +73,7 @@ impl Places {
             return Ok(("the container's role", found?));
         }
 
-        // The machine is the same for all backends, so their own profiles do not say where it is.
+        // All backends share the instance, so a backend's own profile does not configure its metadata service.
         let profile = files.profile(self.environment.profile());
         if let Some(found) = absent.ends_with(machine::look_up(self, profile).await) {
             return Ok(("the EC2 instance profile", found?));

@@ -27,7 +27,7 @@ const FORM: &str = "application/x-www-form-urlencoded";
 const PATIENCE: Patience =
     Patience { attempt_max: Duration::from_secs(15), attempts_max: 3, may_pass };
 
-/// The codes of errors that pass by themselves, although their status is 400.
+/// Error codes that are transient, although their status is 400.
 const PASSING_CODES: [&str; 5] = [
     "Throttling",
     "ThrottlingException",
@@ -39,7 +39,7 @@ const PASSING_CODES: [&str; 5] = [
 /// The most characters of a refusal that an error repeats.
 const REFUSAL_CHARS_MAX: usize = 500;
 
-/// How the regions of a partition begin, its domain, and its domain for both IPv4 and IPv6.
+/// For each AWS partition: the prefix of its regions, its domain, and its dual-stack domain.
 const PARTITIONS: [(&str, &str, &str); 6] = [
     ("cn-", "amazonaws.com.cn", "api.amazonwebservices.com.cn"),
     ("eusc-", "amazonaws.eu", "api.amazonwebservices.eu"),
@@ -164,7 +164,7 @@ fn regional_url(region: &str, Variant { is_fips, is_dual_stack }: Variant) -> St
     format!("https://{service}.{region}.{domain}/")
 }
 
-/// A session that has no name is called `session`, with the time after it.
+/// Builds the request form. An unnamed role session is named `session` followed by the time.
 fn form(action: &str, role: &Role<'_>, session: &str, more: &[Option<(&str, &str)>]) -> String {
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
     let session = format!("{session}-{now_ms}");

@@ -1,5 +1,6 @@
-//! The storage class and the lock that an object had when a copy of it was written. Salvage restores
-//! them. A later change of the lock reaches the label only with the next move or repair.
+//! The storage class and Object Lock settings that an object had when a blob of it was written. They are
+//! stored in the blob's label, so that salvage (re-creating objects whose metadata is lost) can restore them.
+//! A later change of the lock reaches the label only with the next move or repair.
 //!
 //! | Bytes, little-endian | |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! A folder whose files are objects, each at the path that its key says.
+//! A local folder as the destination of an export. Each object is a file, and its key is the path.
 
 use std::fs::Permissions;
 use std::io::{self, ErrorKind};
@@ -56,7 +56,7 @@ impl Folder {
         let failed = |error| self.failed(&object.key, &error);
         let parent = path.parent().unwrap_or(&self.path);
         tokio::fs::create_dir_all(parent).await.map_err(failed)?;
-        // Dropped before it has its name, the file is removed.
+        // The temporary file is removed if it is dropped before the rename.
         let unnamed = new_file(parent).map_err(failed)?;
         let file = unnamed.reopen().map_err(failed)?;
         let mut file = tokio::fs::File::from_std(file);
@@ -70,7 +70,7 @@ impl Folder {
         unnamed.persist(&path).map_err(|error| failed(error.error)).map(drop)
     }
 
-    /// The path of an object. Some keys are no paths, or paths to other files.
+    /// The path of an object. Fails for keys that are not valid paths, or that would name another file.
     fn file(&self, key: &str) -> Result<PathBuf, Error> {
         let is_name = |name: &str| {
             !matches!(name, "" | "." | "..") && name.len() <= NAME_BYTES_MAX && !name.contains('\0')
@@ -96,7 +96,7 @@ impl Folder {
     }
 }
 
-/// A file without its name yet, for whoever may read other files of this user.
+/// Creates a temporary file with the same permissions as the user's other new files.
 fn new_file(folder: &Path) -> io::Result<NamedTempFile> {
     tempfile::Builder::new().permissions(Permissions::from_mode(0o666)).tempfile_in(folder)
 }

@@ -1,6 +1,6 @@
-//! Records the responses of an endpoint as they are. The client library turns every 409 into
-//! "already exists" and every 403 into "permission denied", hides other statuses, and overlooks
-//! errors under status 200. `classify.rs` uses the status and code recorded here.
+//! Records the raw status and error code of a cloud store's responses. `object_store` turns every 409 into
+//! "already exists" and every 403 into "permission denied", hides other statuses, and overlooks errors in
+//! the body of a 200. `backends/cloud/classify.rs` uses the values recorded here.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -22,7 +22,7 @@ pub struct LastError {
     pub region: Option<String>,
     /// Whether any attempt may have been carried out, although no response said so.
     pub may_have_acted: bool,
-    /// Whether there were no credentials to sign with, and whether nothing says where to find some.
+    /// Set if the request could not be signed for lack of credentials, with the reason.
     pub no_credentials: Option<NoCredentials>,
     /// Whether the last attempt failed transiently, so that the next request counts as its retry.
     pub awaits_retry: bool,
@@ -31,7 +31,7 @@ pub struct LastError {
 /// Why there are no credentials.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoCredentials {
-    /// No place that is searched has any.
+    /// No credential source has any.
     Unset,
     /// Their source does not answer.
     Unavailable,

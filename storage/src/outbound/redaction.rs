@@ -1,4 +1,4 @@
-//! The form in which listings, errors and records show a URL that an operator has entered.
+//! Removes secrets from a URL that an operator has entered, before listings, errors and records show it.
 
 /// Replaces each hidden part.
 pub const REDACTED: &str = "***";

@@ -16,7 +16,7 @@ const OTHERS: &str = "(other)";
 
 static STORES: Mutex<BTreeMap<Role, Stores>> = Mutex::new(BTreeMap::new());
 
-/// What an outside service is to the cluster.
+/// The role in which the cluster uses an outside service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     Backend,

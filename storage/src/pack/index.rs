@@ -1,4 +1,5 @@
-//! Finds the members of a pack that has no rows: by its table, or by their headers if that is corrupt.
+//! Finds the members (small blobs) of a tier pack whose catalog rows are lost: from the pack's table, or
+//! from the members' headers if the table is corrupt.
 
 use bytes::Buf;
 use vaultaire_proto::BackendKey;

@@ -1,5 +1,5 @@
-//! Answers for the keys of members with ranges of their packs, so that no reader has to know of packs.
-//! Lists show only the packs, and only those can be deleted.
+//! A backend wrapper that serves each small blob in a tier pack (a member) as a byte range of that pack, so
+//! that readers need not know about packs. Listings show only whole packs, and only those can be deleted.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ impl Layer for PackMembers {
         &*self.0
     }
 
-    /// Spelt out, so that other reads do not pay for one more future.
+    /// Written without `async`, so that reads of other blobs do not pay for one more future.
     fn get<'this, 'key, 'answer>(
         &'this self,
         key: &'key BackendKey,
@@ -101,7 +101,8 @@ impl Layer for PackMembers {
         self.0.restore(key.in_pack().as_ref().map_or(key, |(pack, _)| pack), order).await
     }
 
-    /// Its neighbours may still be read. Archives that have to be told get no packs.
+    /// Does nothing for a member, since others in its pack may still be read. Archives that need this call get
+    /// no packs.
     async fn end_restore(&self, key: &BackendKey) -> Result<(), Error> {
         match key.in_pack() {
             Some(_) => Ok(()),

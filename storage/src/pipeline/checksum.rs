@@ -1,5 +1,5 @@
-//! Computes S3's checksums over a stream of bytes. `hash.rs` keeps pace with the stream, and the
-//! router formats the results.
+//! Computes S3's checksums incrementally. `hash.rs` feeds them from a stream, and the router formats the
+//! results.
 
 use bytes::Bytes;
 use crc_fast::CrcAlgorithm;

@@ -1,8 +1,8 @@
 //! Compresses a body into the layout of `frames`, if its first frame shrinks. There is no list of file
-//! types: zstd gives up on a frame of noise in a tenth of a millisecond.
+//! types: zstd gives up on an incompressible frame in a tenth of a millisecond.
 //!
-//! The same content must always give the same bytes. Repair makes a lost blob again from another region's
-//! plain bytes, and encrypts it under the same key.
+//! The same content must always give the same bytes, because repair re-creates a lost blob from another
+//! region's plain bytes, and encrypts it under the same key.
 
 use std::cell::RefCell;
 use std::sync::{Arc, OnceLock};
@@ -24,7 +24,7 @@ pub const CONTENT_BYTES_MIN: u64 = 16 * 1024;
 const SHRINK_PERCENT_MIN: usize = 12;
 const LEVEL: i32 = 1;
 
-/// What a body has become.
+/// The result of compressing a body.
 #[derive(Debug)]
 pub struct CompressedBody {
     pub size_bytes: u64,
@@ -35,7 +35,8 @@ pub struct CompressedBody {
 /// Is set when the body has ended, which is at once if it has a single frame.
 pub type CompressedSlot = Arc<OnceLock<CompressedBody>>;
 
-/// Reads the first frame, and decides. Without a slot, the stream is the body as it came, errors included.
+/// Decides from the first frame whether to compress. If no slot is returned, the stream is the unchanged
+/// body, errors included.
 pub async fn compressed(body: ByteStream) -> (ByteStream, Option<CompressedSlot>) {
     let mut writer = FrameWriter {
         body: body.fuse(),
@@ -95,7 +96,7 @@ impl FrameWriter {
     /// Adds the marker to the first frame, and the table to the last.
     fn lay_out(&mut self, frame: Vec<u8>) -> Bytes {
         let marker: &[u8] = if self.frames.0.is_empty() { MARKER } else { &[] };
-        // The frame has room for noise, which a backend that gathers many would hold too.
+        // The buffer is sized for incompressible data. A copy keeps a buffering backend from holding that excess.
         let mut out = [marker, &frame].concat();
         self.frames.0.push(frame.len() as u32);
         let is_last = self.pending.is_empty();
@@ -116,7 +117,7 @@ impl FrameWriter {
 }
 
 fn compress(content: &[u8]) -> Vec<u8> {
-    // Its tables take half a megabyte, which a slow sender is not to hold.
+    // One compressor per thread, not per body: its tables take half a megabyte, and senders may be slow.
     thread_local!(static COMPRESSOR: RefCell<Compressor<'static>> = {
         let mut compressor = Compressor::new(LEVEL).expect("zstd has this level");
         compressor.set_parameter(CParameter::ChecksumFlag(true)).expect("zstd has checksums");

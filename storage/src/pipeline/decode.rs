@@ -1,5 +1,5 @@
-//! Turns stored bytes into a range of the client's: verifies, decrypts and expands them. It says which
-//! bytes it wants and reads nothing itself, so its caller may take them from any copy.
+//! Turns a blob's stored bytes into the range that a client requested: verifies, decrypts and decompresses
+//! them. The decoder does no I/O. It names the bytes that it needs, so the caller can read them from any copy.
 
 #[cfg(test)]
 mod tests;
@@ -23,7 +23,7 @@ use super::verify::Damage;
 const CACHED_FRAMES_MAX: u64 = 4 << 20;
 const CACHED_TABLES: usize = 4096;
 
-/// The tables of large compressed blobs that were read in ranges lately, by their first copies.
+/// Caches the frame tables of large compressed blobs for range reads, keyed by each blob's first copy.
 #[derive(Clone, Debug)]
 pub struct FrameTables(Arc<Cache<Location, Arc<FrameSizes>, FrameCount>>);
 
@@ -102,12 +102,12 @@ impl Decoder {
         Self { decryptor, stage: Stage::Frames { expander: Expander::default(), range } }
     }
 
-    /// The stored bytes that it waits for. After a table, they do not follow the former ones.
+    /// The stored range that the decoder needs next. After the frame table, it jumps to the frames.
     pub fn wanted(&self) -> Range<u64> {
         self.decryptor.wanted.clone()
     }
 
-    /// Takes the first of the wanted bytes, once [`Self::take`] has nothing left.
+    /// Accepts the next bytes of the wanted range. Call it only when [`Self::take`] has nothing left.
     pub fn push(&mut self, stored: Bytes) -> Result<(), Damage> {
         self.decryptor.push(stored)?;
         let pieces = std::iter::from_fn(|| self.decryptor.take());
@@ -124,8 +124,8 @@ impl Decoder {
         Ok(())
     }
 
-    /// The next of the client's bytes. The last ones wait for all that is wanted, so that nobody gets a
-    /// whole blob whose checksum is wrong.
+    /// Returns the next decoded bytes. The last ones are withheld until all wanted bytes have arrived, so that
+    /// no client gets a whole blob whose checksum is wrong.
     pub fn take(&mut self) -> Result<Option<Bytes>, Damage> {
         let Stage::Frames { expander, range } = &mut self.stage else {
             return Ok(self.decryptor.take());
@@ -140,7 +140,7 @@ impl Decoder {
             Some(frame) if frame.len() as u64 >= end => {
                 let piece = range.start as usize..end as usize;
                 *range = 0..range.end - end;
-                // A slow reader of a few bytes is not to hold their frame.
+                // Copied, so that a slow reader of a few bytes does not keep the whole frame in memory.
                 Ok(Some(if piece.len() < frame.len() {
                     Bytes::copy_from_slice(&frame[piece])
                 } else {

@@ -1,15 +1,16 @@
-//! Encrypts blobs in frames, so that a range costs as much as the range is long.
+//! Encrypts blobs in frames, so that a range read decrypts only the frames that it touches.
 //!
 //! An encrypted blob is a header, then frames of [`FRAME_BYTES`] plain bytes, each under AES-256-GCM
-//! with its tag. The last frame may be shorter, and says that it is the last. The number of a frame
-//! is its nonce, so no two blobs may share a key: each has one of its own, derived from a master key
-//! and from random bytes in the header. Whoever has the master key can read a blob without its row.
+//! with its tag. The last frame may be shorter, and is marked as the last. The number of a frame is its
+//! nonce, so no two blobs may share a key: each key is derived from a master key and from random bytes in
+//! the header. The master key is from the cluster's key ring or from the client (SSE-C), and is enough to
+//! read a blob without its catalog row.
 //!
 //! | Bytes of the header | |
 //! |---|---|
 //! | 0 to 7 | `VTSEALED` |
 //! | 8 | the format, 1 |
-//! | 12 to 15 | the number of the ring's key, big-endian; 0 if the client has it |
+//! | 12 to 15 | the master key's number in the key ring, big-endian; 0 for a client's key |
 //! | 16 to 47 | the random bytes |
 //! | 48 to 63 | a digest that only the right master key gives |
 
@@ -41,10 +42,10 @@ const PROOF_LEN: usize = 16;
 /// The purpose of a derived key, so that other uses of a master key get others.
 const PURPOSE: &[u8] = b"vaultaire blob";
 
-/// A key of the ring, or one that a client has. `Debug` does not show it.
+/// A key from the cluster's key ring, or one that a client supplies (SSE-C). `Debug` does not show it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct MasterKey {
-    /// The number in the ring. 0: a client has it.
+    /// The number in the key ring. 0: a client supplies the key.
     pub number: u32,
     bytes: [u8; KEY_LEN],
 }
@@ -89,7 +90,7 @@ struct BlobCipher {
     proof: [u8; PROOF_LEN],
 }
 
-/// The key, then the proof of it.
+/// The derived bytes: the blob's key, then the digest that identifies the right master key.
 struct Derived;
 
 impl KeyType for Derived {
@@ -287,7 +288,7 @@ pub fn encrypted(body: ByteStream, master: &MasterKey, salt: &[u8; 32]) -> (Byte
     (Box::pin(stream), slot)
 }
 
-/// Decrypts a whole blob that has no row.
+/// Decrypts a whole blob without its catalog row.
 pub fn opened(
     stored: ByteStream,
     master: &MasterKey,
@@ -371,12 +372,12 @@ impl Opener {
             first = self.open_frames(frame)?;
         }
         self.pending = stored.split_off(self.whole_frames(stored.len())).to_vec();
-        // This copies only where somebody else has the bytes too.
+        // This copies only if the buffer is shared.
         let rest = self.open_frames(BytesMut::from(stored))?;
         Ok([first, rest])
     }
 
-    /// How many of so many stored bytes are whole frames.
+    /// How many of these stored bytes form whole frames.
     fn whole_frames(&self, stored_bytes: usize) -> usize {
         let full = (FRAME_BYTES + TAG_BYTES) as usize;
         let left = (self.frames - self.frame) as usize;
@@ -427,7 +428,7 @@ impl Opener {
 /// The header of an encrypted blob.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// The number of the ring's key. 0: a client has it.
+    /// The master key's number in the key ring. 0: a client supplies the key.
     pub ring_key: u32,
     pub salt: [u8; 32],
     proof: [u8; PROOF_LEN],

@@ -1,5 +1,5 @@
-//! Expands compressed frames one at a time, so that memory does not grow with what they promise. No byte
-//! is returned before the checksum of its frame has matched.
+//! Decompresses a blob one frame at a time, so that memory does not grow with the size that the frames
+//! declare. No byte is returned before the checksum of its frame has matched.
 
 use std::cell::RefCell;
 
@@ -44,8 +44,8 @@ impl Expander {
     }
 }
 
-/// The client's bytes of a whole blob that has no row, and is not encrypted or no longer. One without the
-/// marker passes as it is.
+/// Decompresses a whole unencrypted or decrypted blob without its catalog row. A blob that lacks the
+/// compression marker is passed through unchanged.
 pub async fn expanded(blob: ByteStream, subject: String) -> Result<ByteStream, Error> {
     let (mut blob, mut expander) = (blob.fuse(), Expander::default());
     while expander.pending.len() < MARKER.len()

@@ -9,7 +9,7 @@ use vaultaire_proto::object::Blob;
 /// A small range expands a whole frame. Larger frames would hardly shrink more.
 pub const FRAME_BYTES: usize = 256 * 1024;
 
-/// Tells a blob that we have compressed from a client's own zstd file, where no row does.
+/// Distinguishes a blob that Vaultaire compressed from a client's own zstd file, if its catalog row is lost.
 pub const MARKER: &[u8; 16] = b"\x5D\x2A\x4D\x18\x08\0\0\0VTZSTD01";
 pub(super) const TABLE_MAGIC: u32 = 0x184D_2A5E;
 const SEEKABLE_MAGIC: u32 = 0x8F92_EAB1;
@@ -26,7 +26,7 @@ const RECORDED_SIZE_BYTES: usize = 3;
 pub struct FrameSizes(pub(super) Vec<u32>);
 
 impl FrameSizes {
-    /// Empty if they are too many for a row.
+    /// Encodes the sizes for the blob's catalog row. Empty if there are too many.
     pub fn for_row(&self) -> Vec<u8> {
         let recorded = self.0.iter().filter(|_| self.0.len() <= RECORDED_FRAMES_MAX);
         recorded.flat_map(|size| size.to_le_bytes().into_iter().take(RECORDED_SIZE_BYTES)).collect()
@@ -82,7 +82,7 @@ impl FrameSizes {
     }
 }
 
-/// Where the table is, before encryption. The row tells that, so a damaged table cannot ask for memory.
+/// The table's range before encryption. It comes from the row, so a damaged table cannot inflate an allocation.
 pub(super) fn table_range(blob: &Blob) -> Range<u64> {
     let end = blob.decrypted_bytes();
     end.saturating_sub(table_bytes(blob.content_bytes()))..end

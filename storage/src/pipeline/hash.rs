@@ -1,6 +1,6 @@
-//! Hashes a body while it is written. A small body is hashed in place. Of a large one, a blocking
-//! thread hashes what has arrived while more is received and written. The thread ends when nothing
-//! is left to hash, so a slow sender holds none. What waits for it is limited.
+//! Hashes a body while it is written. A small body is hashed inline. For a large one, a blocking thread
+//! hashes the received bytes while more arrive. The thread ends when nothing is left to hash, so a slow
+//! sender holds none. The queue of unhashed bytes is bounded.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Reaches another region at its S3 port, with the one request that regions have for each other.
+//! The replication client for a remote Vaultaire cluster. Every message is one kind of signed POST to that
+//! cluster's S3 port.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -33,7 +34,7 @@ impl RegionClient {
         Ok(Self { from, connection: Connection::new(remote, SIGNING_REGION, secret_key)? })
     }
 
-    /// The message has its hash in the query, which is signed, and the checksum of the bytes that follow.
+    /// The signed query carries the message's hash, and the message carries the checksum of the payload.
     async fn send(
         &self,
         request: RegionRequest,

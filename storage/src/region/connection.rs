@@ -1,4 +1,4 @@
-//! Signed requests to the S3 port of a remote, through the outbound client.
+//! Signs and sends requests to the S3 endpoint of a remote, a cluster or S3 service that buckets replicate to.
 
 use std::sync::Arc;
 
@@ -133,7 +133,7 @@ pub(super) async fn whole(answer: Response) -> Result<Bytes, RegionError> {
     Ok(collect(answer.into_body(), MESSAGE_BYTES_MAX).await?)
 }
 
-/// An answer without S3's XML is from something in between, such as a load balancer.
+/// A response without S3's XML comes from an intermediary, such as a load balancer.
 pub(super) fn refusal(status: StatusCode, body: &[u8]) -> RegionError {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]

@@ -1,6 +1,6 @@
-//! An S3 service of another maker as a remote. It knows none of the requests between regions, so what they ask
-//! about buckets is found out here with ordinary ones. `objects` has those that write; none of them can remove
-//! a version.
+//! A third-party S3 service ("foreign store") as a replication destination. It does not speak the protocol
+//! between Vaultaire clusters, so this module answers that protocol's bucket queries with ordinary S3
+//! requests. `objects` has the requests that write. None of them can remove a version.
 
 pub mod objects;
 pub mod description;
@@ -31,23 +31,23 @@ use crate::error::Source;
 use crate::outbound::escaping::{ESCAPED, query_string};
 use crate::provider::{Profile, Provider};
 
-/// The code of a refusal that keeps all versions out of a bucket, as between regions.
+/// The error code for a bucket that cannot accept any replica. Vaultaire remotes use the same code.
 pub const UNFIT: &str = "InvalidBucketState";
 
-/// How long a bucket that was there counts as the same one while nothing fails. Each look costs money.
+/// How long a bucket's ID is cached while no request fails. Each lookup is a billed request.
 const SAME_BUCKET: Duration = Duration::from_secs(30);
 /// How long versioning counts as enabled. Without it a write may replace a version.
 const STILL_VERSIONED: Duration = Duration::from_secs(1);
 /// After such a pause in writes, the bucket may have been created again without a request failing.
 const WRITES_PAUSED: Duration = Duration::from_secs(3);
 const LOOKS_AT_ONCE: usize = 16;
-/// The id of a bucket whose date of creation the key may not read.
+/// The ID of a bucket whose creation date the access key may not read.
 const UNDATED: u64 = 1;
 
 #[derive(Debug)]
 pub struct ForeignStore {
     connection: Connection,
-    /// Stands for the id of a cluster. Behind another address there may be other buckets.
+    /// Stands in for a cluster ID. It depends on the address, since another address may have other buckets.
     identity: ClusterId,
     /// The ids of buckets, and when they were read.
     ids: Mutex<BTreeMap<BucketName, (u64, Instant)>>,
@@ -144,7 +144,7 @@ impl ForeignStore {
         })
     }
 
-    /// Call it before each write. Whatever is refused here is about the whole bucket.
+    /// Call it before each write. An error from it applies to the whole bucket.
     pub async fn check_versioning(&self, bucket: &BucketName) -> Result<(), RegionError> {
         #[derive(Deserialize)]
         struct Versioning {
@@ -190,7 +190,7 @@ impl ForeignStore {
         }
     }
 
-    /// When the buckets that begin with a prefix were made. A valid key may lack the right to know.
+    /// The creation dates of the buckets with a prefix. A valid access key may lack permission to list them.
     async fn creation_dates(&self, prefix: &str) -> Result<BTreeMap<String, String>, RegionError> {
         #[derive(Deserialize)]
         #[serde(rename_all = "PascalCase")]
@@ -223,7 +223,7 @@ impl ForeignStore {
         }
     }
 
-    /// Another id for each bucket that has had this name, so that a new one is filled again. 0: there is none.
+    /// An ID derived from the creation date, so that a re-created bucket is replicated again. 0: no such bucket.
     /// Some stores also change the date of an existing bucket: see `keys_older_than_bucket`.
     async fn bucket_id(
         &self,
@@ -250,7 +250,7 @@ impl ForeignStore {
         Ok(id)
     }
 
-    /// A store sends nothing back, and orders nothing by ids.
+    /// Builds the greeting for the store, which replicates nothing back and does not order versions by their IDs.
     fn greeting(&self) -> RegionAnswer {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let now = TimeMs(u64::try_from(now.as_millis()).unwrap_or(u64::MAX));
@@ -328,8 +328,8 @@ fn refused(code: &str, message: impl Into<String>) -> RegionError {
     RegionError::Refused { code: code.to_owned(), message: message.into() }
 }
 
-/// After an error of the server nobody knows whether the request was carried out. Messages are often empty
-/// or vague, so the code goes with them.
+/// After a server error it is unknown whether the request was executed. Messages are often empty or vague,
+/// so the error code is included.
 fn failure(status: StatusCode, body: &[u8]) -> RegionError {
     let is_definite = status.as_u16() < 500 || [501, 507].contains(&status.as_u16());
     match refusal(status, body) {

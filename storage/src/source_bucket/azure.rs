@@ -1,5 +1,5 @@
-//! Lets a container of Azure Blob Storage answer the reads of S3. Requests are translated on their way there, and
-//! answers and errors on their way back, so that all else knows source buckets of one kind only. Nothing is written.
+//! Makes an Azure container look like a read-only S3 source bucket (the bucket behind an adopted bucket).
+//! Requests, responses and errors are translated, so that all other code deals with S3 only.
 //!
 //! `objects` has GET and HEAD, `lists` the lists; this file signs and sends.
 
@@ -28,7 +28,7 @@ use crate::outbound::escaping::query_string;
 
 type Answer = Response<AnswerBody>;
 
-/// Azure's codes, and what S3 says in their place.
+/// Azure's error codes, and their S3 equivalents.
 const ERRORS: [(&str, StatusCode, &str); 8] = [
     ("AccountIsDisabled", StatusCode::FORBIDDEN, "AccountProblem"),
     ("AuthenticationFailed", StatusCode::FORBIDDEN, "SignatureDoesNotMatch"),
@@ -78,7 +78,7 @@ pub(super) struct Container<'a> {
 }
 
 impl Container<'_> {
-    /// What S3 would answer, errors included.
+    /// Returns the response that S3 would send, errors included.
     pub async fn answer(self, request: SourceRequest<'_>) -> Result<Answer, SourceError> {
         let SourceRequest { method, key, query, headers, .. } = request;
         let request = Read { method, key, query, headers };
@@ -140,7 +140,7 @@ impl Container<'_> {
         else {
             return Ok(answer);
         };
-        // Its messages show how the cluster signs.
+        // Azure's messages reveal details of the cluster's signature, so only the code is passed on.
         let message = format!("Azure answers {code}.");
         Ok(match ERRORS.into_iter().find(|(known, ..)| *known == code) {
             Some((_, status, code)) => error(status, code, &message),
@@ -173,8 +173,8 @@ impl Container<'_> {
     }
 }
 
-/// Azure takes a backslash for a slash, and drops the dots at the end of each part. Permissions are checked for the
-/// key as it was sent, so such a key could reach what its sender may not.
+/// Azure treats a backslash as a slash, and drops trailing dots from each segment. Permissions are checked
+/// for the key as it was sent, so such a key could reach an object that its sender may not read.
 fn is_ambiguous(key: &str) -> bool {
     key.contains('\\') || key.split('/').any(|part| part.ends_with('.'))
 }

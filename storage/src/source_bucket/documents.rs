@@ -1,4 +1,5 @@
-//! The little that is read of a source bucket's documents. Clients get them as they are.
+//! Extracts the few values that the cluster needs from a source bucket's XML responses. Clients get those
+//! responses unchanged.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ pub(super) fn garbled() -> SourceError {
     SourceError::Unreachable("its response is not valid S3 XML".to_owned())
 }
 
-/// What stands in all elements at the end of a path of names.
+/// The raw content of all elements at a path of element names.
 fn inside(document: &[u8], path: &[&str]) -> Result<Vec<String>, SourceError> {
     let Some((first, rest)) = path.split_first() else { return Ok(Vec::new()) };
     let named =
@@ -36,7 +37,7 @@ pub fn texts(document: &[u8], path: &[&str]) -> Result<Vec<String>, SourceError>
     Ok(inside(document, path)?.into_iter().map(plain).collect())
 }
 
-/// The same for elements that hold others, each with the texts of these by their names.
+/// The same for elements with children: each is returned as a map from child name to text.
 pub(super) fn records(
     document: &[u8],
     path: &[&str],

@@ -1,4 +1,5 @@
-//! Lists the versions and delete markers of a source bucket, in the complete history of each key.
+//! Lists the versions and delete markers of an adopted bucket's source bucket, grouped by key. A history is
+//! the complete list for one key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +26,7 @@ const ETAG_OF_NO_BYTES: &str = "d41d8cd98f00b204e9800998ecf8427e";
 const SEAWEEDFS_PAGES: &str = "SeaweedFS omits versions from listings that have several pages, and \
     the bucket has more than 1,000 versions and delete markers; delete some, or keep it in the mode shared";
 
-/// A line of a listing.
+/// An entry of a listing.
 #[derive(Debug)]
 struct ListedEntry {
     key: String,

@@ -1,6 +1,6 @@
-//! Finds out how a source bucket normalizes keys, by asking for the ownership marker under other spellings. A
-//! versioned bucket has no ownership marker, and a lock could keep a probe object there for years. So it is probed
-//! with a multipart upload that is then aborted.
+//! Finds out how a source bucket normalizes keys, by requesting other spellings of the ownership marker (the
+//! file that names the cluster that is migrating the bucket). A versioned bucket has no marker, and Object
+//! Lock could keep a probe object for years, so it is probed with a multipart upload that is then aborted.
 
 use http::{HeaderMap, StatusCode};
 use vaultaire_proto::row::key_rules::KeyRules;
@@ -11,7 +11,7 @@ use super::writes::SourceUpload;
 use super::{SourceClient, ownership_marker};
 use crate::provider::{Provider, Support};
 
-/// What the store has under the key of the ownership marker.
+/// The object or upload under the ownership marker's key that the probe looks for.
 enum Probe<'a> {
     OwnershipMarker { client: &'a SourceClient, etag: &'a str },
     Upload(&'a SourceUpload<'a>),

@@ -1,6 +1,6 @@
-//! The only reader of another store's lifecycle rules, for source buckets and backends, in S3's form and in
-//! Google's. It gives the JSON of AWS's command line. Elements are taken over by their names, so that rules keep
-//! what this release does not know.
+//! Reads and interprets the lifecycle rules of source buckets and cloud backends, in S3's format and in
+//! Google's. Rules are converted to the JSON that the AWS CLI prints. Elements are copied by name, so that
+//! those unknown to this release are preserved.
 
 use http::StatusCode;
 use quick_xml::escape::unescape;
@@ -45,7 +45,7 @@ const HARMLESS: [&str; 9] = [
     "Transitions",
 ];
 
-/// S3's own have four levels.
+/// The deepest XML nesting that is read. S3's own rules have four levels.
 const DEPTH_MAX: usize = 8;
 
 /// As `aws s3api get-bucket-lifecycle-configuration` prints them.

@@ -1,4 +1,5 @@
-//! Lists all objects of a source bucket, a page at a time.
+//! Lists the objects of a source bucket (the external bucket behind an adopted bucket), a page at a time.
+//! Such an object is called an original.
 
 use std::collections::BTreeMap;
 
@@ -13,16 +14,16 @@ use super::documents::{records, texts};
 use super::refusal::SourceError;
 use crate::provider::Provider;
 
-/// The codes with which a store says that no object can have a key.
+/// The error codes with which a store rejects a key as invalid.
 pub(super) const IMPOSSIBLE_KEY: [&str; 3] =
     ["KeyTooLongError", "XMinioInvalidObjectName", "XMinioInvalidResourceName"];
 
-/// A version that has bytes.
+/// A listed object version that is not a delete marker.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct ListedOriginal {
     pub key: String,
     pub size_bytes: u64,
-    /// Both as the store has written them.
+    /// The date and the ETag, exactly as the store listed them.
     pub modified: String,
     pub etag: String,
     pub storage_class: String,
@@ -51,7 +52,7 @@ pub struct KeyRange<'a> {
 pub(super) struct FolderPage {
     pub objects: Vec<ListedOriginal>,
     pub folders: Vec<String>,
-    /// Of the next page. None: this is the last.
+    /// The token of the next page. `None`: this is the last.
     pub token: Option<String>,
 }
 
@@ -65,13 +66,13 @@ type Page = (Vec<ListedOriginal>, Option<Markers>);
 pub struct Listing<'a> {
     client: &'a SourceClient,
     scope: Scope<'a>,
-    /// None: it has ended.
+    /// `None`: the listing has ended.
     next: Option<Markers>,
     has_metadata: bool,
 }
 
 impl ListedOriginal {
-    /// Fails if a row would not show clients what the store does.
+    /// Fails if the ETag or date is not in S3's format, because the catalog could not reproduce it for clients.
     pub fn fingerprint(&self) -> Result<Fingerprint, SourceError> {
         let Self { key, size_bytes, modified: date, etag: text, storage_class, .. } = self;
         let etag = ETag::parse(text).ok().filter(|etag| etag.to_string() == text.trim_matches('"'));
@@ -88,8 +89,8 @@ impl ListedOriginal {
     }
 }
 
-/// One object. Unlike a HEAD, a list shows those with a client's own key too, and tells a missing bucket from a
-/// missing object.
+/// Looks up one object with a listing. Unlike a HEAD, that also finds SSE-C objects, and distinguishes a
+/// missing bucket from a missing object.
 pub async fn find(client: &SourceClient, key: &str) -> Result<Option<Fingerprint>, SourceError> {
     let query = [("encoding-type", "url"), ("list-type", "2"), ("max-keys", "1"), ("prefix", key)];
     let document = match client.read("", &query).await {
@@ -229,7 +230,7 @@ pub(crate) fn parse(document: &[u8], scope: Scope<'_>) -> Result<Page, SourceErr
     Ok((page, next_markers(document, scope)?))
 }
 
-/// MinIO omits the metadata that the key may not read. Releases without `Internal` may omit the encryption.
+/// MinIO omits metadata that the access key may not read. Releases without `Internal` may omit the encryption.
 fn shows_no_encryption(entry: &BTreeMap<String, String>) -> bool {
     let Some(metadata) = entry.get("UserMetadata") else { return false };
     let is_encrypted = metadata.to_ascii_lowercase().contains("<x-amz-server-side-encryption");

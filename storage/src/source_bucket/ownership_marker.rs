@@ -1,5 +1,5 @@
-//! The one file that a cluster has in a bucket which it owns. It keeps other clusters away, and copies of this one
-//! from deleting there.
+//! The ownership marker: a file in a source bucket that names the cluster that is migrating the bucket. It
+//! keeps other clusters from claiming the bucket, and superseded copies of this cluster from deleting there.
 
 use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
@@ -37,24 +37,24 @@ impl OwnershipMarker {
         }
     }
 
-    /// A file that is not understood is somebody else's.
+    /// A file that cannot be parsed counts as another cluster's marker.
     pub async fn read(client: &SourceClient) -> Result<Option<Self>, SourceError> {
         Ok(found(client.read(KEY, &[]).await)?
             .map(|text| serde_json::from_slice(&text).unwrap_or_default()))
     }
 
-    /// Whether it is the same, or that of the same cluster after a restore.
+    /// Whether this marker equals `former`, or is the same cluster's after a recovery.
     pub fn succeeds(&self, former: &Self) -> bool {
         let is_same_bucket = (&self.cluster, self.bucket) == (&former.cluster, former.bucket);
         self == former || is_same_bucket && self.generation > former.generation
     }
 
-    /// Writes the file, and tries on it which conditions the store honours. None: the bucket is another cluster's.
+    /// Writes the marker, and uses it to test which conditions the store honours. `None`: another cluster owns it.
     pub async fn claim(
         &self,
         client: &SourceClient,
     ) -> Result<Option<MigrationTerms>, SourceError> {
-        // Of two clusters that come at once, the store lets one in.
+        // If two clusters claim the bucket at once, the conditional write lets only one succeed.
         if Self::read(client).await?.is_none() {
             is_refused(self.write(client, Expected::Nothing).await)?;
         }
@@ -72,7 +72,7 @@ impl OwnershipMarker {
         Ok(Some(MigrationTerms { checks_writes, checks_deletions, ..MigrationTerms::default() }))
     }
 
-    /// Leaves that of another cluster.
+    /// Deletes the marker, unless it belongs to another cluster.
     pub async fn remove(&self, client: &SourceClient) -> Result<(), SourceError> {
         match Self::read(client).await?.is_some_and(|found| self.succeeds(&found)) {
             true => delete(client, Expected::Anything).await,
@@ -96,7 +96,7 @@ fn file(client: &SourceClient) -> Original<'_> {
     Original { client, key: KEY, version: None }
 }
 
-/// Whether a request has failed for its condition. Other stores ignore that, or say that they do not know it.
+/// Whether a request failed its precondition. Other stores ignore conditions, or reject them as unsupported.
 fn is_refused(outcome: Result<(), SourceError>) -> Result<bool, SourceError> {
     match outcome {
         Err(error) if error.has_status(StatusCode::PRECONDITION_FAILED) => Ok(true),

@@ -1,4 +1,5 @@
-//! Why a source bucket has not done what it was asked. Only a refusal of the very request is the client's affair.
+//! Classifies the errors of a source bucket, the external bucket behind an adopted bucket. Only a refusal of
+//! the specific request concerns the S3 client. The others are outages, or need an operator.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,7 +13,7 @@ use crate::source_bucket::xml;
 /// The code with which a cluster refuses a request that it has sent itself.
 pub const LOOP: &str = "LoopDetected";
 
-/// Codes that say that every request would fail: for the key, the region, the clock or the bucket.
+/// Codes that mean that every request would fail, because of the access key, region, clock or bucket.
 const UNFIT: [&str; 12] = [
     "AccountProblem",
     "AllAccessDisabled",
@@ -30,7 +31,7 @@ const UNFIT: [&str; 12] = [
 
 const MESSAGE_CHARS_MAX: usize = 300;
 
-/// The texts follow the name of the store.
+/// Each message is printed after the name of the store.
 #[derive(Debug, thiserror::Error)]
 pub enum SourceError {
     /// The request may have been carried out.
@@ -109,7 +110,7 @@ fn classify(status: StatusCode, headers: HeaderMap, document: &[u8]) -> SourceEr
         let region = named.map(str::to_owned).or_else(|| details.remove("Region"));
         return SourceError::Unfit { why: told, region: region.filter(|_| is_elsewhere) };
     }
-    // A page that is no error of S3 is from something in between, and its 404 says nothing of an object.
+    // A body that is not an S3 error comes from an intermediary, whose 404 says nothing about an object.
     let is_stranger =
         code.is_empty() && !document.is_empty() && matches!(status.as_u16(), 401..=404);
     let is_fault = status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED;

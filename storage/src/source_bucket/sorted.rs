@@ -15,7 +15,7 @@ use crate::provider::Support;
 const PAGE_OBJECTS_MAX: usize = 1000;
 const PAGE_REQUESTS_MAX: usize = 50;
 
-/// The caller must still check the order: that of an unknown provider is taken as it comes.
+/// The caller must still check the order, because an unknown provider's listing is passed through unchanged.
 #[derive(Debug)]
 pub struct SortedListing<'a> {
     client: &'a SourceClient,
@@ -39,7 +39,7 @@ struct Walk<'a> {
 struct Folder {
     prefix: String,
     start_after: String,
-    /// Of the next page. Empty: the first page. None: the last page was read.
+    /// The token of the next page. Empty: the first page. `None`: the last page was read.
     token: Option<String>,
     /// The greatest name so far, without a final slash. All entries still to come are greater.
     horizon: String,

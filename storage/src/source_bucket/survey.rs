@@ -1,4 +1,5 @@
-//! Looks at a bucket before it is adopted, and whenever an operator asks. It only reads.
+//! Inspects the settings of an external bucket before the cluster adopts it, and whenever an operator asks.
+//! It only reads.
 
 use futures::future::join_all;
 use http::{Method, StatusCode};
@@ -11,32 +12,32 @@ use super::{SourceClient, SourceRequest, lifecycle};
 use crate::identity;
 use crate::provider::{Capabilities, LifecycleDialect};
 
-/// So many folders at the top are searched for a backend.
+/// How many top-level folders are searched for a backend's identity file.
 const FOLDERS_MAX: usize = 32;
 
-/// What is in force at a source bucket. A setting is `None` if the key may not read it.
+/// The settings of a source bucket. A setting is `None` if the access key may not read it.
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
     pub capabilities: Capabilities,
     /// None: there was no object to try.
     pub may_read: Option<bool>,
-    /// As S3 has them. Empty: there is none.
+    /// The value as S3 reports it. Empty: the bucket has no such setting.
     pub versioning: Option<String>,
     pub encryption: Option<String>,
     pub lifecycle_rules: Option<usize>,
-    /// Whether one of them deletes objects, or versions if there are any. Also `None` if one has an unknown form.
+    /// Whether a lifecycle rule deletes objects or, with versioning, versions. Also `None` if a rule is not understood.
     pub has_expiry: Option<bool>,
     pub has_policy: Option<bool>,
     pub requester_pays: Option<bool>,
-    /// What a tag sets off there, as far as the key may see.
+    /// The bucket's features that react to object tags, as far as the access key can read them.
     pub tag_listeners: Vec<&'static str>,
-    /// The identity of a backend, of this cluster or of another.
+    /// The key of a backend's identity file in the bucket, from this cluster or another.
     pub backend: Option<String>,
-    /// That of the cluster which owns the bucket.
+    /// The marker of the cluster that is migrating the bucket.
     pub ownership_marker: Option<OwnershipMarker>,
 }
 
-/// Fails unless the key may list the bucket.
+/// Fails unless the access key may list the bucket.
 pub async fn of(client: &SourceClient) -> Result<Survey, SourceError> {
     let first = client.read("", &[("list-type", "2"), ("max-keys", "1")]).await?;
     if texts(&first, &["Name"])?.is_empty() {
@@ -103,7 +104,7 @@ async fn lifecycle_rules(client: &SourceClient) -> Option<Value> {
     }
 }
 
-/// Whether a notification rule reports deletions. False also if the key may not read the rules.
+/// Whether a notification rule reports deletions. Also false if the access key may not read the rules.
 pub async fn reports_deletions(client: &SourceClient) -> Result<bool, SourceError> {
     let unreadable = [
         StatusCode::FORBIDDEN,

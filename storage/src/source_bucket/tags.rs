@@ -1,4 +1,5 @@
-//! The requests by which a cluster changes the class of a source bucket's object: tags, and a copy onto itself.
+//! The requests that change the storage class of an object in a source bucket (an "original"): setting its
+//! tags, or copying it onto itself.
 
 use std::time::UNIX_EPOCH;
 
@@ -17,7 +18,7 @@ use crate::provider::Support;
 
 const CLASS: &str = "x-amz-storage-class";
 
-/// A copy keeps metadata and tags by itself, and these only if it names them.
+/// CopyObject preserves metadata and tags by itself, but these headers only if the request repeats them.
 const KEPT_BY_NAME: [&str; 4] = [
     "x-amz-server-side-encryption",
     "x-amz-server-side-encryption-aws-kms-key-id",
@@ -35,13 +36,13 @@ pub struct Original<'a> {
     pub version: Option<&'a str>,
 }
 
-/// What a HEAD tells.
+/// The result of a HEAD request.
 #[derive(Clone, Debug)]
 pub struct Head {
     pub size_bytes: u64,
     pub modified_s: u64,
     pub etag: String,
-    /// None: the bucket has no versions, or the object is from a time without, and can be replaced.
+    /// `None`: the bucket is unversioned or the object predates versioning, so a write can replace it.
     pub version: Option<String>,
     /// Empty: the default one.
     pub class: String,
@@ -93,7 +94,7 @@ impl Original<'_> {
 
     /// None: there is no such object.
     pub async fn tags(self) -> Result<Option<Tags>, SourceError> {
-        // Such a store may take the request for one for the object itself.
+        // A store without tags may treat this as a request for the object itself.
         if self.client.capabilities().tags == Support::No {
             return Ok(self.head().await?.map(|_| Tags::new()));
         }
@@ -103,7 +104,7 @@ impl Original<'_> {
 
     /// Replaces all its tags. S3 has no condition for that. An object that is gone needs none.
     pub async fn set_tags(self, tags: &[(String, String)]) -> Result<(), SourceError> {
-        // Such a store may overwrite or delete the object itself.
+        // A store without tags may overwrite or delete the object itself.
         if self.client.capabilities().tags == Support::No {
             return Err(SourceError::Unsendable("the store does not support tags".to_owned()));
         }
@@ -123,7 +124,7 @@ impl Original<'_> {
         found(self.client.send(request).await).map(drop)
     }
 
-    /// Whether others than its owner have permissions by its access control list, which a copy would lose.
+    /// Whether the object's ACL grants access to anyone but its owner. A copy would lose those grants.
     pub async fn is_shared(self) -> Result<bool, SourceError> {
         let document = self.read("acl").await?;
         let owner = documents::texts(&document, &["Owner", "ID"])?;

@@ -28,7 +28,7 @@ pub struct OpenUpload {
     pub id: String,
 }
 
-/// One of the uploads that may have begun since a time. It reads one page, and fails if that cannot tell.
+/// Finds an upload that may have begun since a time. It reads one page, and fails if that is inconclusive.
 pub async fn begun_since(
     client: &SourceClient,
     since: TimeMs,
@@ -98,7 +98,7 @@ pub async fn part_sizes(
     Err(garbled())
 }
 
-/// No key can be taken for a tag, since its brackets are escaped.
+/// No key can be mistaken for an XML tag, since its angle brackets are escaped.
 fn retain_elements(document: &str, kept: &[bool]) -> Option<String> {
     let mut result = String::new();
     let mut rest = document;

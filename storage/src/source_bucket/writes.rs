@@ -1,4 +1,5 @@
-//! The requests by which a cluster that owns a bucket deletes objects at its source bucket, and writes them back.
+//! The requests with which a cluster that is migrating a bucket deletes objects in the source bucket, and
+//! writes objects back to it.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -14,7 +15,7 @@ use super::refusal::SourceError;
 use super::tags::{Original, found, value};
 use super::{Payload, SourceRequest, whole};
 
-/// What a key must have for a request to take effect.
+/// The precondition of a request, on the key's current object.
 #[derive(Clone, Copy, Debug)]
 pub enum Expected {
     Anything,
@@ -40,13 +41,13 @@ pub struct SourceUpload<'a> {
 }
 
 impl<'a> Original<'a> {
-    /// One that is gone counts as deleted.
+    /// Deletes the object. An object that is already gone counts as deleted.
     pub async fn delete(self, expected: Expected) -> Result<(), SourceError> {
         let request = expected.added_to(self.request(Method::DELETE, None))?;
         found(self.client.send(request).await).map(drop)
     }
 
-    /// Returns its ETag.
+    /// Writes the object, and returns its ETag.
     pub async fn put(
         self,
         headers: HeaderMap,
@@ -95,7 +96,7 @@ impl<'a> Original<'a> {
         etag.map(str::to_owned).ok_or_else(garbled)
     }
 
-    /// Fails without it, since a request can fail after its status was sent.
+    /// Returns an element of the response. Its absence is an error, since a request can fail after a 200 status.
     async fn element(self, request: SourceRequest<'_>, name: &str) -> Result<String, SourceError> {
         let answer = whole(self.client.send(request).await?.into_body()).await?;
         texts(&answer, &[name])?.pop().filter(|text| !text.is_empty()).ok_or_else(garbled)
@@ -131,7 +132,7 @@ impl SourceUpload<'_> {
         self.object.element(expected.added_to(request)?, "ETag").await
     }
 
-    /// Lists its parts under another key, which succeeds if the store takes that for the same.
+    /// Lists the upload's parts under another key, which succeeds if the store treats both keys as the same.
     pub(super) async fn list_parts_as(&self, key: &str) -> Result<(), SourceError> {
         self.object.client.read(key, &[("uploadId", self.id.as_str())]).await.map(drop)
     }

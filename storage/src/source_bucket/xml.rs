@@ -6,7 +6,7 @@ use quick_xml::Reader;
 use quick_xml::escape::unescape;
 use quick_xml::events::Event;
 
-/// The name of an element, and what stands between its tags.
+/// The name of an element, and its raw content.
 pub type Element = (String, String);
 
 /// The children of the outermost element. None: it is no XML, or it was cut off.

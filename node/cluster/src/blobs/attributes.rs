@@ -1,4 +1,4 @@
-//! What a blob says of itself, as messages between nodes carry it.
+//! Converts the attributes stored with a blob, such as its object name, to and from messages between nodes.
 
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_storage::backend::BlobAttributes;

@@ -1,5 +1,5 @@
-//! Keeps the last space of a data disk from blobs. Backups of the metadata need it, and so does the
-//! compaction that frees the space of deleted small objects.
+//! A backend wrapper that keeps blobs from using the last space of a data disk. Metadata backups need that
+//! space, and so does the compaction that frees the space of deleted small objects.
 
 use std::io;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Stops using a store for the rest of a month when it has cost as much as its owner wants to pay.
-//! Each node counts for itself. Deletions are always allowed, since they lower the bill.
+//! A backend wrapper that enforces a cloud backend's monthly limits on requests and bytes read. Each node
+//! counts its own usage, and saves it in the data directory. Deletions are always allowed: they lower the bill.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -31,12 +31,12 @@ const SAVE_EVERY_BYTES: u64 = 64 * 1024 * 1024;
 /// Larger bodies are sent in parts of this size, each of which is a request.
 const PART_BYTES: u64 = 8 * 1024 * 1024;
 
-/// What is asked of a store, apart from deletions.
+/// The kinds of requests that count. Deletions do not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RequestKind {
     Write,
     Read,
-    /// Sizes and names of blobs, not their bytes.
+    /// Reads the sizes or names of blobs, not their bytes.
     Look,
 }
 
@@ -60,7 +60,7 @@ struct Usage {
 }
 
 impl Usage {
-    /// Begins again with a new month. A clock that was ahead for a while changes nothing.
+    /// Resets the counts in a new month. If the clock goes back to an earlier month, the counts are kept.
     fn turn_to(&mut self, month: String) {
         if self.month < month {
             *self = Self { month, ..Self::default() };
@@ -80,7 +80,7 @@ impl Usage {
 struct Counted {
     now: Usage,
     saved: Usage,
-    /// Whether somebody is about to save what is counted now.
+    /// Whether a save of the current counts is already scheduled.
     is_saving: bool,
 }
 
@@ -94,7 +94,7 @@ struct Ledger {
 }
 
 impl Ledger {
-    /// Waits for the disk.
+    /// Saves the counts. Blocks on the disk.
     fn save(&self) {
         let file = self.file.lock();
         let now = {
@@ -197,7 +197,7 @@ impl Layer for Capped {
     ) -> Result<StoredBlob, Error> {
         self.admit(RequestKind::Write)?;
         let stored = self.inner.put(key, attributes, size_hint, body).await?;
-        // Beside its parts, an upload has a beginning and an end.
+        // A multipart upload also has requests to create and to complete it.
         if stored.size_bytes > PART_BYTES {
             let parts = stored.size_bytes.div_ceil(PART_BYTES).saturating_add(1);
             self.count(&mut self.ledger.counted.lock(), parts, 0);
@@ -256,7 +256,7 @@ impl Layer for Capped {
         self.inner.space().await
     }
 
-    /// Counted, and never refused: a backend that does not answer could be taken for a lost one.
+    /// Counted, but never refused: a backend that does not answer could be mistaken for a lost one.
     async fn identify(&self) -> Result<(), Error> {
         self.count(&mut self.ledger.counted.lock(), 1, 0);
         self.inner.identify().await

@@ -1,4 +1,5 @@
-//! The client side: a backend of another node that implements the trait `Backend`.
+//! Implements the trait `Backend` for a backend of another node, by calling that node over gRPC. Small
+//! transfers use the exchange, a long-lived stream that many calls share (`peer::exchange`).
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -45,7 +46,7 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub struct PeerBackend {
     pub id: BackendId,
-    /// The name on this node: that of a shared store, or one with the number of its node.
+    /// The backend's name on this node: a cloud backend's plain name, or a disk's name with its node number.
     pub name: String,
     pub kind: BackendKind,
     pub node: NodeId,
@@ -67,7 +68,7 @@ impl PeerBackend {
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
     }
 
-    /// Only for the disks of nodes. A call to a store may take much longer, and must end with its caller.
+    /// Only for disks. A call to a cloud backend may take much longer, and must be cancelled with its caller.
     fn exchange(&self) -> Option<Arc<Exchange>> {
         self.kind.is_of_node().then(|| self.pool.exchange(self.node, ConnectionPurpose::Bulk))?
     }
@@ -114,7 +115,7 @@ impl PeerBackend {
         let mut client = self.client(call)?;
         let progress = UploadProgress::default();
         let parts = body_to_parts(head, body, &progress);
-        // The other node keeps nothing of a body without its end.
+        // The other node discards a body whose `End` message was not sent.
         let effect = || match progress.is_complete() {
             true => Effect::Maybe,
             false => Effect::Nothing,
@@ -380,7 +381,7 @@ impl Backend for PeerBackend {
         Ok(free_bytes.map(|free_bytes| Space { free_bytes, total_bytes }))
     }
 
-    /// A disk has no old versions. Only a node that has a store in its configuration asks it.
+    /// A disk has no old versions. A cloud backend is asked only by nodes that have it in their configuration.
     async fn count_hidden(&self, _prefix: &str) -> Result<usize, Error> {
         if self.kind.is_of_node() {
             return Ok(0);
@@ -388,7 +389,7 @@ impl Backend for PeerBackend {
         Err(Error::Unsupported { backend: self.id, operation: "count old versions" })
     }
 
-    /// The same holds for rules.
+    /// The same holds for lifecycle rules.
     async fn harmful_rules(&self) -> Result<Vec<String>, Error> {
         if self.kind.is_of_node() {
             return Ok(Vec::new());
@@ -406,7 +407,7 @@ impl Backend for PeerBackend {
         Ok(into_result(&call, Effect::Nothing, answer)?.stores_names)
     }
 
-    /// A check of a disk proves that.
+    /// For a disk, `check` includes a write probe.
     async fn prove_writable(&self) -> Result<(), Error> {
         match self.kind.is_of_node() {
             true => self.check().await,

@@ -1,4 +1,4 @@
-//! A shared store that this node has no configuration for. Requests go to another node that has.
+//! A cloud backend that this node has no configuration for. Requests are relayed through a node that has it.
 //! The first node to answer is used until it fails.
 
 use std::ops::Range;
@@ -19,7 +19,7 @@ use vaultaire_storage::space::Space;
 use super::client::PeerBackend;
 use crate::peer::pool::PeerPool;
 
-/// A shared store, reached over another node.
+/// A cloud backend, reached through another node.
 #[derive(Debug)]
 pub struct RelayedBackend {
     id: BackendId,

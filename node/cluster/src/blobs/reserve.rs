@@ -22,7 +22,7 @@ use vaultaire_storage::space::Space;
 
 use super::backup_reserve::BackupReserve;
 
-/// Lets the journal and tables go on for long: a new segment, a table journal, compactions.
+/// Enough for the journal and tables to continue for a long time: a new segment, a table journal, compactions.
 const RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 
 /// On a small file system the reserve is one part in this many instead.
@@ -33,12 +33,12 @@ const PROBE_EVERY_BYTES: u64 = 4 * 1024 * 1024;
 
 type SpaceProbe = Arc<dyn Fn() -> io::Result<Space> + Send + Sync>;
 
-/// What is kept of a file system.
+/// The size of the reserve on a file system.
 fn reserve_bytes(space: Space) -> u64 {
     RESERVE_BYTES.min(space.total_bytes / RESERVE_PART)
 }
 
-/// Whether the journal and tables may soon have no room, since others than blobs use the reserve.
+/// Whether the journal and tables may soon have no room, because files other than blobs use the reserve.
 pub fn is_used_up(space: Space) -> bool {
     space.free_bytes < reserve_bytes(space) / 2
 }

@@ -1,4 +1,4 @@
-//! The server side: gives other nodes access to this node's backends.
+//! The gRPC service that lets other nodes read, write, list and delete blobs on this node's backends.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -91,8 +91,8 @@ impl OwnBackends {
         if self.owns(BackendId(id)) {
             return found.map_err(|error| status::of_blobs(&error));
         }
-        // A shared store has no owner. It is served only if this node reaches it itself, as
-        // requests could go in circles otherwise.
+        // A cloud backend has no owner. It is served only if this node reaches it directly, because
+        // relayed requests could otherwise loop.
         let is_store =
             |backend: &Arc<dyn Backend>| !backend.kind().is_of_node() && !backend.is_relayed();
         found.ok().filter(is_store).ok_or_else(|| status::foreign_backend(id))

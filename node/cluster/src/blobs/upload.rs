@@ -1,5 +1,5 @@
-//! Sends a body to another node as messages. The last message is an explicit `End`. A stream
-//! without it was interrupted, and the receiver keeps nothing of it.
+//! Streams a blob's body to another node as gRPC messages. The last message is an explicit `End`. A stream
+//! without it was interrupted, and the receiver discards it.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -47,7 +47,7 @@ impl UploadProgress {
         self.0.lock().complete
     }
 
-    /// Returns once the peer has not moved for `idle`.
+    /// Returns once the peer has made no progress for `idle`.
     pub async fn stalled(&self, idle: Duration) {
         loop {
             let since = self.0.lock().waiting_since;

@@ -1,5 +1,5 @@
-//! Who has asked for the change that a task makes. The proposer adds that to commands, so that no
-//! handler of a call can forget it.
+//! Carries an admin call's attribution (who made which change, for the audit log) in task-local storage. The
+//! proposer attaches it to the call's commands, so that no handler can forget it.
 
 use std::cell::RefCell;
 
@@ -7,11 +7,11 @@ use vaultaire_proto::row::audit::Attribution;
 use vaultaire_proto::{GroupId, Operation};
 
 tokio::task_local! {
-    /// None: a command has left the record.
+    /// `None` once a command has written the audit record.
     static UNRECORDED: RefCell<Option<Attribution>>;
 }
 
-/// Runs a change. The attribution comes back if no command has left its record.
+/// Runs a change with an attribution. Returns the attribution if no command has written its audit record.
 pub async fn scope<T>(
     attribution: Option<Attribution>,
     change: impl Future<Output = T>,
@@ -20,7 +20,7 @@ pub async fn scope<T>(
     UNRECORDED.scope(RefCell::new(attribution), change).await
 }
 
-/// A record with the caller of the running change, for a step that lasts even if the change fails.
+/// An attribution to the current caller, for a step whose effect remains even if the whole change fails.
 pub fn for_step(action: &str, subject: &str) -> Option<Attribution> {
     let change = UNRECORDED.try_with(|unrecorded| unrecorded.borrow().clone()).ok()??;
     Some(Attribution {
@@ -31,13 +31,13 @@ pub fn for_step(action: &str, subject: &str) -> Option<Attribution> {
     })
 }
 
-/// Adds to the record of the running change, before its next command. For values that a handler generates.
+/// Amends the current attribution before the next command, for example with values that the handler generates.
 pub fn amend(change: impl FnOnce(&mut Attribution)) {
     // Outside an admin call there is no record.
     let _ = UNRECORDED.try_with(|unrecorded| unrecorded.borrow_mut().as_mut().map(change));
 }
 
-/// What a command has to carry. Those that only prepare a change carry nothing, since it may still fail.
+/// The attribution for a command. Preparatory commands get none, because the change itself may still fail.
 pub(super) fn of(group: GroupId, operation: &Operation) -> Option<Attribution> {
     let prepares = matches!(
         operation,

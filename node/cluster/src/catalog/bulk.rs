@@ -1,5 +1,5 @@
-//! Reads many rows of one shard at once, for maintenance. A node with metadata answers from one view
-//! on one thread, which costs a fraction of a query for each row. A gateway sends those queries.
+//! Reads many catalog rows of one shard at once, for background maintenance. A node with metadata reads them
+//! from one view, which is much cheaper than a query for each row. A gateway has no rows, and sends those queries.
 
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_proto::catalog::{ScanPosition, queries};
@@ -18,7 +18,7 @@ use vaultaire_proto::{
 
 use crate::catalog::commands::Proposer;
 
-/// A gateway's queries that are under way together share one confirmation of the leader.
+/// A gateway's concurrent queries share one confirmation of the Raft leader.
 const QUERIES_IN_FLIGHT: usize = 64;
 
 /// Versions per read. Each may have 10,000 parts, so this bounds how far a page exceeds its size.
@@ -39,7 +39,7 @@ pub struct VersionPage {
 }
 
 impl BulkReader<'_> {
-    /// For each copy, the live blob that has it.
+    /// For each copy, the live blob that it belongs to.
     pub async fn blobs_of(self, copies: Vec<Location>) -> Result<Vec<Option<Blob>>, CatalogError> {
         let Self { proposer, shard, consistency } = self;
         let Some(replicas) = proposer.replicas() else {
@@ -70,7 +70,7 @@ impl BulkReader<'_> {
         replicas.read(shard, consistency, read).await
     }
 
-    /// For each copy, the sources of the moves of its blob.
+    /// For each copy, the move sources of its blob: old copies that a move released, and that are not deleted yet.
     pub async fn sources_of(
         self,
         copies: Vec<Location>,
@@ -90,7 +90,7 @@ impl BulkReader<'_> {
         };
 
         let read = move |reader: &dyn Reader| {
-            // Sources last for minutes, so most shards have none.
+            // Move sources exist only for minutes, so most shards have none.
             if scan(reader, &key::all(Prefix::MoveSource)).next().is_none() {
                 return vec![Vec::new(); copies.len()];
             }
@@ -99,7 +99,7 @@ impl BulkReader<'_> {
         replicas.read(shard, consistency, read).await
     }
 
-    /// False only if the backend certainly has no source of a move.
+    /// False only if the backend certainly has no move source.
     pub async fn may_have_sources(self, backend: BackendId) -> Result<bool, CatalogError> {
         let Some(replicas) = self.proposer.replicas() else { return Ok(true) };
 
@@ -126,7 +126,7 @@ impl BulkReader<'_> {
     }
 }
 
-/// A location below every blob of a backend: epochs are log indexes, which begin at one.
+/// A location that sorts before every blob of a backend: write epochs are log indexes, which begin at one.
 pub fn first_location(backend: BackendId) -> Location {
     let (shard, node, epoch) = (GroupId(0), NodeId(0), EpochId(0));
     Location {

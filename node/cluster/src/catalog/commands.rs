@@ -1,5 +1,5 @@
-//! Commits the commands of this node's own work (start, workers, admin API). Each keeps one request
-//! id until its outcome is definite. S3 requests have their own ids and deadlines, in the router.
+//! Commits the catalog commands of startup, workers and the admin API. A command keeps its request ID across
+//! retries, so it applies at most once. S3 requests get their IDs and deadlines from the router instead.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::idempotency;
 use crate::runtime::random::NodeRng;
 
-/// A command that is still in a log after this time has no effect.
+/// A command that is applied later than this after its creation has no effect.
 const VALID_MS: u64 = 10 * 60 * 1000;
 
 /// How long the node's own work waits for an outcome. This is longer than for requests, as no client
@@ -28,7 +28,7 @@ const OUTCOME_WAIT: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 pub struct Proposer {
     catalog: Arc<dyn Catalog>,
-    /// The same catalog, if its rows are on this node.
+    /// The same catalog, if this node stores the metadata itself.
     replicas: Option<Arc<RaftCatalog>>,
     clock: Arc<dyn Clock>,
     wait: Duration,
@@ -154,7 +154,7 @@ pub fn rejected(subject: &str, rejection: Rejection) -> Error {
     Error::Rejected { subject: subject.to_owned(), rejection }
 }
 
-/// The error for a response without a use: a rejection, or the response of another command.
+/// The error for a response that the caller cannot use: a rejection, or the response to another command.
 pub fn unexpected(subject: &str, question: &'static str, response: Response) -> Error {
     match response {
         Response::Rejected(rejection) => rejected(subject, rejection),
@@ -176,7 +176,7 @@ pub fn request_id(call: &str, subject: &str, named: &str) -> RequestId {
     }
 }
 
-/// Whether [`request_id`] gives the running call an ID that a repeat has too.
+/// Whether [`request_id`] gives a retry of the running call the same ID.
 pub fn is_repeatable(named: &str) -> bool {
     !named.is_empty() || idempotency::call_id().is_some()
 }

@@ -1,4 +1,5 @@
-//! Summarizes the garbage of a backend in one shard, however much there is.
+//! Computes totals of a backend's garbage (unreferenced blobs that await deletion) in one shard, however
+//! much there is.
 
 use std::ops::Bound;
 
@@ -11,10 +12,10 @@ use vaultaire_proto::{BackendId, TimeMs};
 use super::bulk::{BulkReader, first_location};
 use crate::error::Error;
 
-/// Rows per view, so that a caller who leaves ends the scan.
+/// Rows per view. The scan is paged so that it stops when its caller cancels.
 const PAGE: usize = 4096;
 
-/// A gateway has no rows, and the query that it sends cannot continue after this many.
+/// The limit of the garbage query that a gateway sends, which has no continuation.
 const QUERIED_MAX: usize = 100_000;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -65,8 +66,8 @@ impl BulkReader<'_> {
         Ok(replicas.read(self.shard, self.consistency, read).await?)
     }
 
-    /// Passes the time and size of each blob of garbage. Only a few can be read from the index, and
-    /// more than those from the rows of all blobs.
+    /// Visits the deletion time and size of each garbage blob, using queries. If there are too many for one query
+    /// of the garbage index, it scans the rows of all the backend's blobs instead.
     async fn query_garbage(
         self,
         backend: BackendId,

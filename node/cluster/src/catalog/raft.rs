@@ -1,5 +1,6 @@
-//! The trait `Catalog` over this node's Raft groups. A query passes a barrier and reads a view; a
-//! command goes to the proposer. What rows mean is in proto's `state`, openraft is behind `raft`.
+//! Implements the trait `Catalog` (the replicated metadata) over this node's Raft groups. A query passes the
+//! group's read barrier, which makes it linearizable, and reads a point-in-time view of the rows. A command
+//! goes to the group's proposer. The proto crate's `state` defines what rows mean.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,14 +61,14 @@ impl RaftCatalog {
         self.groups.get(usize::from(group.0)).ok_or(CatalogError::NoLeader { group })
     }
 
-    /// Returns a command that every node can apply. If this node does not know whether they can
-    /// apply this one, the rows may. Old rows are good enough, since the recorded level only rises.
+    /// Returns a form of the command that every node's release can apply. The recorded command level may be read
+    /// from stale rows, because it only rises.
     fn fit(&self, command: Command) -> Result<Command, CatalogError> {
         self.refresh_level(command.operation.profile().level);
         self.allowed_commands.fit(command)
     }
 
-    /// Reads the recorded level, unless this one is known to be allowed.
+    /// Reads the cluster's recorded command level, unless `level` is already known to be allowed.
     fn refresh_level(&self, level: u32) {
         if !self.allowed_commands.allow_level(level)
             && let Some(control) = self.groups.first()
@@ -95,7 +96,7 @@ impl RaftCatalog {
         run_blocking(group.table.place(), move || read(&view)).await
     }
 
-    /// A planted fault: checks the precondition when proposing, though only `apply` may decide it.
+    /// A fault that tests inject: checks the precondition when proposing, though only `apply` may decide it.
     async fn condition_holds(
         &self,
         group: &Replica,
@@ -149,7 +150,7 @@ impl Catalog for RaftCatalog {
         self.allowed_commands.allow_level(level)
     }
 
-    /// What waits is boxed, so that the queries of a GET on a single node do not carry its size.
+    /// Futures that wait are boxed, so that the queries of a GET on a single node do not carry their size.
     async fn query(&self, query: Query, consistency: Consistency) -> Result<Answer, CatalogError> {
         Ok(match query.scope(self.cluster.shards) {
             QueryScope::Group(group, query) => {

@@ -1,5 +1,5 @@
-//! The access keys and buckets that requests have asked for, until the control group changes. Every
-//! request reads them, and they hardly ever change. A read passes its barrier all the same.
+//! Caches access key and bucket rows until the control group changes. Every S3 request reads them, and they
+//! rarely change. A cached read still passes the read barrier, so it stays linearizable.
 
 use std::hash::Hash;
 
@@ -9,7 +9,7 @@ use vaultaire_proto::{Answer, BucketName, Query};
 
 use crate::tables::table::Table;
 
-/// Of each kind. Only rows that exist are kept, so strangers cannot push them out.
+/// The limit for each kind. Only existing rows are cached, so requests for unknown names cannot evict them.
 const ANSWERS_MAX: usize = 2048;
 
 /// Answers with the revisions of the rows that they came from.

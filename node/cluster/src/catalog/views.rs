@@ -1,4 +1,4 @@
-//! The objects of all shards as they were at one moment, for readers that take long. Reading blocks, and
+//! Point-in-time views of the objects in all shards, for long-running readers. Reads block on the disk, and
 //! the tables keep replaced rows for as long as a view lives.
 
 use futures::future::try_join_all;
@@ -22,7 +22,7 @@ use crate::tables::view::View;
 pub struct ShardViews(Vec<(View, u64)>);
 
 impl ShardViews {
-    /// They have all that was acknowledged before the call. A gateway has none.
+    /// The views include every write that was acknowledged before the call. A gateway has no views.
     pub async fn take(groups: &Groups) -> Result<Self, Error> {
         let shards = || groups.replicas().iter().filter(|group| group.id.is_shard());
         let barriers: Vec<_> = shards()
@@ -53,7 +53,7 @@ impl ShardViews {
         version::head(&self.shard(bucket, key).0, bucket, key)
     }
 
-    /// Adds what lists leave out: all parts, and whether it still waits for another region.
+    /// Adds what listings omit from a version: all its parts, and its replication status.
     pub fn completed(
         &self,
         bucket: BucketId,

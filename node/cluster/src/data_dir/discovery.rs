@@ -1,4 +1,4 @@
-//! How commands find a running node: it writes its addresses and a bearer token into its data
+//! Lets the command line find a running node: the node writes its addresses and a bearer token into its data
 //! directory. The command line's `client` makes the calls.
 
 use std::path::{Path, PathBuf};
@@ -55,7 +55,7 @@ impl Announcement {
     }
 }
 
-/// Where a node that starts or stops tells what it waits for.
+/// The URL at which a node that is starting or stopping reports what it is waiting for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct StartingNode {
     pub http_url: String,

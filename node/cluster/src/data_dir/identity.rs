@@ -1,5 +1,5 @@
-//! Ownership of a data directory: one process at a time (a lock), one cluster for ever (an identity
-//! file). Other modules describe the other files in it.
+//! Ownership of a node's data directory: a lock admits one process at a time, and an identity file ties it to
+//! one cluster for ever. Marker files track an unfinished founding (creation of a new cluster) or join.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
@@ -54,14 +54,14 @@ pub struct Identity {
     /// Whether the node joined a cluster that another node founded.
     #[serde(default)]
     pub joined: bool,
-    /// Whether the node has had the authority that its peers trust. If its files are gone then, a new one
-    /// would be trusted by nobody.
+    /// Whether the node has had the cluster's certificate authority. If those files are then missing, a new
+    /// authority must not be created, because no peer would trust it.
     #[serde(default)]
     pub has_authority: bool,
     /// Whether the node is a gateway, without log and rows.
     #[serde(default)]
     pub gateway: bool,
-    /// The generation of the cluster that the node joined or began.
+    /// The cluster generation (a counter of disaster recoveries) that the node joined or began.
     #[serde(default = "first_generation")]
     pub generation: u32,
 }
@@ -172,7 +172,7 @@ impl DataDir {
         self.path.join(FOUNDING).exists()
     }
 
-    /// Leaves nothing of a first start, or of a restored backup, that was cut short.
+    /// Removes the files of an interrupted first start or backup restore.
     pub fn discard_founding(&self) -> Result<(), Error> {
         self.cancel_succession()?;
         if self.is_founding() {
@@ -259,7 +259,7 @@ impl DataDir {
         self.path.join(JOINING).exists()
     }
 
-    /// From now on this node may have promised something to others, so an empty log is a lost one.
+    /// From now on this node may have voted or acknowledged entries, so an empty log means lost data.
     pub fn clear_joining_marker(&self) -> Result<(), Error> {
         self.remove_marker(JOINING)
     }
@@ -304,7 +304,7 @@ impl DataDir {
 }
 
 /// Whether a node has served from this directory. A directory that [`DataDir::lock`] would refuse is an
-/// error; one that only its owner can read is taken to be right.
+/// error. One that this user may not read counts as having served.
 pub fn has_served(path: &Path) -> Result<bool, Error> {
     match fs::read_dir(path) {
         Ok(_) => {

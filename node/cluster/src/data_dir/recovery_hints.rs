@@ -1,6 +1,6 @@
-//! Advice for damaged journals and tables, in one place because a wrong word costs data. The data
-//! directory also holds keys, the identity and often the objects' bytes, so no advice may say to
-//! remove or to empty it.
+//! The advice in error messages for a node that cannot start, in one place because wrong advice loses data.
+//! The data directory also holds keys, the identity and often object data, so no advice may say to remove or
+//! to empty it.
 
 /// For a node that may be the only one with this data.
 pub const RESTORE: &str = "do not delete anything: run `vaultaire cluster restore` with this \
@@ -29,11 +29,11 @@ pub const JOIN_ANEW: &str = "to use this machine again, join it as a new node, w
     directory for `data_dir`. If it was removed with --keep-disks, keep its disks and their data; \
     otherwise use new directories for the disks too";
 
-/// For a node that the cluster has gone on without. The disks that it had are taken back.
+/// For a node that was left out of a disaster recovery. The data on its disks is reused.
 pub const JOIN_AFTER_SUCCESSION: &str = "to use this machine again, join it as a new node, \
     with a new directory for `data_dir`; its disks keep their data";
 
-/// For a node whose original runs too.
+/// For a clone of a node that is also running.
 pub const CLONED: &str = "do not remove that node. To move it here, stop it there and copy its \
     directories again; to add a node, join this machine with new directories for `data_dir` and \
     for its disks";

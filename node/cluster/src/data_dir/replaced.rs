@@ -1,4 +1,4 @@
-//! Keeps the files that a repair or a restore has replaced. Only an operator deletes them.
+//! Sets aside the metadata files that a repair or a restore replaces. Only an operator deletes them.
 
 use std::path::{Path, PathBuf};
 

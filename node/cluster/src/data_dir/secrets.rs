@@ -1,5 +1,6 @@
-//! Secret access keys at rest. SigV4 needs the plain secret, so they are encrypted, not hashed. The
-//! key is a private file of the data directory; the encrypted secrets are in the replicated tables.
+//! Generates secrets, and encrypts them at rest: secret access keys, encryption keys and tokens. SigV4 needs
+//! the plain secret, so they are encrypted, not hashed. The key is a private file in the data directory, and
+//! the encrypted secrets are in the replicated tables.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -137,7 +138,7 @@ impl SecretCipher {
         Self::new(self.path.clone(), bytes)
     }
 
-    /// Tells whether two texts are equal, and nothing else to anyone without the key.
+    /// A keyed hash: it shows whether two texts are equal, and nothing else to anyone without the key.
     pub fn fingerprint(&self, text: &str) -> String {
         hex::encode(hmac::sign(&self.derive("fingerprints").nonce_key, text.as_bytes()))
     }
@@ -192,7 +193,7 @@ impl SecretCipher {
         self.encrypt(access_key, secret.expose().as_bytes())
     }
 
-    /// Encrypts a key of the ring for its number.
+    /// Encrypts a key of the cluster's key ring, bound to its number.
     pub fn encrypt_ring_key(&self, number: u32, key: &[u8; KEY_LEN]) -> Vec<u8> {
         self.encrypt(&ring_subject(number), key)
     }
@@ -202,7 +203,7 @@ impl SecretCipher {
         self.decrypt(&ring_subject(number), encrypted)?.try_into().ok()
     }
 
-    /// Fails if this is not the key of the cluster that has this ring.
+    /// Fails unless this key file decrypts the cluster's key ring.
     pub fn ensure_opens(&self, ring: &[RingKey]) -> Result<(), Error> {
         let opens = |row: &RingKey| self.decrypt_ring_key(row.number, &row.encrypted_key).is_some();
         if ring.is_empty() || ring.iter().any(opens) {
@@ -211,7 +212,7 @@ impl SecretCipher {
         Err(damaged(&self.path, "corrupt, or belongs to another cluster"))
     }
 
-    /// Encrypts a named key, or what its manager has made of it, for its number.
+    /// Encrypts a named key, or the form in which its key manager wrapped it, bound to its number.
     pub fn encrypt_named_key(&self, number: u32, key: &[u8]) -> Vec<u8> {
         self.encrypt(&format!("named/{number}"), key)
     }
@@ -250,12 +251,12 @@ impl SecretCipher {
         self.decrypt_secret_key(&remote_subject(remote), encrypted)
     }
 
-    /// Encrypts the secret of the cluster's key at the source bucket of an adopted bucket, for that key.
+    /// Encrypts the secret of the access key for an adopted bucket's source bucket, bound to that access key.
     pub fn encrypt_source_secret(&self, access_key: &str, secret: &Secret) -> Vec<u8> {
         self.encrypt_secret_key(&format!("origin/{access_key}"), secret)
     }
 
-    /// None: the cluster has no key of its own there.
+    /// `None`: no access key is stored for the source bucket.
     pub fn decrypt_source_secret(
         &self,
         source_bucket: &SourceBucket,
@@ -267,7 +268,7 @@ impl SecretCipher {
         .transpose()
     }
 
-    /// Encrypts what a browser keeps and brings back to any node, for one purpose.
+    /// Encrypts a value that a browser stores and may send back to any node, bound to one purpose.
     pub fn encrypt_ticket(&self, purpose: &str, text: &str) -> Vec<u8> {
         self.encrypt(&format!("ticket/{purpose}"), text.as_bytes())
     }
@@ -321,7 +322,7 @@ impl SecretCipher {
     }
 }
 
-/// No access key has a slash, so none of them can be taken for another.
+/// No access key contains a slash, so this subject cannot collide with one.
 fn ring_subject(number: u32) -> String {
     format!("ring/{number}")
 }

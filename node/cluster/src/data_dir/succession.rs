@@ -1,5 +1,6 @@
-//! The note in a data directory that its node is to go on as the only member of the cluster.
-//! `vaultaire cluster recover` and `restore` write it; the next start carries it out.
+//! A succession is a disaster recovery in which this node becomes the cluster's only member and begins a new
+//! cluster generation. `vaultaire cluster recover` and `restore` record it in a file of the data directory,
+//! and the next start carries it out.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,15 +13,15 @@ const SUCCESSION: &str = "succession.json";
 /// Exists from a restore until the node first serves clients.
 const UNSERVED: &str = "restored";
 
-/// What the next start has to do.
+/// The recovery that the next start must carry out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Succession {
     /// The generation that begins.
     pub generation: u32,
-    /// Whether the rows come from a backup. They are no longer those of a member then.
+    /// Whether the metadata comes from a backup, and not from a member's own replica.
     #[serde(default)]
     pub restored: bool,
-    /// Whether a start has begun with it. The logs may say then that this node is alone.
+    /// Whether a start has begun the succession. The Raft logs may then already name this node as the only member.
     #[serde(default)]
     pub begun: bool,
 }
@@ -44,7 +45,7 @@ impl DataDir {
         files::write_json(&self.path().join(SUCCESSION), &succession, Readers::Everyone)
     }
 
-    /// From here on there is no way back.
+    /// Marks the succession as begun. It can no longer be cancelled.
     pub fn begin_succession(&self, planned: Succession) -> Result<(), Error> {
         self.plan_succession(Succession { begun: true, ..planned })
     }

@@ -1,6 +1,6 @@
-//! Answers gateways from the catalog of a node that has rows, with the same guarantees as for
-//! requests made here. Reads stay linearizable, since their barrier begins after the gateway has
-//! asked.
+//! Serves the catalog queries and commands that gateways (nodes without metadata) forward to this node, with
+//! the same guarantees as local ones. Reads stay linearizable, because their read barrier begins after the
+//! gateway has asked.
 
 use vaultaire_proto::stored::Stored;
 use vaultaire_proto::wire::v1 as wire;
@@ -37,7 +37,7 @@ pub async fn commit(
 ) -> Result<wire::CommitResponse, Refusal> {
     let command =
         Command::decode(&request.command).map_err(|error| InvalidMessage(error.to_string()))?;
-    // Not through the proposer: the gateway has dated the command, and repeats it if necessary.
+    // Bypasses the proposer's retries: the gateway has set the command's expiry, and retries it itself.
     let answer = match proposer {
         Some(proposer) => proposer.catalog().commit(command).await,
         None => Err(CLOSED),
@@ -45,7 +45,7 @@ pub async fn commit(
     Ok(wire::CommitResponse { outcome: Some(outcome_of(answer)), now_ms: now(proposer) })
 }
 
-/// This node's clock; zero, which moves no clock, while it cannot answer.
+/// This node's clock. While the node cannot answer, it is zero, which the receiver ignores.
 fn now(proposer: Option<&Proposer>) -> u64 {
     proposer.map_or(0, |proposer| proposer.clock().now().0)
 }

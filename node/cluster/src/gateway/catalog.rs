@@ -1,6 +1,6 @@
-//! The catalog of a gateway: every query and command is a call to a node that has rows. If that
-//! node does not answer, the next one is tried, the nearest first. A command keeps its request id,
-//! so that it takes effect once.
+//! The catalog of a gateway, a node without metadata: every query and command is a call to a node that has
+//! the metadata. If that node does not answer, the next one is tried, the nearest first. A command keeps its
+//! request ID, so that it takes effect once.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ impl MemberClient {
         to_ask.pop_front()
     }
 
-    /// Asks a nearer node from now on, if one serves.
+    /// Switches to a nearer node, if one is serving.
     pub async fn return_to_nearest(&self, shards: u16) {
         let nodes = self.pool.gateway_nodes();
         let serves = |node| self.serves(node, shards);

@@ -1,5 +1,6 @@
-//! Which node a gateway asks first: the one that has answered, until it fails or a nearer one serves
-//! again. That is found out in the background, so that no request waits for a node that is down.
+//! Chooses the node to which a gateway (a node without metadata) sends its calls: the last one that answered,
+//! until it fails or a nearer one is serving again. Nearer nodes are probed in the background, so that no
+//! request waits for a node that is down.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

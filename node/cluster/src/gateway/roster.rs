@@ -1,5 +1,5 @@
-//! The nodes that a gateway may ask. It gets them when it joins, refreshes them regularly, and
-//! keeps them in a file, which is all that it has when it starts.
+//! The roster: the nodes to which a gateway (a node without metadata) may forward calls. The gateway gets it
+//! when it joins, refreshes it regularly, and saves it in a file, which is all that it has when it starts.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Runs the writer: on a thread, in the caller, or in a task.
+//! Runs the journal's writer: on its own thread, or, for simulations, in the caller or in an async task.
 
 use std::io;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::queue::{Shared, SharedState, Wake};
 use super::writer::{CompletionRunner, Writer};
 use crate::runtime::executor::Latency;
 
-/// How long the journal must be idle before the last batch gets a mark.
+/// How long the journal must be idle before a mark is written, the record that proves the last batch was synced.
 const IDLE_MARK_AFTER: Duration = Duration::from_millis(100);
 
 pub enum Driver {

@@ -1,5 +1,5 @@
-//! The calls of the journal. Each takes effect in memory at once and is queued for the writer,
-//! which completes it after the sync.
+//! The public API of the journal, the write-ahead log that a node's Raft groups share. Each change takes
+//! effect in memory at once, and is queued for the writer, which completes it after the sync.
 
 use std::collections::VecDeque;
 use std::io;
@@ -28,7 +28,7 @@ use super::{
 /// A vote is a term and a node id. It is small, since every segment repeats it for every group.
 const VOTE_BYTES_MAX: usize = 256;
 
-/// The most payload of one group that a new mirror may have to catch up on.
+/// The most payload of one group that a new log mirror (a copy on a second disk) may have to catch up on.
 const MIRROR_BACKLOG_BYTES_MAX: u64 = 16 << 20;
 
 pub struct Journal {

@@ -1,6 +1,6 @@
-//! What readers see: the state of every group and where its live entries are, including queued
-//! changes. Recent payloads stay in memory, up to a limit. Besides those, each live entry takes one
-//! `Slot` of about 72 bytes.
+//! The journal's in-memory index, which readers use: the log state of every Raft group and the location of
+//! each live entry, including changes that are not written yet. Recent payloads stay in memory, up to a limit.
+//! Besides those, each live entry takes one `Slot` of about 72 bytes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -23,7 +23,7 @@ pub struct Location {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryStatus {
-    /// Waits to be written, with its payload in memory. The ticket tells it from another entry at
+    /// Waits to be written, with its payload in memory. The ticket distinguishes it from another entry at
     /// the same index.
     Queued(u64),
     Stored(Location),

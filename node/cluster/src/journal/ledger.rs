@@ -1,6 +1,6 @@
-//! What the synced records add up to: the state of every group, and which segments hold its live
-//! entries. The writer updates it after each sync; recovery rebuilds it by replaying the records.
-//! Readers use `index`, which also has queued changes.
+//! The ledger is the journal's durable state: the log state of every Raft group, and which segment files hold
+//! its live entries. The writer updates it after each sync, and recovery rebuilds it by replaying the records.
+//! Readers use `index` instead, which also has queued changes.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A synchronous copy of new log entries on a second disk, for a node that no other voter protects.
+//! The log mirror: a synchronous copy of new Raft log entries on a second disk, for a cluster's only voter.
 //!
 //! The writer hands each batch to the mirror's thread, syncs its own segment meanwhile, and waits for both.
 //! A mirror that fails or hangs is detached, because one failed disk must not stop the node.

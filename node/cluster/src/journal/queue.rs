@@ -1,5 +1,5 @@
-//! What callers, readers and the writer share: queued changes, index, open files, counters and the
-//! failure. There is one lock, which is held only for work in memory, never for the disk.
+//! The state that the journal's callers, readers and writer share: queued changes, the index, open files,
+//! counters and any failure. Its one lock is held only for work in memory, never during disk I/O.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -23,8 +23,8 @@ pub const QUEUE_BYTES_MAX: u64 = 64 << 20;
 /// What a queued change counts besides its payloads.
 const CHANGE_BYTES: u64 = 64;
 
-/// How long the writer waits for announced entries. They come sooner even on a busy core, where 1
-/// ms was too short for every third batch, unless their group has just lost its leader.
+/// How long the writer waits for announced entries. They arrive sooner, even on a busy core, unless their
+/// group has just lost its leader. 1 ms would be too short for every third batch on a busy core.
 const ANNOUNCED_WAIT_MAX: Duration = Duration::from_millis(6);
 
 /// A change that waits to be written; the index already has it. The ticket is that of the first

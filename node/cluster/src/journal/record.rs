@@ -1,4 +1,5 @@
-//! The format of a record in a segment, its checksum, and the mark that opens a batch.
+//! The format and checksum of a record in a journal segment file. Records are synced in batches. Each batch
+//! opens with a mark: a record that proves that everything before it was synced.
 //!
 //! ```text
 //! len u32 | crc32c u32 | group u16 | kind u8 | present u8 | term u64 | index u64 | payload

@@ -1,12 +1,13 @@
-//! Opens a journal: replays every segment, cuts off a torn tail, and refuses damage. It writes
-//! nothing before it has decided, and then only the tail, the last seal, or a first segment.
+//! Crash recovery of the journal: replays every segment file, cuts off a torn tail, and refuses to open a
+//! damaged journal. A mark is the record that opens a batch, and a seal is the mark that ends a full segment.
+//! Nothing is written until the journal is accepted, and then only the tail, the last seal, or a first segment.
 //!
 //! After a process was killed, unsynced bytes can still be read from the kernel's memory. So
 //! whatever is accepted is first made durable: file names, the last seal, the last batch.
 //!
-//! A mark is written only after everything before it was synced. So if a good mark, header or seal
+//! A mark is written only after everything before it was synced. So if a valid mark, header or seal
 //! follows a bad byte, that byte was acknowledged and lost. If none follows, it was not
-//! acknowledged, or it is in the last batch, where nobody can tell.
+//! acknowledged, or it is in the last batch, where the two cases look the same.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
@@ -38,7 +39,7 @@ pub struct Recovered {
 
 pub fn recover(disk: &dyn Disk, directory: &Path, options: &Options) -> Result<Recovered, Error> {
     let mut report = Report::default();
-    // Names that the kernel still has, but a power failure would remove, would leave a gap later.
+    // File names that are not durable yet could vanish in a power failure, and leave a gap between segments.
     disk.sync_directory(directory).map_err(Error::io("sync", directory))?;
     let names = disk.list(directory).map_err(Error::io("list", directory))?;
     // A spare file that never became a segment. It is left in place if the journal is refused.

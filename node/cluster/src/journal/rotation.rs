@@ -1,8 +1,8 @@
-//! Changes of the segment: seals the old one and begins the next, copies old live entries forward,
-//! and removes segments that nothing needs.
+//! Rotates the journal's segment files: seals the full one (ends it with a special record) and begins the
+//! next, copies live entries out of old segments, and removes segments without live entries.
 //!
-//! A change syncs each step before the next: the header of the new segment, its name, the seal of
-//! the old one, the first batch. So a named segment has a good header, a seal proves that the next
+//! A rotation syncs each step before the next: the header of the new segment, its name, the seal of
+//! the old one, the first batch. So a named segment has a valid header, a seal proves that the next
 //! segment exists, and a segment after an unsealed one has nothing that was acknowledged.
 
 use std::sync::atomic::Ordering;
@@ -109,8 +109,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Chooses entries that are live in both ledger and index. One that is live only in the ledger
-    /// is about to be removed by a queued record; a copy after that record would bring it back.
+    /// Chooses entries that are live both on disk (`ledger`) and in the index. One that is live only on disk is
+    /// about to be removed by a queued record, and a copy after that record would bring it back.
     fn choose_copies(&self, oldest: u64) -> Vec<Copy> {
         let state = self.shared.lock();
         let (mut copies, mut bytes) = (Vec::new(), 0);

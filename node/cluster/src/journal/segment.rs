@@ -1,4 +1,5 @@
-//! The layout of a segment file: a header with the state of every group, then batches.
+//! The layout of a journal segment file: a header with the log state of every Raft group, then batches of
+//! records. Each batch opens with a mark, a record that proves that everything before it was synced.
 //!
 //! ```text
 //! header: magic 8 | version u32 | crc32c of both u32

@@ -1,5 +1,5 @@
-//! The state of one group's log, and the rules by which records change it. Writer, readers and
-//! recovery share these rules, so they cannot disagree about what a record means.
+//! The state of one Raft group's log, and the rules by which journal records change it. The writer, readers
+//! and recovery share these rules, so they cannot disagree about what a record means.
 
 use bytes::Bytes;
 

@@ -1,5 +1,5 @@
-//! Prepares the next segment file, zeroed and synced, and removes old ones. Both happen on a thread
-//! of their own, so that no batch waits for them. Without that thread, the caller does the work.
+//! Preallocates the journal's next segment file (the spare), zeroed and synced, and removes old segments. A
+//! separate thread does both, so that no write waits for them. Without that thread, the caller does the work.
 
 use std::collections::VecDeque;
 use std::io;
@@ -54,7 +54,7 @@ struct SupplyState {
 }
 
 enum Failure {
-    /// It can be tried again, for example after a full disk.
+    /// A transient failure, such as a full disk. The step can be retried.
     Passing(io::Error),
     /// A sync of the directory failed. A second one may succeed without writing anything, and the
     /// names that the first one lost would be missing after a power failure.
@@ -270,7 +270,7 @@ impl Inner {
         Ok(true)
     }
 
-    /// A missing directory is no failed sync: no name was lost by one.
+    /// A missing directory does not count as a failed sync, since no sync has lost a file name.
     fn sync_directory(&self) -> Result<(), Failure> {
         self.disk.sync_directory(&self.directory).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => Failure::Passing(error),

@@ -1,6 +1,6 @@
-//! Writes queued changes in batches: it encodes everything that waits, writes and syncs once, then
-//! runs the completions in order. After recovery, nothing else writes to segments. `rotation` has
-//! the change of segments and the copying of old entries.
+//! The journal's group commit: encodes all queued changes as one batch, writes and syncs once, and then runs
+//! the completions in order. Each batch opens with a mark, a record that proves that everything before it was
+//! synced. After recovery, nothing else writes to segment files. `rotation` switches to new ones.
 
 use std::collections::VecDeque;
 use std::io;
@@ -118,7 +118,7 @@ impl Writer {
         result
     }
 
-    /// Called when nothing has come for a while: writes a mark, which proves the last sync.
+    /// Called when the journal is idle: writes a mark, which proves the last sync.
     pub fn idle(&mut self, finish: CompletionRunner<'_>) {
         let drained = self.shared.drain();
         self.turn(drained, finish);
@@ -336,7 +336,7 @@ impl Writer {
     }
 }
 
-/// Only if a test has planted such a fault.
+/// True only if a test has injected this fault.
 fn is_sync_left_out(batch: &[WrittenRecord]) -> bool {
     let is_vote = |written: &WrittenRecord| written.kind == RecordKind::Vote;
     let is_hint = |written: &WrittenRecord| written.kind == RecordKind::Committed;

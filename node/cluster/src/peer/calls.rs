@@ -1,6 +1,6 @@
-//! Calls to other nodes, behind the trait [`Peers`]: gRPC over mutual TLS here, and in simulations
-//! a network that delays, loses and cuts. Nothing is retried here, and only calls with a deadline
-//! end by themselves.
+//! The client for calls to other nodes, behind the trait [`Peers`]. This implementation uses gRPC over mutual
+//! TLS, and simulations use a network with delays, losses and partitions. Nothing is retried here, and only
+//! calls with a deadline time out.
 
 use std::fmt::Debug;
 use std::pin::Pin;
@@ -26,7 +26,7 @@ use crate::exclusion::{Exclusion, Reason};
 use crate::tables::meta::Applied;
 use crate::tables::table::Table;
 
-/// A larger proposal has a call of its own, so that it does not delay the reads in the exchange.
+/// A larger proposal gets its own call, so that it does not delay the reads on the shared stream (`exchange`).
 const EXCHANGED_ENTRY_BYTES_MAX: usize = 64 << 10;
 
 /// Why a call has no answer.
@@ -40,7 +40,7 @@ pub enum CallError {
     Failed(String),
 }
 
-/// What a node has of a group when it starts.
+/// How much of a group's log a starting node has.
 #[derive(Clone, Copy, Debug)]
 pub struct HeldLog {
     /// The last index of its log or of its tables, whichever is greater.
@@ -54,10 +54,10 @@ pub type AppendResponses = BoxStream<'static, Result<wire::AppendResponse, CallE
 /// Calls from this node to all others.
 #[async_trait]
 pub trait Peers: Debug + Send + Sync {
-    /// Sets the rows of the control group, which say where the nodes are. They may be behind.
+    /// Sets the control group's table, which has the nodes' addresses. It may be stale.
     fn follow(&self, control: Arc<Table>);
 
-    /// Asks a node whether this one may go on in a group with what it has. `None` if it may, or if the
+    /// Asks a node whether this one may rejoin a group with the log that it has. `None` if it may, or if the
     /// node does not answer.
     async fn objection(
         &self,
@@ -67,8 +67,7 @@ pub trait Peers: Debug + Send + Sync {
         deadline: Duration,
     ) -> Option<Exclusion>;
 
-    /// Returns why this node must end, once another one says that the cluster has gone on without
-    /// it.
+    /// Waits until another node reports that the cluster was recovered without this one, and returns the reason.
     async fn superseded(&self) -> String;
 
     /// Opens a stream of log entries of one group.
@@ -206,7 +205,7 @@ impl PeerPool {
         self.answer(client(self, to, ConnectionPurpose::Control)?.describe(request).await)
     }
 
-    /// Sends a query of the catalog to a node that has rows.
+    /// Sends a catalog query to a node that stores the metadata.
     pub async fn query(
         &self,
         to: NodeId,

@@ -1,4 +1,4 @@
-//! The calling side of an exchange: one long stream that carries small, frequent calls to a node.
+//! The client side of an exchange: one long-lived gRPC stream that multiplexes small, frequent calls to a node.
 //!
 //! A call uses the stream only while the stream is open. Otherwise the caller makes an ordinary call,
 //! which also reports why a node is unreachable or refuses this one. Earlier releases have no exchange.
@@ -21,7 +21,7 @@ use vaultaire_proto::wire::v1::exchange_client::ExchangeClient;
 use super::MESSAGE_BYTES_MAX;
 use crate::status;
 
-/// Calls without an answer. Further ones are made as ordinary calls.
+/// The most calls that may await an answer. Further ones are made as ordinary calls.
 pub const CALLS_MAX: usize = 256;
 
 const OPEN_MAX: Duration = Duration::from_secs(5);
@@ -136,7 +136,7 @@ async fn run(
         std::mem::take(&mut state.waiting)
     };
 
-    // After any other end the calls may have had their effect, which the dropped replies tell.
+    // After any other end, the calls may have taken effect. Dropping their replies reports that.
     if is_closed_by_peer {
         for reply in unanswered.into_values() {
             drop(reply.send(Err(Unanswered::NotMade)));

@@ -1,5 +1,5 @@
-//! Admits calls before any handler runs: the caller's certificate must prove that it is a node of
-//! this cluster, and the call must be meant for this node.
+//! Checks calls from other nodes before any handler runs: the caller's certificate must prove that it is a
+//! node of this cluster, and the call must be addressed to this node.
 
 use std::sync::Arc;
 

@@ -65,7 +65,7 @@ pub struct Unreachable {
     pub why: String,
 }
 
-/// Rows of nodes and backends that another node has sent.
+/// A gateway's copy of the node and backend rows, which another node has sent.
 #[derive(Debug, Default)]
 struct GatewayRows {
     /// Shared, because every request of a gateway reads them.
@@ -85,7 +85,7 @@ pub struct PeerPool {
     node: NodeId,
     /// `None` without a `[peer]` section.
     credentials: Option<Credentials>,
-    /// The rows of the control group, which say where the nodes are. Empty until they are open.
+    /// The control group's table, which has the nodes' addresses. Empty until it is open.
     control: OnceLock<Arc<Table>>,
     /// Every call needs the row of a node. Each is kept with the revision of the rows that it came from.
     recent_rows: RwLock<BTreeMap<NodeId, (u64, NodeRow)>>,
@@ -95,7 +95,7 @@ pub struct PeerPool {
     moved: RwLock<BTreeMap<NodeId, (String, String)>>,
     links: Mutex<BTreeMap<(NodeId, ConnectionPurpose), Link>>,
     generation: AtomicU32,
-    /// Set once another node says that the cluster has gone on without this one.
+    /// Set once another node reports that the cluster was recovered without this one.
     superseded: watch::Sender<Option<String>>,
 }
 
@@ -129,17 +129,17 @@ impl PeerPool {
         self.cluster
     }
 
-    /// The generation of the cluster that this node is of.
+    /// This node's cluster generation, which each disaster recovery increases.
     pub fn generation(&self) -> u32 {
         self.generation.load(Ordering::Relaxed)
     }
 
-    /// Records a generation that this node is of. The latest counts.
+    /// Records this node's cluster generation. The latest one counts.
     pub fn learn_generation(&self, generation: u32) {
         self.generation.fetch_max(generation, Ordering::Relaxed);
     }
 
-    /// Ends this node, because the cluster has gone on without it.
+    /// Stops this node, because the cluster was recovered without it.
     pub fn give_way(&self, why: &str) {
         self.superseded.send_replace(Some(why.to_owned()));
     }
@@ -152,8 +152,8 @@ impl PeerPool {
         found.ok().and_then(|why| why.clone()).unwrap_or_default()
     }
 
-    /// Sets the rows of the control group, which say where the nodes are. They may be behind: a
-    /// node that has a new address registers it by itself.
+    /// Sets the control group's table, which has the nodes' addresses. It may be stale: a node that has a new
+    /// address registers it by itself.
     pub fn follow(&self, control: Arc<Table>) {
         if let Some(cluster) = state::cluster(&control.view()) {
             self.learn_generation(cluster.generation);
@@ -223,7 +223,7 @@ impl PeerPool {
         self.with_link(node, lane, |link| link.channel.clone())
     }
 
-    /// The exchange with a node, if it is open. Otherwise a later call may find it open.
+    /// The shared stream for small calls to a node, if it is open. Otherwise a later call may find it open.
     pub fn exchange(&self, node: NodeId, lane: ConnectionPurpose) -> Option<Arc<Exchange>> {
         let exchange = self.with_link(node, lane, |link| Arc::clone(&link.exchange)).ok()?;
         exchange.ensure_open(|| self.request(node, None, ())).then_some(exchange)
@@ -275,7 +275,7 @@ impl PeerPool {
         let Some(row) = self.row(node) else { return };
         let Ok(channel) = self.dial(node, &address.to_string(), Windows::NEAR) else { return };
         let asked = self.request(node, Some(deadline), wire::DescribeRequest {});
-        // Its certificate and the guard make sure that it is this node, also where it refuses this one.
+        // The certificate and the peer's `Guard` prove that it is the right node, even if it refuses this one.
         let is_it = match PeerClient::new(channel).describe(asked).await {
             Ok(_) => true,
             Err(refusal) => Reason::of(&refusal).is_some(),

@@ -1,6 +1,6 @@
-//! Finds nodes that are not where their rows say. A node that moves alone registers its new address
-//! by itself. Where all have moved at once, none reaches the others, and `peer.seeds` in their
-//! configuration says where to look.
+//! Finds nodes that are no longer at their registered addresses. A node that moves alone registers its new
+//! address by itself. If all have moved at once, none reaches the others, so the addresses in the setting
+//! `peer.seeds` are tried.
 
 use std::net::SocketAddr;
 use std::time::Duration;

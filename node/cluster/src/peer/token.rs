@@ -1,6 +1,5 @@
-//! A join token: the hash of the authority, by which the new node recognizes the cluster, and a
-//! secret, by which the cluster recognizes the node. As text it is one word, `vjt1-` and 96
-//! hexadecimal digits.
+//! A join token: the hash of the cluster's CA certificate, by which the new node authenticates the cluster,
+//! and a secret, by which the cluster authenticates the node. Its text is `vjt1-` and 96 hexadecimal digits.
 
 use rand::RngExt;
 use ring::digest;

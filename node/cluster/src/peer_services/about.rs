@@ -1,4 +1,5 @@
-//! What a node reports about itself to the others.
+//! Builds the reports that other nodes request from this one: its state, and hashes of its rows for comparing
+//! replicas.
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};

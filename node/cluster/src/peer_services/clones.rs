@@ -1,5 +1,5 @@
-//! Finds out that this node runs twice: its machine was cloned with the data directory, and both are
-//! switched on. The others call the one at the registered address, so the second would wait for ever.
+//! Detects at startup that this node runs twice, because its machine was cloned with the data directory.
+//! Peers call only the one at the registered address, so the clone would otherwise wait for ever.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ use crate::data_dir::recovery_hints;
 use crate::error::Error;
 use crate::peer::pool::{ConnectionPurpose, PeerPool};
 
-/// How long a start may take before the question is asked, and again.
+/// How long a start may take before the first check, and the interval between checks.
 const PAUSE: Duration = Duration::from_secs(2);
 
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// Waits for a start, or fails once another process turns out to be this node. That also comes before
-/// any other reason, whose advice would be to remove the node: it is the healthy original's number.
+/// Waits for a start, or fails once another process turns out to be this node. That error takes precedence
+/// over others, whose advice to remove the node would remove the healthy original, which has the same ID.
 pub async fn unless_cloned<T>(
     pool: &PeerPool,
     about: &NodeReporter,
@@ -40,8 +40,8 @@ pub async fn unless_cloned<T>(
     started
 }
 
-/// Asks whoever answers at this node's registered address. Certificate and guard make sure that it is this
-/// node, and its uptime tells whether it is this process.
+/// Calls this node's registered address. The certificate and the peer's `Guard` prove that the responder has
+/// this node's ID, and its uptime shows whether it is this process.
 async fn ensure_sole(pool: &PeerPool, about: &NodeReporter) -> Result<(), Error> {
     let node = pool.node();
     let (Some(row), Ok(channel)) = (pool.row(node), pool.channel(node, ConnectionPurpose::Control))

@@ -1,6 +1,6 @@
-//! Which kinds of commands all nodes can apply. A new kind is proposed only after every node has
-//! confirmed that it knows it. This is then recorded in a row, so that a node that is down later
-//! cannot block new kinds again.
+//! Determines the cluster's command level, which says which kinds of commands every node's release can apply.
+//! During a rolling upgrade, a new kind is proposed only after every node has confirmed that it knows it. The
+//! level is then recorded in the catalog, so that a node that is down later cannot block new kinds again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -88,7 +88,7 @@ impl CommandLevelCheck {
         Ok(self.command_level.allow(operation))
     }
 
-    /// Records what all nodes can apply, if they know the command that does so.
+    /// Records the command level, if all nodes know the command that does so.
     async fn record(&self, command_level: u32) -> Result<(), Error> {
         let raise = Operation::RaiseCommandLevel { command_level };
         let recorded = queries::cluster_status(self.proposer.catalog(), Consistency::Stale)
@@ -102,7 +102,7 @@ impl CommandLevelCheck {
         Ok(())
     }
 
-    /// Learns the recorded level, for gateways: they have no row of it.
+    /// Fetches the recorded level, for gateways, which have no local rows.
     pub async fn follow(&self) {
         let catalog = self.proposer.catalog();
         if let Ok(status) = queries::cluster_status(catalog, Consistency::Stale).await {

@@ -1,6 +1,6 @@
-//! How a node becomes a member: it shows the secret of a join token, and gets its id and the keys
-//! that every member has. The member that is asked answers only after the token is used up in the
-//! catalog.
+//! Both sides of joining a cluster: the new node presents the secret of a join token, and receives its ID and
+//! the keys that all members share. The member that admits it responds only after the catalog has recorded
+//! the token as used.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -157,7 +157,8 @@ impl JoinHandler {
     }
 }
 
-/// During an upgrade, a node that has lost the response cannot ask again, and must be removed first.
+/// Prefers `Admit`. During an upgrade it falls back to `Join`, after which a node that has lost the response
+/// cannot ask again, and must be removed first.
 async fn join_command(
     support: &CommandLevelCheck,
     hash: [u8; 16],
@@ -235,7 +236,7 @@ pub async fn request_admission(
         authority: Authority::from_pem(answer.authority_certificate, answer.authority_key)?,
         encryption_key: Secret::new(encryption_key),
         members: answer.members.into_iter().map(member).collect(),
-        // Older releases say nothing, and are of the first.
+        // Older releases send no generation, which means the first.
         generation: answer.generation.max(1),
     })
 }
@@ -253,8 +254,8 @@ fn member(node: wire::Node) -> NodeRow {
     }
 }
 
-/// The authority's certificate as a member shows it, if the token has its hash. The connection is
-/// used for nothing else.
+/// Fetches the CA certificate from a member, and checks it against the token's hash. The connection is used
+/// for nothing else.
 async fn pinned_authority(
     address: &str,
     hash: [u8; 32],

@@ -111,8 +111,8 @@ pub fn serve(listener: TcpListener, parts: PeerServices) -> BoxFuture<'static, R
             .max_concurrent_streams(STREAMS_MAX)
             .http2_keepalive_interval(Some(CALLER_SILENT_MAX))
             .http2_keepalive_timeout(Some(CALLER_SILENT_MAX))
-            // Set before the caller is known. What is sent here is read at the pace of a disk, not
-            // of a client, so that they seldom fill.
+            // Set before the caller is known. Incoming data is read at the pace of a disk, not of a
+            // client, so these windows seldom fill.
             .initial_stream_window_size(Windows::FAR.stream_bytes)
             .initial_connection_window_size(Windows::FAR.connection_bytes)
             .add_service(InterceptedService::new(peer, check.clone()))
@@ -243,7 +243,7 @@ impl Peer for PeerHandler {
         let from = number(FROM).map(NodeId);
         let group = self.group(request.into_inner().group)?;
         let answer = group.take_read_index().await;
-        // A leader that nobody confirms may count on entries that were replaced since.
+        // Only a confirmed leader may object: a deposed one may rely on entries that were replaced since.
         let asked = from.zip(held).filter(|_| answer.index.is_some());
         match asked.and_then(|(from, held)| group.objection(from, held)) {
             Some(exclusion) => Err(status::of_exclusion(&exclusion)),
@@ -277,7 +277,7 @@ impl Peer for PeerHandler {
     }
 }
 
-/// Reads a position that [`APPLIED`] tells.
+/// Parses the value of the [`APPLIED`] metadata.
 fn applied(text: &str) -> Option<Applied> {
     let (term, index) = text.split_once('-')?;
     Some(Applied { term: term.parse().ok()?, index: index.parse().ok()? })

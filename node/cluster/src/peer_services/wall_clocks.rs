@@ -1,6 +1,6 @@
-//! Compares this machine's wall clock with those of the voters. Signatures are checked by it, whereas
-//! nodes tell each other the time without its jumps. So only this question shows whether one machine is
-//! wrong, or whether all were paused together and then set right.
+//! Compares this machine's wall clock, by which request signatures are checked, with the voters' wall clocks.
+//! The times in Raft messages exclude clock jumps. Only this direct comparison therefore shows whether one
+//! machine is wrong, or whether all were paused together and then corrected.
 
 use futures::future::join_all;
 use vaultaire_proto::row::{NodePhase, NodeRole};
@@ -24,7 +24,7 @@ pub async fn offset(pool: &PeerPool, about: &NodeReporter) -> Option<Difference>
     agreed(&clocks).map(|agreed| Difference::between(SystemClock.now(), agreed))
 }
 
-/// A time that more than half of the voters have. `None` stands for one that did not tell its clock.
+/// A time on which more than half of the voters agree. `None` stands for a voter that did not report its clock.
 fn agreed(clocks: &[Option<TimeMs>]) -> Option<TimeMs> {
     let told = || clocks.iter().flatten().copied();
     told().find(|time| {

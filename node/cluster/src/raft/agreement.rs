@@ -1,4 +1,5 @@
-//! Checks that a group's log and tables match, which shows losses that neither can see alone.
+//! Checks at startup that a Raft group's log and its tables (the applied state) match. That detects data loss
+//! that neither can detect alone.
 
 use vaultaire_proto::GroupId;
 

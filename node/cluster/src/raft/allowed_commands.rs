@@ -1,6 +1,6 @@
-//! The kinds of commands that may be proposed: those that every node can apply. During an upgrade,
-//! new kinds stay off until all nodes have confirmed them. `command_level` keeps that in a row of
-//! the control group, so neither a restart nor a node that is down later revokes it.
+//! Tracks the command level, which says which kinds of commands every node's release can apply. During a
+//! rolling upgrade, new kinds are downgraded or refused until all nodes have confirmed them. `command_level`
+//! records the level in the control group, so neither a restart nor a node that is down later lowers it.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -8,7 +8,7 @@ use vaultaire_proto::command::{DeleteMode, NewBucket};
 use vaultaire_proto::level::COMMAND_LEVEL_MIN;
 use vaultaire_proto::{CatalogError, Command, Operation};
 
-/// The newest kind that this node knows to be allowed; at first, what every release can apply.
+/// The highest command level that this node knows to be allowed. At first, that of every release.
 #[derive(Debug)]
 pub struct AllowedCommands(AtomicU32);
 
@@ -19,7 +19,7 @@ impl Default for AllowedCommands {
 }
 
 impl AllowedCommands {
-    /// Records what every node can apply. It never falls: a node that can apply less may not join.
+    /// Records the cluster's command level. It never falls: a node with a lower level may not join.
     pub fn learn(&self, command_level: u32) {
         let former = self.0.fetch_max(command_level, Ordering::Relaxed);
         if former < command_level {
@@ -39,8 +39,8 @@ impl AllowedCommands {
         level <= self.0.load(Ordering::Relaxed)
     }
 
-    /// Returns a command that every node can apply: this one, or the older one that it refines.
-    /// During an upgrade, requests are served as the older release does it.
+    /// Returns a command that every node can apply: this one, or its older equivalent. During an upgrade,
+    /// requests are therefore served as the older release serves them.
     pub fn fit(&self, command: Command) -> Result<Command, CatalogError> {
         if self.allow(&command.operation) {
             return Ok(command);

@@ -1,12 +1,13 @@
-//! Linearizable reads. A read waits until this node has applied everything that was committed when
-//! it arrived, and is then served from a view taken after that.
+//! The read barrier of a Raft group, which makes reads linearizable. A read waits until this node has applied
+//! everything that was committed when it arrived, and is then served from a view of the rows taken after that.
+//! A confirmation is a majority's proof that the leader, and so its commit index, is still current.
 //!
-//! R1 A read uses only a confirmation that was requested after the read arrived. R2 A confirmation
-//! is used once. R3 It names the leader's term; if this node has heard of another leader since, it
-//! asks again. R4 One view, taken after the release. No leases: no answer depends on a clock.
+//! R1: A read uses only a confirmation that was requested after the read arrived. R2: A confirmation is used
+//! once. R3: It names the leader's term; if this node has heard of another leader since, it asks again. R4: A
+//! read uses one view, taken after it passed the barrier. There are no leases, so no answer depends on a clock.
 //!
-//! Most reads are confirmed by the `positions` of the voters. Raft's ReadIndex confirms the others: after
-//! an election, during a change of the members, and while nodes run an earlier release.
+//! Most reads are confirmed by asking the voters for their terms (`positions`). Raft's ReadIndex confirms the
+//! others: after an election, during a membership change, and while nodes run an earlier release.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -325,7 +326,7 @@ impl BarrierTask {
     }
 }
 
-/// Waits for what ends without a result only if the group is stopped.
+/// Waits, with a timeout, for a future that ends without a result only if the group is stopped.
 async fn in_time<T, E>(
     group: GroupId,
     result: impl Future<Output = Result<T, E>>,

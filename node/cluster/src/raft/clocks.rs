@@ -1,5 +1,5 @@
-//! Connects Raft with the node's clock, which needs to know who votes, and reports the nodes whose
-//! clocks are wrong.
+//! Keeps the node's clock informed of the current Raft voters, whose clocks it is compared with, and logs the
+//! nodes whose clocks are wrong.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Calls to the leader of a group, and how its answers are encoded. They carry commands, many at
-//! once, and the index that a reader must have applied. `rpc_handler` answers them.
+//! A follower's calls to the leader of a Raft group, and the encoding of the answers. They forward batches of
+//! commands, and request the read index for linearizable reads. `rpc_handler` answers them.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -46,8 +46,8 @@ pub struct StartReport {
     pub founded: bool,
     pub took_ms: u64,
     pub journal: Report,
-    /// Where the log of each group ended before this start. Where other nodes vote too, they may have had
-    /// more of it, and this node may know that it was acknowledged.
+    /// Where each group's log ended before this start. If other nodes vote too, they may have had a longer log,
+    /// and this node may know that those entries were acknowledged.
     pub log_ends: BTreeMap<GroupId, u64>,
 }
 
@@ -157,7 +157,7 @@ impl Groups {
         &self.groups
     }
 
-    /// Runs blocking work.
+    /// The executor for blocking work.
     pub fn place(&self) -> &Executor {
         &self.place
     }

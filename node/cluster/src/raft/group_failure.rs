@@ -1,5 +1,5 @@
-//! Stops the process when a Raft group has failed. It would look alive but commit nothing more; a
-//! supervisor can start it again.
+//! Stops the process when a Raft group has failed. The node would otherwise look alive but commit nothing.
+//! A supervisor can then restart it.
 
 use std::sync::Arc;
 use std::time::Duration;

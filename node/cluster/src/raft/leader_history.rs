@@ -1,7 +1,7 @@
-//! Compares what a leader sends with what this node has applied. openraft takes every entry up to the last
-//! committed one for the leader's, whatever its term: a committed entry is never replaced. That is not so
-//! after machines were rolled back to earlier moments. Going on, this node would skip the leader's entries
-//! with the numbers of its own.
+//! Detects that the leader's log has diverged from the entries that this node has applied. openraft assumes
+//! that committed entries match the leader's, whatever their terms, since Raft never replaces them. That fails
+//! if machines were rolled back to different moments. Without this check, the node would skip the leader's
+//! entries at the indexes that it has already applied.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::log_store::LogStore;
 use super::types::{LogId, TypeConfig};
 use crate::machine::Machine;
 
-/// What one leader sends over one connection.
+/// Checks the entries that one leader sends over one connection.
 pub struct LeaderHistory {
     log: LogStore,
     machine: Arc<dyn Machine>,
@@ -28,8 +28,8 @@ impl LeaderHistory {
         Self { log, machine, applied, is_known: false }
     }
 
-    /// Whether the leader has the entries that this node has applied. If not, this node ends, since its
-    /// own may be the only ones that are left of acknowledged writes.
+    /// Whether the leader has the entries that this node has applied. If not, this node stops, since it may hold
+    /// the only remaining copy of acknowledged writes.
     pub fn agrees(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         let is_beyond = |id: &LogId| id.index() > self.log.applied();
         let is_trusted = self.is_known || planted::is(PlantedFault::AheadGoesOn);

@@ -36,8 +36,8 @@ pub struct LogStore {
     appended_bytes: Arc<AtomicU64>,
     /// Up to where this node has applied the log.
     applied: Arc<AtomicU64>,
-    /// The last entry of the last snapshot that was installed. What this log had before it may be of a
-    /// former leader, and is about to be purged.
+    /// The last index of the last installed snapshot. Earlier entries in this log may come from a former leader,
+    /// and are about to be purged.
     installed: Arc<AtomicU64>,
     position: Arc<OwnPosition>,
 }
@@ -82,12 +82,12 @@ impl LogStore {
         self.applies(index);
     }
 
-    /// Whether this log can tell which entry was applied at an index.
+    /// Whether this log shows which entry was applied at an index. It does not if a snapshot covers the index.
     pub fn tells_of(&self, index: u64) -> bool {
         index > self.installed.load(Ordering::Acquire)
     }
 
-    /// What is wrong if the leader has another entry at an index that this node has applied.
+    /// The error message for a leader that has another entry at an index that this node has applied.
     pub fn ahead_from(&self, index: u64) -> String {
         let applied = self.applied();
         format!(
@@ -285,9 +285,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Entries that were applied are never cut off: they were committed once. If a leader has others in
-    /// their place, it or this node was rolled back to an earlier moment. Going on, this node would skip
-    /// the new entries that have these numbers.
+    /// Applied entries are never truncated, because they were committed. If a leader has others in their place,
+    /// it or this node was rolled back to an earlier moment. If this node continued, it would skip the new
+    /// entries at these indexes.
     async fn truncate_after(&mut self, last_kept: Option<LogId>) -> io::Result<()> {
         let kept = last_kept.as_ref().map_or(0, LogId::index);
         if kept < self.applied() && !planted::is(PlantedFault::AheadGoesOn) {

@@ -1,4 +1,4 @@
-//! Brings a group's Raft membership to what the rows want, one step at a time, on its leader only.
+//! Changes a group's Raft membership to the one that the catalog specifies, one step at a time, on its leader.
 //! A node votes only after it has caught up: a voter that is behind would delay every commit.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -228,7 +228,7 @@ impl Replica {
     }
 
     /// Whether the group has exactly the wanted members, as far as this node has applied its log.
-    /// Call it only behind a barrier: a node that is behind may still see an old membership.
+    /// Call it only after a read barrier: a node that is behind may still see an old membership.
     pub fn has(&self, wanted: &TargetMembership) -> Result<bool, Error> {
         let meta = self.table.meta_of(&self.table.view())?;
         let described = snapshot::describe(&meta);

@@ -71,7 +71,7 @@ pub struct Network {
 
 #[derive(Clone, Debug)]
 pub struct SnapshotSending {
-    /// Where the rows are read.
+    /// The executor on which the rows are read.
     pub place: Executor,
     pub chunk_bytes: usize,
     /// Shared by all groups of a node, which has other work to do while it sends snapshots.

@@ -1,7 +1,7 @@
-//! Asks the other nodes, before a node's groups run, whether it may go on with what it has. It may
-//! not after it was removed, nor when it has lost entries that it acknowledged: its data directory
-//! is an older copy, say. Without this it would wait for a leader for ever. It may not go on either if
-//! it has applied what the others do not know, since those were rolled back to an earlier moment.
+//! Before a node starts its Raft groups, it asks the other nodes whether they object to its log. They object
+//! if it was removed, or has lost entries that it acknowledged, for example because its data directory is an
+//! older copy. It would otherwise wait for a leader for ever. They also object if it has applied entries
+//! that they lack, because they were rolled back to an earlier moment.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use crate::tables::table::Table;
 /// takes a round trip, and up to four more until a majority has confirmed a busy leader.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// The nodes that may know better, from the rows of the control group.
+/// The other nodes to ask, from the control group's rows.
 pub fn others(control: &Table, node: NodeId) -> Vec<NodeId> {
     let rows = member::all(&control.view()).into_iter();
     let has_log = |role| matches!(role, NodeRole::Voter | NodeRole::Learner);
@@ -72,7 +72,7 @@ fn to_error(Exclusion { reason, message }: Exclusion) -> Option<Error> {
     Some(Error::Engine { what, why: format!("{message}; {advice}") })
 }
 
-/// The error of a node that must end, because the cluster has gone on without it.
+/// The error of a node that must stop, because the cluster was recovered without it.
 pub fn superseded(why: String) -> Error {
     Error::Engine { what: "this node is stopping", why }
 }

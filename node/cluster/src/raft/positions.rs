@@ -1,5 +1,5 @@
-//! Confirms reads without a round of Raft's heartbeats. A node reports the positions of all its groups
-//! from memory, so one call serves every read that waits for that node.
+//! Confirms linearizable reads without a round of Raft heartbeats. A position is a group's term and commit
+//! index on one node. A node reports all its positions from memory, so one call serves every waiting read.
 //!
 //! A leader's index is confirmed if a majority of its voters are still in its term after the read has
 //! arrived. A leader of a later term needs the vote of one of them, so it had committed nothing by then.
@@ -70,7 +70,7 @@ struct Queue {
     is_calling: bool,
     /// No read waits for a node until it has answered again.
     has_failed: bool,
-    /// Of the last call.
+    /// The duration of the last call.
     round_trip: Duration,
 }
 

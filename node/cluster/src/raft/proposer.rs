@@ -1,5 +1,5 @@
-//! Brings commands into the log of one group. Commands that wait at the same time share an entry,
-//! each with its own answer.
+//! Proposes commands to one Raft group, or forwards them to its leader. Commands that wait at the same time
+//! share a log entry, and each gets its own response.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -116,7 +116,7 @@ impl Proposer {
     }
 }
 
-/// Why a group takes nothing more into a queue.
+/// The error for a request that a group's queue did not accept.
 pub(super) fn not_queued<T>(group: GroupId, error: &TrySendError<T>) -> CatalogError {
     match error {
         TrySendError::Full(_) => CatalogError::Busy { group },
@@ -297,7 +297,7 @@ impl ProposerTask {
         }
     }
 
-    /// Refuses an entry that the journal would refuse too, which openraft takes for a failed disk.
+    /// Refuses an entry that is too large for the journal, because openraft would treat that as a disk failure.
     fn refuse(&self, bytes: usize, replies: Vec<Reply>) {
         let (group, commands) = (self.forward.group, replies.len());
         tracing::error!(%group, bytes, commands, "commands that exceed the maximum size of a log entry were rejected");

@@ -1,5 +1,5 @@
-//! Shortens the logs. Entries go once their effects are durable in the tables, except for a share
-//! from which a follower can catch up. Groups take turns, so that their syncs never coincide.
+//! Purges the Raft logs. Entries are removed once their effects are durable in the tables, except for the
+//! newest, from which a follower can catch up. Groups take turns, so that their syncs never coincide.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

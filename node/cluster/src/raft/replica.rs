@@ -35,9 +35,9 @@ use crate::runtime::throttle::Throttle;
 use crate::tables::meta::Applied;
 use crate::tables::table::Table;
 
-/// Each costs work on every node, also when nothing happens. Two of them may get lost within a
-/// leader's lease. A leader waits no longer than this for the answer, so it also bounds the round
-/// trip between voters.
+/// The heartbeat interval. Each heartbeat costs work on every node, even when idle. Two may get lost within a
+/// leader's lease. A leader waits no longer than this for the answer, so it also bounds the round trip
+/// between voters.
 const HEARTBEAT: Duration = Duration::from_millis(500);
 
 /// openraft counts this from the end of the leader's lease, which is as long as the upper bound, so
@@ -234,7 +234,7 @@ impl Replica {
         self.raft.is_leader()
     }
 
-    /// Why a node may not go on in this group with what it has. `None` if nothing speaks against it.
+    /// Why a starting node may not rejoin this group with the log that it has. `None` if it may.
     pub fn objection(&self, to: NodeId, held: HeldLog) -> Option<Exclusion> {
         if let Some(message) = self.lost_entries(to, held.end) {
             return Some(Exclusion { reason: Reason::LostEntries, message });
@@ -244,8 +244,8 @@ impl Replica {
         Some(Exclusion { reason: Reason::Diverged, message })
     }
 
-    /// It has applied entries that this leader's log does not have, as when machines were rolled back from
-    /// snapshots of different moments. It would skip the entries that have these numbers now.
+    /// Detects that the node has applied entries that this leader's log lacks, as when machines were rolled back
+    /// to different moments. It would skip the entries that are now at those indexes.
     fn foreign_entries(&self, to: NodeId, applied: Applied) -> Option<String> {
         let last = self.log.last_index();
         let found = self.log.term_at(applied.index);
@@ -264,7 +264,7 @@ impl Replica {
         Some(format!("node {to} has applied the log of group {} up to {index}, and {why}", self.id))
     }
 
-    /// It has acknowledged more than it has, and this leader counts on that.
+    /// Detects that the node has lost entries that it acknowledged, and on which this leader relies.
     fn lost_entries(&self, to: NodeId, log_end: u64) -> Option<String> {
         let replication = self.raft.metrics().borrow_watched().replication.clone()?;
         let acknowledged = replication.get(&to.0)?.as_ref()?.index();
@@ -362,8 +362,8 @@ impl Replica {
         }
     }
 
-    /// The last applied entry that is of no later term. Entries of this start are of later ones, unless
-    /// another node has led all the time.
+    /// The index of the last applied entry whose term is at most `term`. Entries since this node started have
+    /// later terms, unless another node has been the leader throughout.
     pub fn last_applied_until(&self, term: u64) -> u64 {
         let mut index = self.metrics().applied;
         while self.log.term_at(index).is_some_and(|found| found > term) {

@@ -135,7 +135,7 @@ impl SnapshotReceiver {
 
     /// Checks the whole file against what the leader announced. openraft takes a failed install for
     /// a failed disk, so a bad transfer must end here, where it can be repeated. Blocks on the
-    /// disk. Nothing is synced: the rows are when they are installed, and a crash only repeats the
+    /// disk. The file is not synced: the rows are synced when they are installed, and a crash only repeats the
     /// transfer.
     pub fn finish(self, described: &SnapshotMeta) -> Result<ReceivedSnapshot, Error> {
         let broken = |why: String| Error::Engine { what: "a received snapshot", why };

@@ -1,5 +1,5 @@
-//! Snapshots that are being received. If a transfer breaks off, its chunks are kept for a while,
-//! and any sender with a snapshot of the same state can continue it.
+//! Stores the Raft snapshots that this node is receiving. If a transfer breaks off, its chunks are kept for a
+//! while, and any sender with a snapshot of the same state can resume it.
 
 use std::path::PathBuf;
 use std::sync::Arc;

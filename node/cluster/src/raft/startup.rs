@@ -1,5 +1,5 @@
-//! From a data directory to running groups: opens and recovers what is there, and founds a cluster
-//! of one node in a new directory. The next start completes a founding that was interrupted.
+//! Starts a node's Raft groups from its data directory: recovers the journal and tables, or founds (creates) a
+//! one-node cluster in a new directory. The next start completes a founding that was interrupted.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -60,18 +60,18 @@ pub struct GroupsConfig {
     pub machine: Arc<dyn Machine>,
     /// The rate limit for snapshots that this node sends.
     pub snapshot_bytes_per_second: u64,
-    /// The generation that this node is to begin as the only member, if any.
+    /// In a disaster recovery, the cluster generation that this node begins as the only member.
     pub succession: Option<u32>,
 }
 
-/// What it means if the log is empty.
+/// How an empty log is interpreted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// Found a cluster of one node. An interrupted founding continues under its first cluster id.
     Found(InitCluster),
     /// The node has joined a cluster, which has not contacted it yet. `fresh`: its first start.
     Joined { cluster: ClusterId, fresh: bool },
-    /// Damage: this node has run here before.
+    /// The log was lost: this node has run here before.
     Lost,
 }
 
@@ -154,7 +154,7 @@ impl Startup {
         Ok(control)
     }
 
-    /// Tells the clock of the last change in any group, before the first one can stamp anything.
+    /// Gives the clock the time of the last change in any group, before any group can stamp an entry.
     async fn begin_time(&mut self, control: &Table) -> Result<(), Error> {
         let view = control.view();
         let shards = state::cluster(&view).map_or(0, |cluster| cluster.shards);
@@ -168,8 +168,8 @@ impl Startup {
         Ok(())
     }
 
-    /// Waits for a group to catch up, or fails as soon as the cluster turns out to have gone on
-    /// without this node.
+    /// Waits for a group to catch up, or fails as soon as the cluster turns out to have been recovered without
+    /// this node.
     async fn unless_superseded(
         &self,
         caught_up: impl Future<Output = Result<(), Error>>,
@@ -247,8 +247,8 @@ impl Startup {
         blocking(&self.config.machine.place(), move || store.table(group)).await
     }
 
-    /// Makes sure that these groups may start: the other nodes must not object, or this one takes
-    /// the groups over from them.
+    /// Ensures that these groups may start: no other node objects, or, in a disaster recovery, this node becomes
+    /// their only member.
     async fn prepare(&mut self, tables: &[Arc<Table>]) -> Result<(), Error> {
         let journal = &self.services.journal;
         self.log_ends.extend(tables.iter().map(|table| {

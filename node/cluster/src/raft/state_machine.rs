@@ -30,7 +30,7 @@ pub struct StateMachine {
     table: Arc<Table>,
     log: LogStore,
     clock: Arc<NodeClock>,
-    /// The reserved row of the tables. Only this state machine changes it.
+    /// The tables' reserved row, with the applied position and membership. Only this state machine changes it.
     meta: Meta,
 }
 
@@ -74,8 +74,8 @@ impl StateMachine {
 
     async fn apply_batch(&mut self, batch: Vec<PreparedEntry>) -> io::Result<()> {
         let Some(last) = batch.last().map(|entry| entry.index) else { return Ok(()) };
-        // A leader may commit what most others have synced before its own disk has. Rows must not
-        // be ahead of the log beneath them: after a power failure nobody could say what they hold.
+        // A leader may commit an entry that a majority has synced before its own disk has. The rows must
+        // not be ahead of the local log, or their content could not be verified after a power failure.
         self.log.wait_durable(last).await?;
         self.log.applies(last);
         let meta = self.meta.clone();

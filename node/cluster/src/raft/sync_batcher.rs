@@ -3,9 +3,9 @@
 //! PostgreSQL's `commit_delay` and `commit_siblings`. The journal is told how many entries to sync
 //! together.
 //!
-//! A batch waits for a share of the writes in progress, which takes about that share of a write's
-//! time. So a client that writes alone never waits. Long uploads look like writes that are about to
-//! end, so after a batch that waited in vain the next ones do not wait.
+//! A batch waits for a fraction of the writes in progress, which takes about that fraction of a write's
+//! duration. So a client that writes alone never waits. Long uploads count as writes in progress but send no
+//! command soon, so after a batch that waited in vain, the next ones do not wait.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{OnceLock, Weak};

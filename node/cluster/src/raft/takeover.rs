@@ -1,6 +1,6 @@
-//! Makes a node the only member of its groups, before they run. The entry for that is written into
-//! the log by hand, since the other members cannot vote for it any more. Everything in the log counts
-//! as committed then: what the others have acknowledged is in it, as far as this node has received it.
+//! Disaster recovery: makes a node the only member of its Raft groups, before they start. The membership entry
+//! is appended directly to the log, since no quorum is left to commit it. The whole log then counts as
+//! committed. It contains the acknowledged writes as far as this node has received them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::journal::Position;
 use crate::journal::handle::Journal;
 use crate::tables::table::Table;
 
-/// Ends the log of a group with an entry after which this node is alone. A repeat does no harm.
+/// Appends the entry that makes this node the group's only member. It is safe to repeat.
 pub async fn claim(journal: &Arc<Journal>, table: &Table, node: NodeId) -> Result<(), Error> {
     let group = table.group();
     let fail =

@@ -1,8 +1,8 @@
 //! Slows background work while it raises the latency of clients' reads.
 //!
-//! While clients read, the work rests briefly in every cycle. The latency during the rest is the baseline
-//! for the latency during the work, so no setting depends on the hardware or the workload. Rests follow
-//! the cluster's clock, so that all nodes rest together.
+//! While clients read, background work pauses briefly (a rest) in every cycle. The latency during the rest is
+//! the baseline for the latency during the work, so no setting depends on the hardware or the workload. Rests
+//! follow the cluster's clock, so that all nodes rest together.
 
 use std::fmt;
 use std::sync::Arc;

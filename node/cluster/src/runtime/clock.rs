@@ -1,14 +1,14 @@
-//! The time of this node: the wall clock, but safe. Time in the rows never goes back, so a stamp in
-//! the far future would date all later entries, and a clock that went back would expire commands.
+//! The node's clock: the wall clock, protected against jumps. Time in the replicated state never goes back, so
+//! one far-future timestamp would affect all later entries, and a clock that went back would expire commands.
 //!
-//! So this clock is never before a time that a group has applied. If the wall clock is, time passes
-//! at half its pace until that has caught up. Jumps ahead are not followed. With several voters,
-//! this machine's clock counts only while most of theirs agree; otherwise theirs do (`voters`). So
-//! a wrong clock costs no leadership, and no write waits for other nodes.
+//! This clock is therefore never before a time that a Raft group has applied. If the wall clock is, time passes
+//! at half speed until the wall clock has caught up. Forward jumps are ignored. With several voters, this
+//! machine's clock is used only while most of theirs agree with it, and otherwise theirs are used (`voters`).
+//! A wrong clock therefore costs no leadership, and no write waits for other nodes.
 //!
-//! A start after which the clock is far ahead of the last change may follow a long absence, or an empty
-//! battery. Rules and locks would end by it. So time is held: it goes on from the last change until
-//! somebody confirms it (the server's `time`).
+//! If the wall clock is far ahead of the last change at startup, either the node was off for long or the clock
+//! is wrong. Trusting it could expire lifecycle rules and object locks early. So time is *held*: it continues
+//! from the last change until the wall clock is confirmed (the server's `time` module).
 
 pub mod difference;
 pub mod kernel;
@@ -36,7 +36,7 @@ pub const JUMP_MAX_MS: u64 = 60_000;
 /// How far the wall clock may be ahead of the last change when a node starts. Few clusters rest longer.
 const ABSENCE_MAX_MS: u64 = 7 * 24 * 3_600_000;
 
-/// As a problem, with what to do.
+/// Describes the problem, and what the operator should do.
 impl fmt::Display for HeldTime {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let days = self.wall.since_ms(self.since) / (24 * 3_600_000);
@@ -95,7 +95,7 @@ enum ClockFault {
     Held,
 }
 
-/// Time that goes on from the last change, since the wall clock is too far ahead of it.
+/// The state in which time continues from the last change, because the wall clock is too far ahead of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeldTime {
     pub since: TimeMs,
@@ -151,7 +151,7 @@ impl NodeClock {
         Self::new(Arc::new(SystemClock), Arc::new(SteadyClock))
     }
 
-    /// `wall` may be set by somebody, `steady` may not. Both are taken as right at this moment.
+    /// `wall` can be set, and `steady` is monotonic. Both are assumed to be correct at this moment.
     pub fn new(wall: Arc<dyn Clock>, steady: Arc<dyn Clock>) -> Arc<Self> {
         let never = TimeFloor { time: TimeMs(0), steady: steady.now() };
         let state = ClockState {
@@ -187,7 +187,7 @@ impl NodeClock {
         }
     }
 
-    /// The time, if it is held. One that most voters agree with is not.
+    /// Returns the details if time is held. It is not held if most voters agree with the wall clock.
     pub fn held(&self) -> Option<HeldTime> {
         let mut state = self.state.lock();
         let (wall, steady) = (self.wall.now(), self.steady.now());
@@ -207,7 +207,7 @@ impl NodeClock {
         state.voters.hear(from, clock, steady);
     }
 
-    /// This machine's clock, for other members. Passing theirs on could make all wrong together.
+    /// This machine's own clock, to send to other members. Passing on theirs could make all clocks wrong together.
     pub fn own(&self) -> TimeMs {
         let mut state = self.state.lock();
         let (wall, steady) = (self.wall.now(), self.steady.now());
@@ -261,7 +261,7 @@ impl ClockState {
         let now = agreed.filter(|agreed| Difference::between(own, *agreed).is_large());
         let now = now.unwrap_or(own);
         if agreed.is_some_and(|agreed| self.returned.now(steady).since_ms(agreed) > OFF_MAX_MS) {
-            // A time that only this node believed in does not bind it any more.
+            // Drop the floor that only this node's wrong clock had raised.
             self.returned = self.applied;
         }
         let behind_ms = self.returned.now(steady).since_ms(now);
@@ -276,7 +276,7 @@ impl ClockState {
         self.returned.now(steady)
     }
 
-    /// Lets time go on from here.
+    /// Holds time: it continues from `last`, at the pace of the steady clock.
     fn hold(&mut self, last: TimeMs, steady: TimeMs) {
         (self.wall, self.steady, self.held_since) = (last, steady, Some(last));
     }
@@ -296,8 +296,8 @@ impl ClockState {
             if applied.since_ms(expected) <= OFF_MAX_MS {
                 return expected;
             }
-            // The clock was behind applied times, like that of a machine without a battery before it
-            // hears of the time.
+            // The clock was behind the applied times, as on a machine without a clock battery before it
+            // synchronizes.
             if wall.since_ms(applied) > ABSENCE_MAX_MS {
                 self.hold(applied, steady);
                 return applied;

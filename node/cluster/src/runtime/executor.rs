@@ -1,5 +1,5 @@
-//! Runs work that blocks on a disk: on threads of its own, or, in simulations, in turn with
-//! everything else, so that a run can be repeated.
+//! Runs work that blocks on a disk: on separate threads or, in simulations, on the calling task, so that a run
+//! can be repeated.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Regular work is done at common moments. An idle node that wakes up once for all of its
-//! workers has less to do than one that wakes up for each.
+//! Aligns the timers of periodic work to shared ticks, called moments. An idle node then wakes up once for all
+//! of its workers, instead of once for each.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -13,8 +13,8 @@ const MOMENT: Duration = Duration::from_millis(250);
 
 /// How long it is from a time to the next moment.
 ///
-/// Moments are counted from the start of the process, which is different in each, so a simulation
-/// has none.
+/// Moments are counted from the start of the process, which differs between runs, so simulations do not
+/// align timers.
 fn from(at: Instant) -> Duration {
     static STARTED: OnceLock<Instant> = OnceLock::new();
     if random::is_seeded() {
@@ -26,8 +26,8 @@ fn from(at: Instant) -> Duration {
     Duration::from_nanos(u64::from((moment - since_last) % moment))
 }
 
-/// Sleeps for about this long, until a moment. What begins at a moment, takes a little and then
-/// pauses for a second goes on a second after it began.
+/// Sleeps for about `length`, until a moment. Brief work that begins at a moment and then pauses for a second
+/// therefore runs exactly once a second.
 pub async fn pause(length: Duration) {
     let due = Instant::now() + length.saturating_sub(MOMENT / 2);
     tokio::time::sleep_until(due + from(due)).await;

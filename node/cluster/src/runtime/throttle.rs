@@ -43,7 +43,7 @@ impl Throttle {
         self.per_second.load(Ordering::Relaxed)
     }
 
-    /// Changes the rate. Who waits already goes on at the old one.
+    /// Changes the rate. Callers that are already waiting continue at the old rate.
     pub fn set_per_second(&self, per_second: u64) {
         self.per_second.store(per_second.max(1), Ordering::Relaxed);
     }

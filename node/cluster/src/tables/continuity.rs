@@ -1,4 +1,4 @@
-//! Detects batches that are missing from the middle of a group's history.
+//! Detects write batches that are missing from the middle of the journals of fjall, the tables' LSM engine.
 //!
 //! fjall replays whichever journals it finds. If an older journal is deleted or shortened, the newer one
 //! still records the latest log position, so the rows would look complete. Each batch therefore has a

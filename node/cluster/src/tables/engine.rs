@@ -1,5 +1,5 @@
-//! The trait between tables and the storage of their rows: a library on this machine's disk
-//! (`on_disk`), or memory in simulations.
+//! The trait for the storage engine that holds a node's metadata rows: fjall on the local disk (`on_disk`), or
+//! memory in simulations.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::overlay::Write;
 use super::view::View;
 use crate::error::Error;
 
-/// The writes of one batch in one group, including the reserved row.
+/// The writes of one batch in one group, including the reserved row with the applied position.
 pub type Change = (GroupId, Vec<Write>);
 
 /// Rows in ascending order. An error is the last item.

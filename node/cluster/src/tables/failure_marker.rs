@@ -1,4 +1,4 @@
-//! Records on disk that the tables have failed, so that the next start verifies their files.
+//! Records on disk that the metadata tables have failed, so that the next start verifies their files.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

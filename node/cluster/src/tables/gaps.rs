@@ -1,10 +1,10 @@
-//! Ranges of keys that are known to have no rows, so that readers jump over them. fjall keeps a deleted row
-//! until some compaction reaches it, and every range passes all that lie in it: after a large deletion, each
-//! page of a list and each look of a worker would cost as much as that deletion.
+//! Lets range scans skip gaps: key ranges that are known to hold only deleted rows. The LSM engine fjall keeps
+//! tombstones until a compaction reaches them, and a scan reads all those in its range. After a large deletion,
+//! each page of a listing and each scan by a worker would otherwise cost as much as that deletion.
 //!
-//! The first reader that is slow between two rows has the range tried against the newest rows. The writer
-//! splits a gap before it writes into it. So a gap holds for every view from its trial on, and time decides
-//! only what is remembered, never what is read.
+//! When a reader is slow between two rows, a trial checks that this range is empty in the newest rows, and
+//! records it as a gap. The writer splits a gap before it writes into it. A gap is therefore valid for every
+//! view taken since its trial. Timing affects only which gaps are recorded, never the result of a read.
 
 mod rewritten;
 
@@ -20,12 +20,12 @@ use vaultaire_proto::tables::TableRow;
 use self::rewritten::RewrittenRows;
 use super::view::{Snapshot, SnapshotRows};
 
-/// Some hundred deleted rows take so long. Jumping over fewer would save little.
+/// The time to scan a few hundred deleted rows. Skipping fewer would save little.
 pub const SLOW_STEP: Duration = Duration::from_micros(200);
 
 const GAPS_MAX: usize = 4096;
 
-/// Rows that are appended to a queue would split the rest of its gap for ever.
+/// Limits the splits of a gap, since rows that are appended to a queue would split it for ever.
 const SPLITS_MAX: u8 = 4;
 
 /// No row's key begins with this byte.
@@ -92,7 +92,7 @@ impl GappedRows {
         GappedView { rows: (self.newest)(), all: Arc::clone(self), turn }
     }
 
-    /// Remembers a range if it has no rows by now and is still slow: the first time may have waited for a disk.
+    /// Records a gap if the range is empty and still slow to scan. The first scan may only have waited for the disk.
     fn try_gap(self: &Arc<Self>, keys: Keys) {
         {
             let mut known = self.known.write();
@@ -134,7 +134,7 @@ impl KnownGaps {
         gaps.filter(move |(_, gap)| gap.end > keys.start && gap.since <= turn)
     }
 
-    /// Joins it with those that it touches.
+    /// Adds a gap, and merges it with those that it touches.
     fn add(&mut self, Range { mut start, mut end }: Keys, mut since: u64) {
         while let Some((first, gap)) =
             self.last(Bound::Included(&end)).filter(|(_, gap)| gap.end >= start)
@@ -260,7 +260,7 @@ impl Cursor {
         }
     }
 
-    /// Takes a row that was read off what is left, without allocating.
+    /// Removes a row that was read from the remaining range, without allocating.
     fn leave_out(&mut self, side: Side, key: &[u8]) {
         match side {
             Side::Front => {

@@ -1,7 +1,7 @@
-//! Finds out what the tables of a stopped node contain, and whether they are corrupt, without changing them.
+//! Reports what the metadata tables of a stopped node contain, and whether they are corrupt, without changing them.
 //!
-//! fjall has no read-only mode, and deletes files that it takes for leftovers. It therefore opens a
-//! directory of hard links. Its files are immutable, except for the journals, which `tail` checks first.
+//! The LSM engine fjall has no read-only mode, and deletes files that it considers leftovers. It is therefore
+//! opened on a directory of hard links. Its files are immutable, except for the journals, which `tail` checks first.
 
 use std::fs::{self, File};
 use std::io::{self, Read};

@@ -1,5 +1,5 @@
-//! The reserved row of a keyspace: how far its group has applied, and the membership at that point.
-//! It is written in the same batch as the rows, so they always match.
+//! The reserved row in each Raft group's tables: the last applied log position, and the membership at that
+//! point. It is written in the same batch as the other rows, so they always match.
 
 use std::path::Path;
 
@@ -19,7 +19,7 @@ const FORMAT: u8 = 3;
 /// The format until then, so that an older release can still be started.
 const FORMAT_WITHOUT_LEVEL: u8 = 2;
 
-/// The newest kind of command that releases with the older format can apply.
+/// The highest command level that releases with the older format can apply.
 const LEVEL_WITHOUT_FORMAT: u32 = 3;
 
 /// The format before `installed` was added.
@@ -36,13 +36,13 @@ const HAS_INSTALLED: u8 = 2;
 /// A log position that was applied.
 pub type Applied = Position;
 
-/// What a keyspace knows of the log of its group.
+/// The content of the reserved row.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meta {
     pub applied: Option<Applied>,
     /// The snapshot from another node with which these rows began. The log may begin after it.
     pub installed: Option<Applied>,
-    /// The newest kind of command that was applied. A release that does not know it must not start.
+    /// The highest command level that was applied. A release that does not support it must not start.
     pub command_level: u32,
     /// The last applied membership, encoded by `raft::codec`.
     pub membership: Vec<u8>,

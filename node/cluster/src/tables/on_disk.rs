@@ -1,8 +1,8 @@
-//! Stores rows on this machine's disk with fjall, in one keyspace per group and installed snapshot.
+//! Stores the metadata rows on the local disk with the LSM library fjall. Each Raft group has a keyspace, and
+//! gets a new one with each snapshot that it installs.
 //!
-//! After a failed sync, the kernel calls pages clean that the disk never got. A retry would
-//! succeed, and the log would be purged without the rows being safe. So any failure stops the
-//! process.
+//! After a failed sync, the kernel marks pages as clean that never reached the disk. A retry would succeed,
+//! and the Raft log would be purged although the rows are not durable. So any failure stops the process.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -157,7 +157,7 @@ impl GappedKeyspace {
 }
 
 impl CurrentKeyspace {
-    /// Its files go with the last reader. If this fails, the next start removes them.
+    /// Its files are deleted after the last reader ends. If this fails, the next start removes them.
     fn remove(&self, keyspace: Keyspace) {
         if let Err(error) = self.database.delete_keyspace(keyspace) {
             tracing::warn!(group = %self.group, %error, "an unused keyspace stays until the next start");

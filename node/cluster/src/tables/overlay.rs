@@ -1,4 +1,5 @@
-//! A transaction: writes in memory over an unchanging view. Many entries share one, as one batch.
+//! A transaction on the metadata tables: writes are buffered in memory over an immutable view. Many log entries
+//! share one overlay, which is written as one batch.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

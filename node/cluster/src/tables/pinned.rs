@@ -1,6 +1,6 @@
-//! Keeps the view from which a snapshot is sent, also for a while after a transfer broke off. So
-//! the next attempt sends the same rows and can resume. Also keeps the log entries that a snapshot's
-//! receiver or a backup still needs.
+//! Pins the view of the tables from which a Raft snapshot is sent, also for a while after a transfer broke off,
+//! so that the next attempt sends the same rows and can resume. It also keeps the log entries that a snapshot's
+//! receiver or a backup still needs from being purged.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

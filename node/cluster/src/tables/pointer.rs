@@ -1,5 +1,5 @@
-//! The file that names the current keyspace of a group. It is replaced atomically (temporary file,
-//! sync, rename, sync of the directory), so a group has its old rows or its new ones.
+//! The file that names a Raft group's current fjall keyspace, which changes with each snapshot install. It is
+//! replaced atomically (temporary file, sync, rename, directory sync), so a group has its old rows or its new ones.
 
 use std::path::{Path, PathBuf};
 
@@ -15,7 +15,7 @@ pub fn path(directory: &Path, group: GroupId) -> PathBuf {
     directory.join(format!("group-{group}.current"))
 }
 
-/// The current install of a group, or `None` if it never had one.
+/// The number of a group's current keyspace, or `None` if it never had one.
 pub fn read(directory: &Path, group: GroupId) -> Result<Option<u64>, Error> {
     let Some(bytes) = files::read(&path(directory, group))? else { return Ok(None) };
     match parse(&bytes) {

@@ -1,8 +1,8 @@
-//! A cache of the writer's recent rows. Each command reads the same few (bucket, settings, clock,
-//! ...), which rarely change and so are deep in the tables: reading one costs more than `apply`.
+//! Caches the rows that the state machine read recently. Each command reads the same few (bucket, settings,
+//! clock, ...), which rarely change and so are deep in the LSM tree: reading one costs more than `apply`.
 //!
 //! The cache always agrees with the tables: only the writer changes rows, one batch at a time, and
-//! it updates the cache with each batch. An install replaces all rows and clears it.
+//! it updates the cache with each batch. Installing a snapshot replaces all rows and clears the cache.
 
 use std::cell::RefCell;
 use std::ops::Bound;

@@ -1,8 +1,8 @@
-//! A snapshot as a sequence of chunks, created one by one from a view and checked one by one by the
-//! receiver. Files and connections carry them as they are.
+//! Encodes a Raft snapshot as a sequence of chunks, which are created one by one from a view of the tables, and
+//! checked one by one by the receiver. Files and connections use the same format.
 //!
-//! A chunk is `kind, sequence number, length, crc32c, payload`. The first has the format and the
-//! meta, the last the number of rows, so that missing, reordered or mixed chunks are noticed.
+//! A chunk is `kind, sequence number, length, crc32c, payload`. The first has the format and the applied
+//! position (`Meta`), the last the number of rows, so that missing, reordered or mixed chunks are detected.
 
 use std::io::Read;
 

@@ -1,5 +1,5 @@
-//! The rows of one group: views of them, and the two ways to change them, by applying entries or by
-//! installing a leader's snapshot.
+//! The metadata rows of one Raft group. Readers take point-in-time views. The rows change in two ways: by
+//! applying log entries, or by installing a leader's snapshot.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -103,7 +103,7 @@ impl Table {
         self.group
     }
 
-    /// Runs blocking work on these rows.
+    /// The executor for blocking work on these rows.
     pub fn place(&self) -> &Executor {
         &self.place
     }
@@ -137,8 +137,8 @@ impl Table {
         }
     }
 
-    /// While it stays the same, so do the rows. `None`: they are changing. The applied index would not do,
-    /// since views show an entry a moment before that rises.
+    /// A counter that changes whenever the rows do. `None`: they are changing. The applied index would not do,
+    /// since views show an entry a moment before that index rises.
     pub fn revision(&self) -> Option<u64> {
         Some(self.revision.load(Ordering::SeqCst)).filter(|revision| revision.is_multiple_of(2))
     }
@@ -217,7 +217,7 @@ impl Table {
         Ok(())
     }
 
-    /// Replaces rows one by one, in place. Only used if a test has planted this fault.
+    /// Replaces rows one by one, in place. Only used if a test has injected this fault.
     fn install_over(&self, meta: &Meta, rows: NewRows<'_>) -> Result<(), Error> {
         for row in rows {
             let (key, value) = row?;

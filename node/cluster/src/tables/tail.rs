@@ -1,5 +1,5 @@
-//! Validates fjall's journals before fjall reads them. fjall would silently truncate a journal at the
-//! first bytes that it cannot parse, and its checksums omit the sequence numbers that order all rows.
+//! Validates the journals of fjall, the tables' LSM engine, before it reads them. fjall would silently truncate
+//! a journal at the first bytes that it cannot parse, and its checksums omit the sequence numbers of rows.
 //!
 //! Rows are written without a sync, so the newest journal can end in bad batches after a power failure.
 //! They are cut off, and applied again from the Raft log. `inspection` first tries that on a copy.

@@ -1,4 +1,5 @@
-//! The rows of one group at one moment. Taking a view costs no IO; later entries do not change it.
+//! A view: the metadata rows of one Raft group at one moment. Taking it costs no I/O, and later entries do not
+//! change it. It hides the reserved row, which holds the applied log position.
 
 use std::ops::Bound;
 use std::sync::Arc;

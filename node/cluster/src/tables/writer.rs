@@ -1,6 +1,6 @@
-//! Applies entries and writes rows for all groups. This is a thread, since fjall may block a writer
-//! and a slow disk must never delay heartbeats; in simulations it is a task. Everything queued is
-//! written as one batch, and answered only after that.
+//! Applies log entries and writes the metadata rows for all Raft groups. It is a thread, since the storage engine
+//! may block a writer and a slow disk must never delay heartbeats; in simulations it is a task. All queued work
+//! is written as one batch, and answered only after that.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -1,5 +1,5 @@
-//! Archives of AWS and Azure, whose blobs must be restored before they can be read. AWS keeps a
-//! readable copy for some days. Azure moves the blob itself, so it has to be moved back later.
+//! Restores blobs from the archive classes of AWS and Azure, where they cannot be read directly. AWS keeps a
+//! readable copy for some days. Azure moves the blob itself to another tier, so it must be moved back later.
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -18,14 +18,14 @@ use crate::error::Error;
 use crate::metering::{self, Event, EventKind};
 use crate::outbound::observe::{Failure, watch};
 
-/// Where blobs of Azure are while they can be read. Leaving it early costs nothing.
+/// The Azure access tier of restored blobs. It has no early deletion fee.
 const READABLE: &str = "Hot";
 const ARCHIVE: &str = "Archive";
 
-/// Azure's header for the access tier, in questions and answers.
+/// Azure's header for the access tier, in requests and responses.
 const ACCESS_TIER: HeaderName = HeaderName::from_static("x-ms-access-tier");
 
-/// Asks for a blob to be restored unless that was done, and tells how far it is.
+/// Requests a restore unless one was already requested, and returns its progress.
 pub async fn restore(
     cloud: &Cloud,
     key: &BackendKey,
@@ -38,10 +38,10 @@ pub async fn restore(
         None => {}
     }
     match ask(cloud, key, order).await {
-        // Somebody else was faster.
+        // Another caller has already requested the restore.
         Err(failure) if failure.seen.status == Some(409) => Ok(RestoreStatus::Underway),
         Err(failure) => Err(cloud.subject("restore", key, Effect::Repeatable).classify(failure)),
-        // A copy that was there stays readable, for longer. Some stores restore at once.
+        // An existing restored copy stays readable, with a later expiry. Some stores restore at once.
         Ok(()) => {
             meter(cloud, key, order, before);
             Ok(status(cloud, key).await?.unwrap_or(RestoreStatus::Underway))
@@ -61,7 +61,7 @@ fn meter(cloud: &Cloud, key: &BackendKey, order: RestoreOrder, before: Option<Re
     metering::record(Event { backend: Arc::from(cloud.name.as_str()), blob, kind });
 }
 
-/// Moves a blob of Azure back to the archive. At AWS the copy goes by itself.
+/// Moves an Azure blob back to the archive tier. At AWS the restored copy expires by itself.
 pub async fn end_restore(cloud: &Cloud, key: &BackendKey) -> Result<(), Error> {
     if cloud.kind != BackendKind::Azure || !is_archive(cloud) {
         return Ok(());
@@ -79,7 +79,7 @@ pub fn is_archive(cloud: &Cloud) -> bool {
     cloud.storage_class.as_deref().and_then(archive_class).is_some()
 }
 
-/// Whether a blob can be read. `None`: it is in the archive, and nobody has asked for it.
+/// Whether a blob can be read. `None`: it is archived, and no restore was requested.
 async fn status(cloud: &Cloud, key: &BackendKey) -> Result<Option<RestoreStatus>, Error> {
     let path = cloud.path(key)?;
     let request = RawRequest { method: Method::HEAD, key: path.as_ref(), ..RawRequest::default() };

@@ -20,12 +20,12 @@ const ENCRYPTED_NAME: &str = "vaultaire-sealed-name";
 /// All user metadata of a blob must stay below 2 KB; a key of 1,024 bytes still fits, also encrypted.
 const VALUE_BYTES_MAX: usize = 1700;
 
-/// Names of metadata at Azure are words of programs, without hyphens.
+/// Azure requires metadata names to be identifiers, without hyphens.
 fn at_azure(name: &str) -> Cow<'static, str> {
     name.replace('-', "_").into()
 }
 
-/// A name of metadata as a provider allows it.
+/// Converts a metadata name to the form that the provider allows.
 pub fn name_at(kind: BackendKind, name: &str) -> Cow<'static, str> {
     match kind {
         BackendKind::Azure => at_azure(name),
@@ -41,7 +41,7 @@ pub fn to_metadata(attributes: &BlobAttributes, kind: BackendKind) -> object_sto
         }
     };
 
-    // Releases that know no envelope read only plain names.
+    // Releases that predate envelopes read only plain names.
     if let Some(envelope) = attributes.envelope {
         insert(ENVELOPE, URL_SAFE_NO_PAD.encode(envelope.encode()));
         if let Some(encrypted) = attributes.encrypted_name.as_ref().filter(|name| !name.is_empty())

@@ -18,7 +18,7 @@ pub fn clients(name: &str, config: &AzureConfig, http: Http) -> Result<Clients, 
         |secret: &Option<SecretSource>| secret.as_ref().map(|secret| secret.read(name)).transpose();
     let (account_key, sas_token) = (read(&config.account_key)?, read(&config.sas_token)?);
     let build = |retry| {
-        // The environment names the identity of a pod. What is configured has precedence.
+        // Environment variables supply a pod's identity. Configured credentials take precedence.
         let mut builder = match account_key.is_some() || sas_token.is_some() {
             true => MicrosoftAzureBuilder::new(),
             false => MicrosoftAzureBuilder::from_env(),

@@ -1,7 +1,7 @@
-//! Limits the memory of all uploads to S3 endpoints: a part is received only after its bytes were
-//! reserved. Nobody waits for a reservation while holding an incomplete part. A complete part is
-//! sent and releases its reservation whatever others do, so every wait ends. One store leaves room
-//! for the others, since its parts stay in memory for as long as it does not answer.
+//! Limits the memory that all uploads to cloud backends use: a part is received only after its bytes were
+//! reserved. This cannot deadlock: no upload waits for a reservation while it holds an incomplete part, and
+//! a complete part is sent and releases its reservation independently of others. Each store may use only a
+//! share of the total, because its parts stay in memory for as long as it does not respond.
 
 use std::sync::{Arc, OnceLock};
 
@@ -12,7 +12,7 @@ use crate::error::Error;
 /// The most bytes that all uploads of this process hold between receiving and sending them.
 const BYTES_MAX: u64 = 192 * 1024 * 1024;
 
-/// The most that the uploads to one store hold of that.
+/// The share of that total that the uploads to one store may hold.
 const BYTES_MAX_OF_ONE: u64 = 128 * 1024 * 1024;
 
 /// The unit of reservations: small enough for small bodies, and large enough for the counter.
@@ -23,7 +23,7 @@ const UNIT_BYTES: u64 = 64 * 1024;
 pub struct Budget {
     units: Arc<Semaphore>,
     units_max: u32,
-    /// Where every reservation is made as well.
+    /// The process-wide budget, from which every reservation is also taken.
     shared: Option<Arc<Budget>>,
 }
 

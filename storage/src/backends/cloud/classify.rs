@@ -1,6 +1,6 @@
-//! Classifies an endpoint's failed responses, in one table for all operations. It tells a missing
-//! blob from a missing bucket, a conflict from a refusal, and a write without a response from one
-//! that was refused. What an operator has to repair is named, with the endpoint's own word for it.
+//! Converts a cloud store's failed responses to storage errors, in one table for all operations. It
+//! distinguishes a missing blob from a missing bucket, a conflict from a refusal, and a write without a
+//! response from a refused one. Errors that need an operator name the cause and the store's error code.
 
 use vaultaire_proto::{BackendId, BackendKey};
 
@@ -17,7 +17,7 @@ pub enum Effect {
     None,
     /// Something that can be repeated without harm.
     Repeatable,
-    /// A write, and repeating it would not tell.
+    /// A write whose outcome a retry would not reveal.
     Write,
 }
 
@@ -134,8 +134,8 @@ impl RequestSubject<'_> {
     }
 }
 
-/// The endpoint's words for a limit that its owner has set, if one is reached. Backblaze B2 calls that
-/// `AccessDenied`, and only its message tells it from missing permissions.
+/// The store's message, if a usage limit set by the account's owner was reached. Backblaze B2 reports this
+/// as `AccessDenied`, and only the message distinguishes it from missing permissions.
 fn reached_limit(seen: &LastError) -> Option<String> {
     let is_refused = matches!(seen.status, Some(400..=499));
     let code = seen.code.as_ref().filter(|code| {
@@ -145,7 +145,7 @@ fn reached_limit(seen: &LastError) -> Option<String> {
     message.or(code).filter(|_| is_refused).cloned()
 }
 
-/// The endpoint's own word for an error.
+/// The endpoint's error code, or else its status.
 fn answer(seen: &LastError) -> String {
     match (&seen.code, seen.status) {
         (Some(code), _) => code.clone(),

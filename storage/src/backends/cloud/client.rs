@@ -1,5 +1,5 @@
-//! The clients of one store: how long they repeat requests, and how requests are signed that the
-//! library does not know. The files of the providers say how clients are configured.
+//! The `object_store` clients of one cloud store, with their retry policies, and a client that signs the
+//! requests that this library does not support. `amazon.rs`, `azure.rs` and `google.rs` configure them.
 
 use std::fmt::{self, Debug};
 use std::sync::Arc;
@@ -48,21 +48,21 @@ pub struct Clients {
     pub store: Arc<dyn Client>,
     /// For bodies that can be repeated.
     pub uploads: Arc<dyn Client>,
-    /// For conditional writes: a retry would meet its own success and report a conflict.
+    /// For conditional writes, without retries: a retry would find the first attempt's blob and report a conflict.
     pub unrepeated: Arc<dyn Client>,
     /// For requests that the library does not support.
     pub raw: RawClient,
 }
 
 impl Debug for Clients {
-    /// Shows nothing, since the library shows the keys of Azure and Google.
+    /// Prints no fields, because the library's `Debug` output includes Azure and Google keys.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Clients").finish_non_exhaustive()
     }
 }
 
 impl Clients {
-    /// `build` configures a client, and `raw` takes from it what signs other requests.
+    /// `build` configures a library client. `raw` derives from it the client for unsupported requests.
     pub fn new<C: Client>(
         name: &str,
         build: impl Fn(RetryConfig) -> object_store::Result<C>,
@@ -88,13 +88,13 @@ impl Clients {
     }
 }
 
-/// Connections to a store, and to the places that give credentials for it.
+/// HTTP clients for a store and for the services that issue its credentials.
 #[derive(Clone, Debug)]
 pub struct Http {
     pub store: HttpClient,
     /// For the token services of Azure and Google.
     pub credentials: HttpClient,
-    /// Machines get credentials over plain HTTP, from an address of their own.
+    /// For the instance metadata service, which issues credentials over plain HTTP.
     pub machine: HttpClient,
 }
 
@@ -192,7 +192,7 @@ impl Signer {
 }
 
 impl RawClient {
-    /// Whether the store has the configuration of S3, such as versions and lifecycle rules.
+    /// Whether the store supports S3's bucket APIs, such as versions and lifecycle rules.
     pub fn speaks_s3(&self) -> bool {
         matches!(self.signer, Signer::Amazon(_))
     }
@@ -258,7 +258,7 @@ fn verdict(result: &Result<http::Response<Bytes>, HttpError>) -> Verdict {
     }
 }
 
-/// A request that the library does not know.
+/// A request that the library does not support.
 #[derive(Debug, Default)]
 pub struct RawRequest<'request> {
     pub method: Method,

@@ -1,4 +1,5 @@
-//! Connects the client library to an endpoint, and records each response for `outbound::observe`.
+//! Connects `object_store` to a cloud endpoint. It records the status and error code of each response in
+//! `outbound::observe`, because the library's own errors hide them.
 
 use async_trait::async_trait;
 use object_store::client::{
@@ -20,7 +21,7 @@ pub struct Connector {
 }
 
 impl Connector {
-    /// Only what comes from the endpoint's host is about blobs.
+    /// Only responses from the endpoint's host concern blobs. Other hosts issue credentials.
     pub fn new(endpoint: &str, http: Http) -> Self {
         let host = endpoint.parse::<http::Uri>().ok();
         let host = host.as_ref().and_then(http::Uri::host).unwrap_or_default().to_owned();
@@ -40,7 +41,7 @@ impl Connector {
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        // The library allows plain HTTP for itself where it asks the machine for credentials.
+        // The library enables plain HTTP when it requests credentials from the instance metadata service.
         let allow_http = options.get_config_value(&ClientConfigKey::AllowHttp);
         Ok(self.observer(allow_http.as_deref() == Some("true")))
     }
@@ -116,7 +117,7 @@ impl HttpService for Observer {
                 seen.code = code;
                 seen.message = message;
                 seen.may_have_acted |= match status {
-                    // Too busy to begin, unless that was reported late, under status 200.
+                    // A 503 means that nothing was done, unless it was reported in the body of a 200 response.
                     503 => is_late,
                     // Not implemented.
                     501 => false,

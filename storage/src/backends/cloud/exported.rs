@@ -1,4 +1,5 @@
-//! A bucket that takes objects under their own keys, for programs that know nothing of Vaultaire.
+//! A cloud bucket as the destination of an export. Objects are written under their own keys and with their
+//! own headers, so that any program can read them without Vaultaire.
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -79,7 +80,7 @@ impl ExportBucket {
         if object.size_bytes > part_bytes {
             return self.put_parts(&path, attributes, part_bytes, body).await;
         }
-        // One byte more than there are shows that this is the end.
+        // Asking for one byte more than the size verifies that the body ends there.
         let only = PartCutter::of(body).next(object.size_bytes + 1).await?;
         let options = PutOptions { attributes, ..PutOptions::default() };
         let payload = PutPayload::from_iter(only.chunks);
@@ -176,12 +177,12 @@ impl ExportBucket {
     }
 }
 
-/// Azure has its own word for it.
+/// Azure has its own error code for a missing blob.
 fn is_missing_blob(failure: &Failure) -> bool {
     failure.seen.code.as_deref() == Some("BlobNotFound")
 }
 
-/// An object with what its clients are told of it.
+/// An object to export, with the metadata that S3 clients see.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlainObject {
     pub key: String,
@@ -191,17 +192,17 @@ pub struct PlainObject {
     pub headers: Vec<(String, String)>,
 }
 
-/// What the destination has under a key.
+/// The object that the destination already has under a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExistingObject {
     pub size_bytes: u64,
-    /// When it was written, or, in a folder, when the object itself was.
+    /// When it was written. In a folder, this is the modification time of the exported object.
     pub modified: TimeMs,
 }
 
 impl ExistingObject {
-    /// Whether it is that object, and not an earlier one of the same key. Buckets tell dates to the
-    /// second only, so an object may seem older than it is, and is then exported once more.
+    /// Whether this is the given object, and not an earlier one with the same key. Buckets report dates in
+    /// whole seconds, so an object may seem older than it is, and is then exported again.
     pub fn is_current(&self, size_bytes: u64, modified: TimeMs) -> bool {
         self.size_bytes == size_bytes && self.modified >= modified
     }

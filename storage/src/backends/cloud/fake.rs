@@ -37,7 +37,7 @@ pub struct FakeEndpoint {
     pub lifecycle: Mutex<Option<&'static str>>,
     /// Whether the credentials lack the permission to read these rules.
     pub hides_lifecycle: AtomicBool,
-    /// What archives idle objects of the class `INTELLIGENT_TIERING`, if anything does.
+    /// The Intelligent-Tiering configuration that archives idle objects, if there is one.
     pub tiering: Mutex<Option<&'static str>>,
     /// Errors that are sent under status 200, each once: the operation and the code.
     pub late_errors: Mutex<Vec<(&'static str, &'static str)>>,
@@ -199,7 +199,7 @@ impl HttpService for Service {
     }
 }
 
-/// Tells contents apart, as far as these tests need it.
+/// An ETag that distinguishes contents well enough for these tests.
 fn etag(content: &[u8]) -> String {
     let sum =
         content.iter().fold(0_u64, |sum, byte| sum.wrapping_mul(31).wrapping_add(u64::from(*byte)));

@@ -1,5 +1,6 @@
-//! Stores a bucket's identity in an object beside the blobs, which is not listed and cannot be
-//! deleted. `backends/identity.rs` says what it is for.
+//! Stores and verifies a cloud backend's identity: an object that names the cluster, the backend and the
+//! cluster's generation (a counter of disaster recoveries). It keeps a cluster from deleting blobs in a bucket
+//! that is not its own; see `crate::identity`. The backend neither lists nor deletes this object.
 
 use std::sync::LazyLock;
 use std::sync::atomic::Ordering;
@@ -22,11 +23,11 @@ use crate::outbound::observe::watch;
 
 const IDENTITY_BYTES_MAX: u64 = 64 * 1024;
 
-/// How often an identity is replaced before its store counts as disturbed.
+/// How many attempts to replace an outdated identity are made before the store counts as unavailable.
 const REPLACEMENTS_MAX: usize = 4;
 
-/// How long another node may take from reading an identity to having replaced it, where a store knows no
-/// conditions. One that takes longer is found out before the next deletion.
+/// How long another node may take between reading and replacing an identity, at a store without conditional
+/// writes. If it takes longer, the check before the next deletion detects the change.
 const SETTLES_WITHIN: Duration = Duration::from_secs(10);
 
 /// How long a start waits for a store that was in use before.
@@ -35,7 +36,7 @@ const START_WAIT_MAX: Duration = Duration::from_secs(10);
 static KEY: LazyLock<BackendKey> =
     LazyLock::new(|| BackendKey::parse(NAME).expect("the name is a valid key"));
 
-/// Verifies that the prefix is this backend. A fresh prefix becomes it, if `expect` allows that.
+/// Verifies that the prefix belongs to this backend. An empty prefix is claimed, if `expect` allows that.
 pub async fn establish(cloud: &Cloud, expect: ExpectedIdentity) -> Result<(), Error> {
     let read_max = match expect {
         ExpectedIdentity::FreshOrOurs => Duration::MAX,
@@ -93,7 +94,7 @@ pub async fn establish(cloud: &Cloud, expect: ExpectedIdentity) -> Result<(), Er
     }
 }
 
-/// Keys that are limited to objects cannot read the lifecycle rules, and are still usable.
+/// Credentials limited to object operations cannot read the lifecycle rules, and are still accepted.
 async fn visible_harmful_rules(cloud: &Cloud) -> Result<Vec<String>, Error> {
     match own_rules::harmful(cloud).await {
         Err(error @ Error::Denied { .. }) => {
@@ -129,8 +130,8 @@ async fn verify_within(cloud: &Cloud, read_max: Duration) -> Result<(), Error> {
     outcome
 }
 
-/// Reads the identity. That of an earlier generation is replaced, and what is there afterwards decides:
-/// another node may have done the same.
+/// Reads and verifies the identity. One from an earlier generation is replaced and then read again, because
+/// another node may have replaced it too.
 async fn read_and_verify(cloud: &Cloud, read_max: Duration) -> Result<(), Error> {
     let timed_out = |elapsed: Elapsed| Error::Unavailable {
         backend: cloud.id,
@@ -159,7 +160,7 @@ async fn read_and_verify(cloud: &Cloud, read_max: Duration) -> Result<(), Error>
     })
 }
 
-/// The stored identity, and what tells it from a later one.
+/// The stored identity, with the ETag and version for a conditional replacement.
 async fn read(cloud: &Cloud) -> Result<(Bytes, UpdateVersion), Error> {
     let failed = |failure| cloud.subject("get", &KEY, Effect::None).classify(failure);
     let path = cloud.path(&KEY)?;
@@ -175,9 +176,9 @@ async fn read(cloud: &Cloud) -> Result<(Bytes, UpdateVersion), Error> {
     Ok((watch(got.bytes()).await.map_err(failed)?, version))
 }
 
-/// Writes the identity in place of an earlier one. Two survivors may do so at once. On the condition
-/// that nothing has changed only one succeeds. A store without conditions keeps what comes last, so the
-/// caller reads it only when the other one must have written, too.
+/// Replaces an outdated identity. Two separately recovered nodes may do so at once, and a conditional write
+/// lets only one succeed. A store without conditional writes keeps the last write, so this function then
+/// waits until a competing write must have finished, before the caller reads the result.
 async fn replace(cloud: &Cloud, replaced: UpdateVersion) -> Result<(), Error> {
     let text = Bytes::from(cloud.identity.to_text());
     let failed = |failure| cloud.subject("replace", &KEY, Effect::Repeatable).classify(failure);

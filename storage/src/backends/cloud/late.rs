@@ -1,17 +1,17 @@
-//! Errors under status 200. For a copy or a completed upload, an endpoint responds before the work
-//! is done, to keep the client waiting, and reports the outcome in the document. Such errors get
-//! the status that they should have had, so that they are retried and classified like others.
+//! Detects S3 errors in the body of a 200 response. For a copy or the completion of an upload, an endpoint
+//! sends the status before the work is done, and reports the outcome in the XML body. Such errors get the
+//! status that they should have had, so that they are retried and classified like others.
 
 use http::{Method, StatusCode};
 use object_store::client::HttpRequest;
 use quick_xml::Reader;
 use quick_xml::events::Event;
 
-/// What a request for a document asks for. A request for a blob may have a signature in its query.
+/// Query parameters of requests that return an XML document. A blob request may have a signature in its query.
 const DOCUMENTS: [&str; 6] =
     ["list-type=", "uploads=", "versions=", "lifecycle=", "intelligent-tiering=", "comp="];
 
-/// Whether the response is a document of the endpoint. A blob may look like anything.
+/// Whether the response is an XML document from the endpoint. A blob's content could look like an error.
 pub fn is_answered_by_document(request: &HttpRequest) -> bool {
     match *request.method() {
         Method::HEAD => false,
@@ -25,7 +25,7 @@ pub fn is_answered_by_document(request: &HttpRequest) -> bool {
     }
 }
 
-/// Whether the document is an error. White space may follow its declaration, sent to pass the time.
+/// Whether the document is an error. White space, sent as a keep-alive, may follow the XML declaration.
 pub fn is_error(document: &[u8]) -> bool {
     let mut reader = Reader::from_reader(document);
     loop {

@@ -1,6 +1,6 @@
-//! Rules that the bucket has of its own. One that deletes or archives blobs by their age takes away what
-//! the cluster relies on. The rules of an account at Azure cannot be asked for: they belong to its
-//! management, which has another endpoint and other credentials.
+//! Finds lifecycle and Intelligent-Tiering rules of a backend's bucket that would delete or archive blobs
+//! that the cluster relies on. Azure's rules cannot be read: they belong to the account's management API,
+//! which has another endpoint and other credentials.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use crate::source_bucket::lifecycle;
 /// Classes whose objects cannot be read at once.
 const ARCHIVES: [&str; 2] = ["GLACIER", "DEEP_ARCHIVE"];
 
-/// The class that archives what is idle, if the bucket says so.
+/// The class whose idle objects are archived, if the bucket is configured to do so.
 const TIERING: &str = "INTELLIGENT_TIERING";
 
 /// The rules that harm blobs of this backend, as sentences.
@@ -81,7 +81,7 @@ fn told(configuration: &Value, prefix: &str) -> Vec<String> {
     told.collect()
 }
 
-/// These configurations archive idle objects of the class `INTELLIGENT_TIERING`.
+/// Describes the configurations that archive idle objects of the class `INTELLIGENT_TIERING`.
 fn told_tierings(tierings: &Value, prefix: &str) -> Vec<String> {
     let all = tierings["IntelligentTieringConfigurations"].as_array().into_iter().flatten();
     let harmful =

@@ -1,4 +1,4 @@
-//! Cuts a body into parts of exactly one size, without copying. Some stores refuse others.
+//! Splits a body into equal parts for a multipart upload, without copying. Some stores refuse unequal parts.
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -56,7 +56,7 @@ impl PartCutter {
         }
     }
 
-    /// Puts a part back in front of the body, since parts may be larger than the first look at it.
+    /// Puts a part back in front of the body, because the upload may use larger parts than the first read.
     pub fn give_back(&mut self, part: Part) {
         let before = part.chunks.into_iter().chain(self.carried.take()).map(Ok);
         let after = std::mem::replace(&mut self.body, Box::pin(futures::stream::empty()));

@@ -1,4 +1,4 @@
-//! Plain objects in a bucket, for generating traffic: no blobs, and no identity.
+//! A simple S3 client for generating traffic. It works on ordinary objects, and is not a backend.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Copies a blob within a store under a new label. The library's copy keeps the metadata of the source,
-//! so recovery would take the new object for that source.
+//! Copies a blob within a store and replaces its label, the metadata that names the blob's object. The
+//! library's copy keeps the old metadata, so disaster recovery would mistake the copy for the source object.
 
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};

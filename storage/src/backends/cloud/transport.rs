@@ -1,5 +1,5 @@
-//! Puts the outbound client beneath `object_store`. The library retries by itself, so each of its
-//! requests is sent once.
+//! Sends the HTTP requests of `object_store` through this crate's outbound client. The library has its own
+//! retries, so the outbound client sends each request once.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub struct Adapter {
     pub backend: Arc<str>,
 }
 
-/// Who receives the requests, which decides the names that they are counted under.
+/// The kind of service that receives the requests. It decides the operation names in metrics.
 #[derive(Clone, Copy, Debug)]
 pub enum Peer {
     /// `bucket_depth` is the number of path segments before a key.

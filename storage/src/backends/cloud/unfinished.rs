@@ -1,6 +1,6 @@
-//! Aborts multipart uploads that nobody completed or aborted, as a killed process leaves them.
-//! Their parts cost money, and no listing of blobs shows them. The client library cannot list
-//! uploads, so the request is signed and parsed here.
+//! Aborts the unfinished multipart uploads that a killed process leaves in a cloud backend. Their parts are
+//! billed, but no listing of blobs shows them. `object_store` cannot list uploads, so the request is signed
+//! and parsed here.
 
 use http::Method;
 use object_store::path::Path;

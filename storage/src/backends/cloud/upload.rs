@@ -1,5 +1,5 @@
-//! Writes to an S3 endpoint: one request for a body that fits, and parts for a larger one. If the
-//! body fails or the caller goes away, the upload is not completed, and its parts are aborted.
+//! Writes a blob to a cloud backend: in one request if the body is small, otherwise as a multipart upload.
+//! If the body fails or the caller cancels, the upload is aborted.
 
 use std::sync::atomic::Ordering;
 
@@ -86,7 +86,7 @@ fn stored_bytes_max(content_bytes: u64) -> u64 {
     content_bytes.saturating_add(content_bytes / 64 + 1024)
 }
 
-/// The size of parts with which the announced length does not exceed their number.
+/// The part size that keeps a body of the announced length within the limit on the number of parts.
 pub fn part_bytes(size_hint: Option<u64>) -> u64 {
     const STEP_BYTES: u64 = 1024 * 1024;
     let least = size_hint.unwrap_or(0).div_ceil(PARTS_MAX).div_ceil(STEP_BYTES) * STEP_BYTES;
@@ -112,8 +112,8 @@ async fn put_whole(
     put.map_err(|failure| cloud.subject("put", key, Effect::Write).classify(failure))
 }
 
-/// Writes a small body under a key that may have another. Only for an identity: blobs never change. A
-/// conditional request is sent once, since a retry would meet its own success.
+/// Writes a small body under a key that may already exist. Only for the identity, since blobs never change.
+/// A conditional request is sent once, because a retry would conflict with its own first attempt.
 pub async fn put_reserved(
     cloud: &Cloud,
     key: &BackendKey,
@@ -160,8 +160,8 @@ impl WholeBody {
     }
 }
 
-/// Puts a body on the condition that its key is free. Returns false if the endpoint knows no
-/// conditions, as Backblaze B2.
+/// Writes a body on the condition that its key does not exist. Returns false if the endpoint does not
+/// support conditional writes, like Backblaze B2.
 ///
 /// The library cannot retry this request, because after a lost response the retry would meet the first
 /// attempt's blob and report a conflict. Here such a blob is recognized by its bytes.
@@ -187,7 +187,7 @@ async fn put_if_free(cloud: &Cloud, key: &BackendKey, body: &WholeBody) -> Resul
             (seen.status, seen.code.as_deref()),
             (Some(409 | 429 | 503), _) | (Some(400), Some(BODY_TIMEOUT))
         );
-        // After a long silence, the caller should turn to another backend.
+        // After a long wait for a response, the caller should try another backend instead.
         let is_lost = seen.may_have_acted && began.elapsed() < RetryPolicy::BACKEND.window;
         may_be_stored |= seen.may_have_acted;
         failure.seen.may_have_acted = may_be_stored;
@@ -208,12 +208,12 @@ async fn put_if_free(cloud: &Cloud, key: &BackendKey, body: &WholeBody) -> Resul
 struct PartPlan<'plan> {
     length: ExpectedLength<'plan>,
     part_bytes: u64,
-    /// Room for the first part, which is reserved already.
+    /// The memory already reserved for the first part.
     room: Option<Reservation>,
 }
 
 impl PartPlan<'_> {
-    /// Reserves room for the next part. Called only while no part is being received.
+    /// Reserves memory for the next part. Called only while no part is being received.
     async fn room(&mut self, budget: &Budget, received_bytes: u64) -> Result<Reservation, Error> {
         if let Some(room) = self.room.take() {
             return Ok(room);

@@ -1,5 +1,5 @@
-//! Buckets that keep versions. A plain deletion only hides a blob there, and the provider goes on
-//! billing it. So the versions themselves are deleted, if the configuration says so.
+//! Deletes and counts the versions of blobs in a backend whose bucket is versioned. A plain deletion only
+//! hides a blob there, and the provider keeps billing it. If configured, the versions are deleted too.
 
 use http::Method;
 use object_store::ObjectStoreExt;
@@ -57,8 +57,8 @@ struct Version {
     key: String,
 }
 
-/// How many versions the bucket still has of blobs whose keys begin with `prefix`, unless they are
-/// to be kept.
+/// Counts the remaining versions of blobs whose keys begin with `prefix`. Returns 0 if the backend is
+/// configured to keep versions.
 pub async fn count(cloud: &Cloud, prefix: &str) -> Result<usize, Error> {
     if cloud.keeps_versions || !cloud.clients.raw.speaks_s3() {
         return Ok(0);
@@ -71,8 +71,8 @@ pub async fn count(cloud: &Cloud, prefix: &str) -> Result<usize, Error> {
     };
     match watch(list).await {
         Ok(page) => Ok(page.versions.iter().filter(|row| row.key.starts_with(&prefix)).count()),
-        // An endpoint without versions need not know the question, and nothing else needs the right
-        // to list them.
+        // An endpoint without versioning may not support this request, and nothing else needs the
+        // permission to list versions.
         Err(failure) if matches!(failure.seen.status, Some(400 | 403 | 405 | 501)) => Ok(0),
         Err(failure) => Err(cloud.bucket_subject("list versions of").classify(failure)),
     }

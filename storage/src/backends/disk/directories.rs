@@ -1,6 +1,6 @@
-//! The folders below `blobs/`: created once, durable before use, and removed when empty. A folder
-//! is used through its descriptor, never its path. If it is removed and created again, its
-//! descriptor changes, so nobody renames into one folder and flushes the other.
+//! Manages a disk's folders below `blobs/`: each is created once, made durable before use, and removed when
+//! empty. A folder is accessed by its descriptor, never its path. If it is removed and created again, a
+//! writer therefore cannot rename a file into one folder and sync the other.
 
 use std::collections::HashMap;
 use std::io;
@@ -21,8 +21,8 @@ const FOLDERS_OPEN_MAX: usize = 256;
 /// How many packs all disks keep open: those of 8 million small objects. Each takes the kernel about 1 KiB.
 const PACKS_OPEN_MAX: usize = 65_536;
 
-/// One folder or pack stays open for this many files that the process may open. A journal that cannot
-/// open a file stops its process.
+/// The process's limit on open files is divided by these to limit open folders and packs. The rest stays
+/// available, because the Raft journal stops the process if it cannot open a file.
 const FOLDERS_PART: usize = 32;
 const PACKS_PART: usize = 8;
 

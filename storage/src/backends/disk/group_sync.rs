@@ -1,5 +1,5 @@
-//! Lets concurrent writers to one folder share its fsync. A flush serves everyone who asked before
-//! it *began*. Whoever asks while it runs waits for the next one.
+//! Lets concurrent writers to one folder share an fsync. A flush serves all callers that arrived before it
+//! *began*. A caller that arrives during a flush waits for the next one.
 
 use std::io;
 

@@ -1,4 +1,5 @@
-//! Stores a disk's identity in a file beside the blobs. `backends/identity.rs` says what it is for.
+//! Stores and verifies a disk's identity: a file that names the cluster and backend that own the disk. It
+//! keeps a missing mount or a wrong disk from being used as this backend; see `crate::identity`.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -18,7 +19,7 @@ const IGNORED: [&str; 2] = ["lost+found", FILE_BEING_WRITTEN];
 const UNWRITABLE: [io::ErrorKind; 2] =
     [io::ErrorKind::StorageFull, io::ErrorKind::ReadOnlyFilesystem];
 
-/// Verifies that the folder is this backend. A fresh folder becomes it, if `expect` allows that.
+/// Verifies that the folder belongs to this backend. An empty folder is claimed, if `expect` allows that.
 pub fn establish(identity: &Identity, path: &Path, expect: ExpectedIdentity) -> Result<(), Error> {
     match verify(identity, path) {
         Err(Error::IdentityMissing { .. }) => {}
@@ -42,7 +43,7 @@ pub fn verify(identity: &Identity, path: &Path) -> Result<(), Error> {
         Ok(text) => match identity.verify(&text, &place(path))? {
             Standing::Current => Ok(()),
             Standing::Outdated => match write(identity, path) {
-                // Its blobs must stay readable after a recovery. Every later check tries again.
+                // A disk that cannot be written must stay readable after a recovery. Each later check retries.
                 Err(error) if UNWRITABLE.contains(&error.kind()) => Ok(()),
                 written => written.map_err(|error| failed(identity, "write", path, error)),
             },

@@ -1,5 +1,5 @@
-//! Keeps the label of a blob in an extended attribute of its file. A file system that has none does
-//! without, and so does a name for which there is no room.
+//! Stores a blob's label (its object name and other facts for disaster recovery) in an extended attribute
+//! of its file. The label is omitted if the file system has no extended attributes, or no room for it.
 
 use std::fs::File;
 use std::io;

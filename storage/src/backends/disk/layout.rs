@@ -1,5 +1,6 @@
-//! Converts backend keys to paths and back. The path is the key itself, so an epoch is one folder:
-//! listing or sweeping an epoch reads one folder, and a swept epoch leaves nothing behind.
+//! Converts backend keys to paths and back. The path is the key itself, so the blobs of one write epoch (a
+//! span of one node's uploads to one shard) share a folder. Listing or cleaning up an epoch reads only that
+//! folder, and an emptied epoch leaves nothing behind.
 
 use vaultaire_proto::BackendKey;
 

@@ -1,5 +1,5 @@
-//! Lists keys in order, with memory for one page. The entries of a folder come unordered, so each
-//! pass over a folder keeps only the smallest ones that a page can need.
+//! Lists a disk's keys in order, with memory for only one page. The file system returns a folder's entries
+//! unordered, so each pass over a folder keeps only the smallest ones that the page can need.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

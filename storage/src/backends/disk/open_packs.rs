@@ -1,4 +1,4 @@
-//! The packs that were read lately stay open, because opening one takes as long as reading from it twice.
+//! Caches open pack files (files of many small blobs), because opening one takes as long as two reads.
 //! All disks of the process share one cache, so that any number of disks fits the limit of open files.
 
 use std::fs::File;
@@ -9,7 +9,7 @@ use quick_cache::sync::Cache;
 
 use crate::backends::disk::directories::{open_files_limit, packs_open_max};
 
-/// By the number of an [`OpenPacks`], and the pack's path.
+/// Keyed by the number of an [`OpenPacks`] and the pack's path.
 static FILES: LazyLock<Cache<(u64, String), Arc<File>>> =
     LazyLock::new(|| Cache::new(packs_open_max(open_files_limit())));
 

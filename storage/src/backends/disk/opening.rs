@@ -1,6 +1,5 @@
-//! Opens a disk, and gives up on one that hangs, so that a node can start without it and try again.
-//! The kernel lets nobody interrupt that, so a folder holds one thread at most, however often it is
-//! tried.
+//! Opens a disk with a timeout, so that a node can start without a disk that hangs, and retry later. A hung
+//! system call cannot be interrupted, so each folder occupies at most one thread, however often it is retried.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,13 +13,13 @@ use super::root::DiskRoot;
 use crate::error::Error;
 use crate::identity::Claim;
 
-/// How long opening may take. A disk that was at rest needs seconds to spin up.
+/// How long opening may take. A disk in standby needs seconds to spin up.
 pub const OPENS_WITHIN: Duration = Duration::from_secs(15);
 
 /// The folders that are being opened.
 static BEING_OPENED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
-/// The right to open a folder.
+/// The exclusive right to open a folder.
 struct Turn(PathBuf);
 
 impl Turn {

@@ -1,9 +1,9 @@
-//! Packs: small blobs of one epoch share a file, and so its syncs and its blocks. Nothing outside the
-//! disk knows of them, since each member keeps its own key.
+//! Disk packs: small blobs of one write epoch (a span of one node's uploads) share a file, which saves syncs
+//! and blocks. Each blob in a pack, called a member, keeps its own key, so packs are invisible to callers.
 //!
-//! A pack is a table of slots, then a header, the bytes and the label of each member. The number of a key tells its
-//! pack and its slot, so there is no index to keep in memory or to rebuild after a crash. A key whose slot
-//! does not name it may have a file of its own.
+//! A pack is a table of slots, followed by the header, bytes and label of each member. The number that ends
+//! a key determines its pack and slot, so there is no index to keep in memory or to rebuild after a crash.
+//! A blob that is not in its slot may have a file of its own.
 
 mod file;
 mod index;
@@ -31,8 +31,8 @@ pub const MEMBER_BYTES_MAX: u64 = 64 * 1024;
 /// Begins the names of packs. Keys cannot contain it.
 pub const MARK: char = '%';
 
-/// Members that an index has lost have no keys. A list with this before its prefix returns their
-/// packs instead of blobs, each as `unindexed/FOLDER/NUMBER`.
+/// Members that are missing from a pack's table cannot be listed by key. A listing with this before its
+/// prefix returns the affected packs instead of blobs, each as `unindexed/FOLDER/NUMBER`.
 pub const UNINDEXED: &str = "unindexed/";
 
 /// Whether a file of this name is a pack.
@@ -44,7 +44,7 @@ pub(super) fn number_in(name: &str) -> Option<u64> {
     name.strip_prefix(MARK)?.parse().ok()
 }
 
-/// The counts of the keys whose small blobs share a pack with the key of this number.
+/// The range of key counters (`BlobKey::count_in`) whose small blobs share a pack with this key number.
 pub fn counts(number: u64) -> Range<u64> {
     let slots = SLOTS as u64;
     let first = BlobKey::count_in(number) / slots * slots;
@@ -60,7 +60,7 @@ pub(super) struct Seat {
 }
 
 impl Seat {
-    /// `None`: it is no key of an epoch. People look for backups by their names.
+    /// `None`: the key does not belong to a write epoch. Backups, for example, must be findable by file name.
     pub fn of(key: &BackendKey) -> Option<Self> {
         let (folder, name) = key.as_str().rsplit_once('/')?;
         let is_plain = name == "0" || !name.starts_with('0');

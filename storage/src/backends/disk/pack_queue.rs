@@ -1,4 +1,4 @@
-//! The changes that wait for the writer of each pack.
+//! Queues the additions and removals that wait for the writer of each disk pack (a file of many small blobs).
 
 use std::collections::HashMap;
 use std::io;
@@ -15,14 +15,14 @@ pub struct NewMember {
     pub label: Vec<u8>,
 }
 
-/// More than the packs that are filled at once. One that is forgotten costs a sync of its folder.
+/// More than the number of packs that are filled at once. An evicted entry costs one more folder sync.
 const DURABLE_NAMES_MAX: usize = 4096;
 
 #[derive(Debug)]
 pub struct PackWriters {
-    /// A pack is here while it has a writer. Each change has a caller who waits, which bounds them.
+    /// A pack has an entry while it has a writer. Each change has a waiting caller, which bounds the queue.
     pub waiting: Mutex<HashMap<String, Changes>>,
-    /// Packs whose folders were synced since they got their files.
+    /// Packs whose directory entries are known to be durable.
     pub(super) durable_names: Cache<String, ()>,
 }
 

@@ -1,6 +1,6 @@
-//! The async side of writing a blob. A small body is collected, and written by one call on a
-//! blocking thread. Of a large one, each batch is written while the next is read, so a slow sender
-//! holds no thread, and memory holds two batches at most. File operations are in `upload.rs`.
+//! The async side of writing a blob to a disk. A small body is collected, and written by one call on a
+//! blocking thread. A large one is written in batches, each while the next is received, so a slow sender
+//! holds no thread, and at most two batches are in memory. The file operations are in `upload.rs`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -80,8 +80,8 @@ pub async fn copy(
     }
 }
 
-/// Writes what is not written yet, makes it durable and gives it its name. If the caller goes away
-/// meanwhile, no blob is left.
+/// Writes the remaining bytes, syncs the file and renames it to its key. If the caller cancels meanwhile,
+/// no blob is left.
 async fn finish(
     root: &Arc<DiskRoot>,
     key: &BackendKey,
@@ -96,7 +96,7 @@ async fn finish(
             write(&own, &key)?.labelled(&label).commit(&key, &race)
         })
         .await;
-    // A put that was given up may still store the blob, like one whose caller went away.
+    // A put that timed out may still store the blob, like one whose caller cancelled.
     guard.is_armed = outcome.is_err();
     outcome
 }

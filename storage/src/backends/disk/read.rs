@@ -34,7 +34,7 @@ pub enum FoundBlob {
     File { file: File, size_bytes: u64 },
 }
 
-/// Looks into the blob's pack, and then for its own file, which a damaged pack does not hide.
+/// Looks in the blob's pack, and then for its own file, which is found even if the pack is damaged.
 pub async fn find(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<FoundBlob, Error> {
     if let Ok(Some(record)) = pack::read::member(root, key).await {
         return Ok(FoundBlob::Member(record));

@@ -1,5 +1,5 @@
-//! The open disk: its descriptors, its lock, and the blocking threads for its file operations. The
-//! files beside this one write, read and list blobs.
+//! The shared state of an open disk backend: its descriptors, its lock, and the limits and timeouts of its
+//! blocking file operations. The sibling modules use it to write, read and list blobs.
 
 use std::fs::File;
 use std::io;
@@ -33,7 +33,7 @@ use crate::space::Space;
 pub const WRITES_MAX: usize = 128;
 pub const READS_MAX: usize = 64;
 
-/// How many times as long as a write probe a read may take. It ends before a call from another node does.
+/// A read's timeout, as a multiple of the write probe's. It expires before a call from another node does.
 const READ_TIMEOUT_FACTOR: u32 = 4;
 /// The same for a page of a list, which may open a thousand files.
 const LIST_TIMEOUT_FACTOR: u32 = 60;
@@ -42,8 +42,8 @@ const LIST_TIMEOUT_FACTOR: u32 = 60;
 const LOCK_ATTEMPTS_MAX: u32 = 20;
 const LOCK_PAUSE: Duration = Duration::from_millis(100);
 
-/// The file in `incoming` that proves that the disk takes writes, and its size. Smaller content may be
-/// kept beside the name, and would need no new block.
+/// The name and size of the write probe's file in `incoming`. Smaller content may be stored inline with the
+/// file's metadata, and would not allocate a block.
 const PROBE: &str = "probe";
 const PROBE_BYTES: usize = 4096;
 
@@ -164,8 +164,8 @@ impl DiskRoot {
         }
     }
 
-    /// Gives up a read that does not end, so that no worker waits for one disk for ever. On a disk that
-    /// still takes writes, the read counts as an I/O error of its file.
+    /// Times out a read, so that no worker waits for one disk for ever. If the disk still accepts writes, the
+    /// timeout is reported as an I/O error of that file. Otherwise the whole disk is unavailable.
     async fn read_in_time<T>(
         self: &Arc<Self>,
         timeout_factor: u32,
@@ -198,7 +198,7 @@ impl DiskRoot {
         Err(Error::file(self.id, operation, self.path.display(), Errno::TIMEDOUT.into()))
     }
 
-    /// Gives up a write to a disk that takes none any more. It may still happen when the disk goes on.
+    /// Abandons a write if the disk stops accepting writes. The write may still complete when the disk recovers.
     pub async fn unless_hanging<T>(
         self: &Arc<Self>,
         write: impl Future<Output = Result<T, Error>>,
@@ -211,7 +211,7 @@ impl DiskRoot {
             if let Ok(done) = timeout(self.write_probe.hangs_after, &mut running).await {
                 return done;
             }
-            // The disk may only be busy. Then it takes a small write.
+            // The disk may only be busy, in which case a small probe write succeeds.
             tokio::select! {
                 done = &mut running => return done,
                 proved = Box::pin(self.prove_writable()) => proved?,
@@ -219,7 +219,7 @@ impl DiskRoot {
         }
     }
 
-    /// Runs work that nobody waits for, within the same limits. `what` stays if it cannot be done.
+    /// Runs cleanup work in the background, within the same limits. `what` is logged if it cannot run.
     pub fn aside(self: &Arc<Self>, what: &'static str, work: impl FnOnce(&Self) + Send + 'static) {
         let Ok(runtime) = tokio::runtime::Handle::try_current() else {
             return work(self);
@@ -236,7 +236,7 @@ impl DiskRoot {
         });
     }
 
-    /// Like [`Self::blocking`], however long it takes.
+    /// Like [`Self::blocking`], without a timeout.
     pub async fn run<T: Send + 'static>(
         self: &Arc<Self>,
         kind: IoKind,
@@ -274,11 +274,11 @@ impl DiskRoot {
             return Ok(());
         };
         match rustix::fs::unlinkat(&folder.descriptor, &location.file, AtFlags::empty()) {
-            // Perhaps not durably: a deletion is repeated if it was killed before this flush.
+            // The file may be gone but not durably, if an earlier deletion was killed before this sync.
             Ok(()) | Err(Errno::NOENT) => {}
             Err(error) => return Err(failed(error.into())),
         }
-        // No row would know a blob that came back after a crash.
+        // A blob that reappeared after a crash would have no catalog row, and would leak.
         folder.sync().map_err(failed)?;
         self.directories.prune(&location.folder);
         Ok(())
@@ -304,7 +304,7 @@ impl DiskRoot {
         Ok(())
     }
 
-    /// Verifies the same, and tells the room on the disk.
+    /// Verifies the identity too, and returns the disk's space.
     pub fn space(&self) -> Result<Space, Error> {
         self.identify()?;
         let failed =
@@ -379,7 +379,7 @@ fn take_lock(folder: &File, id: BackendId, path: &Path) -> Result<(), Error> {
     Err(Error::InUse { path: path.to_owned() })
 }
 
-/// The flags for opening blobs. Noting the time of access is a write, so it is left out if allowed.
+/// The flags for opening blobs. Updating the access time is a write, so it is disabled where permitted.
 fn read_flags(top: &OwnedFd) -> OFlags {
     let quiet = PLAIN | OFlags::NOATIME;
     match rustix::fs::openat(top, "identity.json", quiet, Mode::empty()) {

@@ -1,4 +1,4 @@
-//! What opens a disk.
+//! The parameters for opening a disk backend: its path and its expected identity.
 
 use std::path::PathBuf;
 
@@ -6,7 +6,7 @@ use vaultaire_proto::BackendId;
 
 use crate::identity::{Claim, ExpectedIdentity};
 
-/// Where a disk is, and which backend it should be, in a cluster without a recovered node.
+/// A disk's path and expected identity, in a cluster that was never recovered from a single node.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub id: BackendId,
@@ -15,7 +15,7 @@ pub struct Settings {
     pub path: PathBuf,
     /// The cluster that owns it, as text.
     pub cluster: String,
-    /// The generation of the cluster.
+    /// The cluster's generation, which each disaster recovery increases.
     pub generation: u32,
     /// Whether a fresh folder may become this backend.
     pub expect: ExpectedIdentity,

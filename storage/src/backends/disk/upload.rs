@@ -88,14 +88,14 @@ impl Upload {
         }
     }
 
-    /// Adds what the blob says of itself.
+    /// Attaches the blob's label, which names its object.
     pub fn labelled(self, label: &[u8]) -> Self {
         label::write(&self.file, label);
         self
     }
 
-    /// Makes the bytes durable and gives them their name, unless the name is taken or the caller
-    /// went away. On any failure the file is removed before this returns.
+    /// Syncs the file and renames it to its key, unless the key is taken or the caller has cancelled. On any
+    /// failure the file is removed before this returns.
     pub fn commit(mut self, key: &BackendKey, race: &CommitRace) -> Result<StoredBlob, Error> {
         let location = BlobLocation::of(key);
         let published = self
@@ -190,8 +190,8 @@ impl Drop for Upload {
     }
 }
 
-/// Settles a race: either the blob is stored first, or its caller goes away first. Whichever comes
-/// second finds it set.
+/// Decides the race between storing a blob and its caller cancelling. Both set the flag, and the second
+/// one removes the blob.
 #[derive(Debug, Default)]
 pub struct CommitRace(AtomicBool);
 
@@ -207,7 +207,7 @@ impl CommitRace {
     }
 }
 
-/// Removes a name that was just given. Only the writer that won the name does this.
+/// Unlinks a blob that was just renamed into place. Only the writer whose rename succeeded does this.
 fn withdraw(folder: &Folder, location: &BlobLocation) {
     if let Err(error) = rustix::fs::unlinkat(&folder.descriptor, &location.file, AtFlags::empty()) {
         warn!(file = location.file, %error, "an unacknowledged blob is left to garbage collection");

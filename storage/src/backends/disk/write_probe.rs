@@ -1,6 +1,6 @@
-//! Proves that a disk takes writes. A frozen file system, or a disk that queues writes, goes on
-//! answering reads, and the kernel lets nobody interrupt a write that hangs. So a disk has one probe
-//! at most, on a thread of its own, however many ask.
+//! Checks that a disk accepts writes. A frozen file system, or a disk that queues writes, still answers
+//! reads. A hung write cannot be interrupted, so each disk runs at most one probe, on its own thread, and
+//! all callers share the result.
 
 use std::io;
 use std::thread;
@@ -17,10 +17,10 @@ use tokio::time::{Instant, timeout_at};
 /// seconds.
 pub const HANGS_AFTER: Duration = Duration::from_secs(5);
 
-/// How long a success counts. Every node asks about every disk, and each flush costs the disk time.
+/// How long a success is reused. Every node checks every disk, and each flush costs the disk time.
 const PROVED_FOR: Duration = Duration::from_secs(1);
 
-/// What became of a probe: the operation that failed, and why.
+/// The result of a probe. An error has the operation that failed, and the cause.
 pub type WriteProbeResult = Result<(), (&'static str, Errno)>;
 
 #[derive(Debug)]
@@ -84,7 +84,7 @@ impl WriteProbe {
         }
         let (done, outcome) = oneshot::channel();
         let attempt = Attempt { began: Instant::now(), outcome: outcome.shared() };
-        // Nobody may be waiting for it any more.
+        // All callers may have timed out by now.
         let work = move || _ = done.send(write());
         thread::Builder::new().name("disk-probe".to_owned()).spawn(work)?;
         *latest = Some(attempt.clone());
@@ -98,7 +98,7 @@ impl Attempt {
         self.outcome.clone().now_or_never()
     }
 
-    /// Whether it tells of the disk's present state: it is under way, or succeeded a moment ago.
+    /// Whether this probe reflects the disk's current state: it is running, or has just succeeded.
     fn tells(&self) -> bool {
         match self.ended() {
             None => true,

@@ -1,6 +1,6 @@
-//! Decides which operations fail, and how, from the seed, the operation, its subject, and how often
-//! that operation met that subject. So a run can be repeated from its seed, however its tasks
-//! interleave.
+//! Fault injection for the in-memory backend. Each fault is a function of the seed, the operation, its
+//! subject (such as a key), and how often that operation has run on that subject. A run can therefore be
+//! repeated from its seed, however its tasks interleave.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -57,7 +57,7 @@ pub enum Fault {
     Zombie,
 }
 
-/// Counts how often each operation met each subject, the only state that a draw needs.
+/// Counts how often each operation has run on each subject, the only state that choosing a fault needs.
 #[derive(Debug, Default)]
 pub struct FaultDice {
     attempts: BTreeMap<(&'static str, String), u64>,

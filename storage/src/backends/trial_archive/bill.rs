@@ -1,5 +1,5 @@
-//! What AWS would charge for an archive: every put, the storage until a blob is deleted or has stayed
-//! as long as it must, restores with their copies, and reads.
+//! Computes from the simulated archive's journal what AWS would charge: puts, storage (for at least the
+//! minimum storage duration), restores and their temporary copies, and reads.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -20,7 +20,7 @@ pub struct Entry {
     pub charged: Charged,
 }
 
-/// What a provider charges for, sooner or later.
+/// An event that affects the bill.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "what", rename_all = "snake_case")]
 pub enum Charged {
@@ -44,7 +44,7 @@ pub enum Charged {
 pub struct Bill {
     pub requests: ExactAmount,
     pub storage: ExactAmount,
-    /// The rest of minimum storage duration that were cut short.
+    /// Early deletion fees, for the unused rest of the minimum storage duration.
     pub early: ExactAmount,
     pub restores: ExactAmount,
     /// Restored copies, which cost what the hot tier does.
@@ -128,7 +128,7 @@ impl<'book> Account<'book> {
         bill
     }
 
-    /// Charges a copy that expires, is renewed, or goes with its blob.
+    /// Charges for a restored copy that expires, is renewed, or is deleted with its blob.
     fn end_copy(&mut self, key: &str, at_s: u64) {
         if let Some((since_s, until_s)) = self.copies.remove(key) {
             self.bill.copies += self.copy_rent(key, since_s, at_s.min(until_s));

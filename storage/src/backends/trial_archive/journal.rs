@@ -1,5 +1,5 @@
-//! The journal of an archive for trials: one JSON value on each line. It is read when the archive is
-//! opened, so that restores outlive the process.
+//! The simulated archive's log of billable events, one JSON value per line. It is replayed when the archive
+//! is opened, so that restores survive a restart.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -20,7 +20,7 @@ pub struct Journal {
     path: PathBuf,
     file: File,
     size_bytes: u64,
-    /// When each blob was asked for, and until when its copy lasts.
+    /// When each blob's restore was requested, and when its restored copy expires.
     restores: BTreeMap<String, (TimeMs, TimeMs)>,
 }
 
@@ -47,7 +47,7 @@ impl Journal {
             Charged::Restore { until_ms, .. } => {
                 let now = TimeMs(entry.at_ms);
                 let former = self.restores.get(&entry.key).filter(|(_, until)| now < *until);
-                // A copy that is renewed can be read all the time.
+                // A restored copy stays readable while it is renewed.
                 let asked = former.map_or(now, |(asked, _)| *asked);
                 self.restores.insert(entry.key.clone(), (asked, TimeMs(until_ms)));
             }
@@ -76,7 +76,7 @@ impl Journal {
         Ok(())
     }
 
-    /// When a blob was asked for, and until when its copy lasts.
+    /// When a blob's restore was requested, and when its restored copy expires.
     pub fn restored(&self, key: &BackendKey) -> Option<(TimeMs, TimeMs)> {
         self.restores.get(key.as_str()).copied()
     }

@@ -1,4 +1,5 @@
-//! The headers with which a version is written to a foreign store, and what HEAD tells of an object there.
+//! Builds the headers with which a version is replicated to a third-party S3 service, and compares the
+//! object that a HEAD finds there with the local version.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -13,7 +14,7 @@ use vaultaire_proto::{ETag, TimeMs, VersionId};
 use super::{escaped, refused};
 use crate::region::RegionError;
 
-/// Names in the metadata of an object there: the id and the `Last-Modified` that it has here.
+/// The metadata names under which a replica records its local version ID and `Last-Modified`.
 const ID: &str = "vaultaire-version";
 const MODIFIED: &str = "vaultaire-modified";
 
@@ -25,7 +26,7 @@ const LOCK_MODE: &str = "x-amz-object-lock-mode";
 const LOCK_UNTIL: &str = "x-amz-object-lock-retain-until-date";
 const LEGAL_HOLD: &str = "x-amz-object-lock-legal-hold";
 
-/// The current object of a key there.
+/// The current object under a key at the destination.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RemoteObject {
     /// Without quotes.
@@ -33,13 +34,13 @@ pub struct RemoteObject {
     /// The store's own id.
     pub version: Option<String>,
     pub modified: TimeMs,
-    /// The id and the time of the version that it is a copy of. None: somebody else has written it.
+    /// The ID and time of the version that it replicates. `None`: another client wrote it.
     pub origin: Option<(VersionId, TimeMs)>,
     pub retention: Option<Retention>,
     pub legal_hold: bool,
 }
 
-/// What a key has there, beside a version or a delete marker here.
+/// How the destination's current object compares with a local version or delete marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
     /// Something older, or nothing.
@@ -47,9 +48,9 @@ pub enum Standing {
     Same,
     /// A later version from here or from another region, or the object that this one was copied from.
     Ahead,
-    /// Somebody else has written the key since.
+    /// Another client has written the key at the destination since.
     Overwritten,
-    /// This very version, by its id: the store is this cluster, or one of its regions.
+    /// The same version ID: the destination is this cluster, or one of its regions.
     Itself,
 }
 
@@ -89,11 +90,11 @@ impl Standing {
         let (own, modified) = (entry.id(), entry.modified());
         match far.origin {
             Some(origin) if origin == (own, modified) => Self::Same,
-            // An id without a time may be of a cluster that was here before.
+            // An ID without a timestamp may come from an earlier cluster that replicated to this bucket.
             Some((id, time)) if id > own && (id.time().is_some() || time >= modified) => {
                 Self::Ahead
             }
-            // Otherwise two clusters that are stores for each other would send it back and forth for ever.
+            // Otherwise two clusters that replicate to each other as plain S3 would resend it for ever.
             _ if copied_from.any(|id| Some(id) == far.version.as_ref()) => Self::Ahead,
             _ if far.version == Some(own.to_string())
                 && far.modified.0 / 1000 == modified.0 / 1000 =>
@@ -115,7 +116,7 @@ impl Standing {
     }
 }
 
-/// The headers of the request that makes a copy of a version. Its access control list stays here.
+/// The headers of the request that writes a replica. The version's ACL is not replicated.
 pub(super) fn headers(
     version: &Version,
     replica: &Replica,
@@ -133,7 +134,7 @@ pub(super) fn headers(
             (LOCK_MODE, retention.map(|retention| mode_text(retention.mode).to_owned())),
             (LOCK_UNTIL, retention.map(|retention| time_text(retention.until))),
             (LEGAL_HOLD, guards.legal_hold.then(|| "ON".to_owned())),
-            // An object that was copied back from a store has those of its former life, which these replace.
+            // An object that was copied back from a destination has old values under these names. Replace them.
             (&format!("x-amz-meta-{ID}"), Some(version.id.to_string())),
             (&format!("x-amz-meta-{MODIFIED}"), Some(time_text(version.modified))),
         ],

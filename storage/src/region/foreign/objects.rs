@@ -1,5 +1,5 @@
-//! The requests about one key of a foreign store. The only DELETEs are that without a version id, which adds a
-//! marker, and that of an upload.
+//! The S3 requests that replicate one key to a third-party S3 service. The only DELETEs are one without a
+//! version ID, which adds a delete marker, and one that aborts a multipart upload.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,14 +24,14 @@ use super::{Call, ForeignStore, escaped, failure, parsed, refused};
 use crate::provider::Support;
 use crate::region::{Payload, RegionError};
 
-/// So many uploads that were cut are remembered. Others begin anew.
+/// How many interrupted multipart uploads are remembered for resuming. Others start again.
 const OPEN_UPLOADS_MAX: usize = 1000;
 const NAMESPACE: &str = r#"xmlns="http://s3.amazonaws.com/doc/2006-03-01/""#;
 
-/// By the paths of their keys.
+/// Open multipart uploads, by the request path of their key.
 pub(super) type OpenUploads = Mutex<BTreeMap<String, Arc<Upload>>>;
 
-/// A key that the store takes for what it is.
+/// A key that the destination stores exactly as it is sent.
 #[derive(Debug)]
 pub struct RemoteKey<'a> {
     store: &'a ForeignStore,
@@ -39,7 +39,7 @@ pub struct RemoteKey<'a> {
     path: String,
 }
 
-/// What a key must have for a write to take effect.
+/// The precondition of a write, on the key's current object.
 #[derive(Clone, Copy, Debug)]
 pub enum Condition<'a> {
     Anything,
@@ -50,8 +50,8 @@ pub enum Condition<'a> {
 #[derive(Debug)]
 pub struct Upload {
     id: String,
-    /// The version, and what was there at the start. AWS sorts an upload in by when it began, so one that
-    /// another write has passed would never be current.
+    /// The version, and the key's object when the upload began. AWS orders an upload by its start time, so an
+    /// upload that another write has overtaken would never become current.
     purpose: (VersionId, Option<RemoteObject>),
     etags: Mutex<BTreeMap<usize, String>>,
 }
@@ -73,8 +73,8 @@ impl Upload {
 }
 
 impl ForeignStore {
-    /// Some stores tidy slashes away, and would write or hide another key. The start of an upload tells how
-    /// a key was understood, and leaves nothing behind.
+    /// Some stores normalize slashes, and would overwrite or hide another key. Starting a multipart upload
+    /// shows how the store interprets the key, and creates no object.
     pub async fn key(
         &self,
         bucket: &BucketName,
@@ -125,7 +125,7 @@ impl RemoteKey<'_> {
         Ok(headers)
     }
 
-    /// None: it has no object, or a delete marker hides that.
+    /// `None`: the key has no object, or a delete marker hides it.
     pub async fn head(&self) -> Result<Option<RemoteObject>, RegionError> {
         let answer =
             self.store.send(&self.path, Call { method: Method::HEAD, ..Call::default() }).await?;
@@ -165,7 +165,7 @@ impl RemoteKey<'_> {
         Ok(())
     }
 
-    /// Goes on with an upload that was cut, or begins one.
+    /// Resumes an interrupted multipart upload, or starts one.
     pub async fn upload(
         &self,
         headers: HeaderMap,
@@ -225,7 +225,7 @@ impl RemoteKey<'_> {
         };
         let parts: String = upload.etags.lock().iter().map(part).collect();
         let (mut headers, document) = document("CompleteMultipartUpload", &parts)?;
-        // Some stores take it for that of the object.
+        // Some stores would treat the request's MD5 as that of the whole object.
         headers.remove("content-md5");
         let (query, headers) = (&[("uploadId", upload.id.as_str())], condition.added_to(headers)?);
         let (_, answer) = self
@@ -246,7 +246,7 @@ impl RemoteKey<'_> {
         }
     }
 
-    /// Gives the copy of a version the tags that this has now, and its locks as far as they are stronger.
+    /// Updates a replica to the version's current tags, and to its Object Lock settings where those are stronger.
     pub async fn update(
         &self,
         far: &RemoteObject,
@@ -284,7 +284,7 @@ impl RemoteKey<'_> {
         Ok(())
     }
 
-    /// The store's id keeps a late request from reaching a newer version.
+    /// The store's version ID keeps a delayed request from changing a newer version.
     async fn put_document(
         &self,
         far: &RemoteObject,

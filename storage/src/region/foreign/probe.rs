@@ -1,4 +1,5 @@
-//! Finds out what a destination bucket accepts, and whether it is still the same bucket.
+//! Finds out which headers a replication destination at a third-party S3 service accepts, and whether its
+//! bucket was re-created.
 //!
 //! A probe starts a multipart upload and aborts it at once. That creates no version, so it is
 //! harmless with versioning and Object Lock. A probe that fails for another reason shows nothing.
@@ -18,7 +19,7 @@ use crate::region::RegionError;
 use crate::source_bucket::documents::texts;
 use crate::source_bucket::listing::{self, KeyRange, Scope};
 
-/// It follows the prefix of the rule, to which the access key may be limited.
+/// Appended to the replication rule's prefix, to which the access key may be limited.
 const PROBE_KEY: &str = ".vaultaire/probe";
 
 /// The codes with which stores refuse a header that they do not support.
@@ -149,7 +150,7 @@ async fn accepts(key: &RemoteKey<'_>, name: &'static str, value: &'static str) -
     }
 }
 
-/// A store that will never answer the question gives the default. One that may do so later fails.
+/// Turns a permanent refusal into the default value. A transient failure stays an error.
 fn unless_refused<T: Default>(outcome: Result<T, RegionError>) -> Result<T, RegionError> {
     match outcome {
         Err(RegionError::Refused { code, .. })

@@ -1,4 +1,4 @@
-//! Both kinds of S3's lists, from Azure's.
+//! Answers ListObjects and ListObjectsV2 from the blob listing of an adopted Azure container.
 //!
 //! An account with a hierarchical namespace lists folder by folder, and shows each directory as an
 //! empty blob. Directories are left out. A listing of several pages keeps Azure's order, because a
@@ -37,10 +37,11 @@ pub(super) const PARAMETERS: [&str; 9] = [
 
 const KEYS_MAX: usize = 1_000;
 
-/// Azure's pages may be empty, and where it cannot begin at a key, those before are passed over here.
+/// Limits the pages per request. Azure's pages may be empty, and if it cannot start at a key, earlier keys are
+/// skipped here.
 const PAGES_MAX: usize = 50;
 
-/// Where a list goes on: at one of Azure's pages, after a key.
+/// Where a listing resumes: at one of Azure's pages, after a key.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Position {
     marker: String,

@@ -1,4 +1,4 @@
-//! GET and HEAD of a blob, with the ranges, conditions and headers of S3.
+//! Answers GetObject and HeadObject from an adopted Azure container, with S3's ranges, conditions and headers.
 
 use futures::stream;
 use http::header::{
@@ -31,7 +31,7 @@ const HEADERS: [&str; 10] = [
     "x-ms-encryption-scope",
 ];
 
-/// Clients take an ETag without it for the MD5 of the bytes, and check that.
+/// An ETag suffix. Without it, clients would treat the ETag as the MD5 of the bytes, and verify it.
 const NO_MD5: &str = "-1";
 const ETAG_DIGITS: usize = 32;
 
@@ -39,13 +39,13 @@ pub(super) fn class_of(tier: &str) -> &'static str {
     CLASSES.into_iter().find(|(known, _)| *known == tier).map_or("STANDARD", |(_, class)| class)
 }
 
-/// Azure's own name for a class that a container shows.
+/// The Azure access tier for an S3 storage class.
 pub fn tier_of(class: &str) -> &str {
     CLASSES.into_iter().find(|(_, known)| *known == class).map_or(class, |(tier, _)| tier)
 }
 
-/// Azure's ETags are numbers such as `0x8DC2`. They get S3's form in a way that can be undone, so that Azure
-/// decides conditions itself.
+/// Azure's ETags are numbers such as `0x8DC2`. They are converted to S3's form reversibly, so that Azure can
+/// evaluate conditions itself.
 pub(super) fn shown_etag(own: &str) -> String {
     let own = own.trim_matches('"');
     let is_number = |digits: &&str| {
@@ -90,7 +90,7 @@ pub(super) async fn answer(
             "bytes={first}-{}",
             last.map_or_else(String::new, |last| last.to_string())
         )),
-        // Azure knows no such range. The bytes must be those of the blob whose size is asked for here.
+        // Azure has no suffix ranges. The size is read first, and the bytes must come from that same blob.
         Some(ByteRange::Last(count)) => {
             let head = container.send(Method::HEAD, key, &[], headers).await?;
             let size_bytes = head

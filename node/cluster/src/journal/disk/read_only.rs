@@ -1,4 +1,5 @@
-//! The real file system, with every change discarded. A recovery on it shows what a start would find.
+//! The real file system, with every change discarded. Journal recovery on it shows what a start would find,
+//! without changing any file.
 
 use std::io;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! The answering side of an exchange. Each call runs in a task of its own, so a slow disk delays no
-//! other call.
+//! The server side of an exchange: one long-lived gRPC stream that multiplexes a peer's small calls. Each call
+//! runs in its own task, so a slow disk delays no other call.
 
 use std::sync::Arc;
 use std::time::Duration;

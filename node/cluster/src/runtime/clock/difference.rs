@@ -1,4 +1,4 @@
-//! How far a clock is from others, and when that is too much.
+//! The offset between two clocks, and the limit beyond which a clock counts as wrong.
 
 use std::fmt;
 use std::time::Duration;

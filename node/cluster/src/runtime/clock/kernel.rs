@@ -1,13 +1,13 @@
-//! Whether the operating system's clock is kept in step with others. NTP daemons tell the kernel. Who
-//! sets the clock by hand takes that back.
+//! Asks the kernel (`adjtimex`) whether the system clock is synchronized. NTP daemons set that status, and
+//! setting the clock by hand clears it.
 
 use vaultaire_proto::TimeMs;
 
-/// The kernel's clock may have gone on since the wall clock was read. It differs by far if this process
-/// is shown another time.
+/// The kernel's clock may have advanced since the wall clock was read. A larger difference means that this
+/// process sees another time than the kernel.
 const SAME_WITHIN_S: u64 = 5;
 
-/// Whether the kernel says that the wall clock, which was just read, is in step.
+/// Whether the kernel reports the wall clock, which was just read, as synchronized.
 pub fn confirms(wall: TimeMs) -> bool {
     #[allow(
         unsafe_code,

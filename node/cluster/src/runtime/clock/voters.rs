@@ -1,5 +1,5 @@
-//! The clocks of the voters, as far as this node has heard. Each Raft message carries the sender's
-//! clock, so a leader has heard a majority through their votes before its first entry.
+//! Tracks the other voters' clocks, to find the time on which a majority agrees. Each Raft message carries the
+//! sender's clock, so a new leader knows a majority's clocks from their votes, before its first entry.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

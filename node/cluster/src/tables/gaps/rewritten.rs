@@ -1,6 +1,6 @@
-//! Rows that are rewritten often, such as the row of a replication link. fjall keeps each former value until
-//! its memtable is flushed. A range passes all of them, while a lookup finds the newest at once. So a
-//! range looks these rows up. Both ways read the same row, so the set affects only speed.
+//! Speeds up range scans over rows that are rewritten often, such as a bucket's replication counters. The LSM
+//! engine fjall keeps each old value until its memtable is flushed. A scan reads all of them, while a point
+//! lookup finds the newest at once, so scans look these rows up. The result is the same either way.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

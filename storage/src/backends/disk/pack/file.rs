@@ -1,7 +1,8 @@
-//! Changes the file of one pack. Everything here blocks, and only the pack's one writer calls it.
+//! Appends small blobs (members) to one pack file, removes them, and compacts the file. Everything here
+//! blocks, and only the pack's single writer calls it.
 //!
-//! A crash before a sync may keep a slot without its bytes, or the reverse. Such a member was never
-//! acknowledged: the sweep of its epoch removes it, if its slot or its header has survived.
+//! A crash before a sync may keep a member's table slot without its bytes, or the reverse. Such a member was
+//! never acknowledged. The cleanup of its write epoch removes it, if its slot or its header has survived.
 
 use std::fs::File;
 use std::io;
@@ -27,7 +28,7 @@ const PRIVATE: Mode = Mode::from_raw_mode(0o600);
 /// How often a pack is made again because a deletion removed its empty folder.
 const ATTEMPTS_MAX: usize = 8;
 
-/// Less dead room than this is not worth writing a pack anew.
+/// A pack with less unused space than this is not worth compacting.
 const DEAD_BYTES_MIN: u64 = 32 * 1024;
 
 pub struct PackFile<'disk> {
@@ -74,9 +75,9 @@ impl<'disk> PackFile<'disk> {
         Ok(Some(Self { root, path, folder, file, table }))
     }
 
-    /// Adds members with one sync. Tells for each whether its slot and its key were free.
+    /// Adds members with one sync. Returns for each whether its slot and its key were free.
     pub fn append(mut self, members: &[NewMember]) -> io::Result<Vec<bool>> {
-        // A slot may point behind the end of a file that a crash has cut. Its removal would erase what is there.
+        // After a crash, a slot may point past the end of the file. Removing it would erase data appended there.
         let ends = self.table.entries().map(|entry| entry.offset + entry.length());
         let start = ends.fold(self.file.metadata()?.len().max(TABLE_BYTES), u64::max);
         let written = TimeMs(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64);
@@ -110,7 +111,7 @@ impl<'disk> PackFile<'disk> {
         stored.map(|()| added)
     }
 
-    /// Removes members with one sync, and erases their bytes. Tells for each whether the pack had it.
+    /// Removes members with one sync, and erases their bytes. Returns for each whether the pack had it.
     pub fn remove(mut self, numbers: &[u64]) -> io::Result<Vec<bool>> {
         let Index { table, is_complete } = Index::read(&self.file)?;
         let before = std::mem::replace(&mut self.table, table);
@@ -150,7 +151,7 @@ impl<'disk> PackFile<'disk> {
         self.table.slot(number) == Slot::Empty && matches!(own_file, Err(Errno::NOENT))
     }
 
-    /// An earlier process may have been killed before it synced the name, so that is known only in memory.
+    /// Syncs the file, and its folder once per process: an earlier process may have died before it did that.
     fn sync(&self) -> io::Result<()> {
         self.file.sync_data()?;
         if self.root.packs.durable_names.get(self.path).is_none() {
@@ -160,7 +161,7 @@ impl<'disk> PackFile<'disk> {
         Ok(())
     }
 
-    /// Frees the blocks that the member has alone, and zeroes its share of others.
+    /// Frees the blocks that only this member uses, and zeroes its part of shared blocks.
     fn erase(&self, entry: &Entry) -> io::Result<()> {
         let punch = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
         let Range { start, end } = entry.footprint(&self.file)?;
@@ -183,8 +184,8 @@ impl<'disk> PackFile<'disk> {
         Ok(dead_bytes >= live_bytes.max(DEAD_BYTES_MIN))
     }
 
-    /// Replaces the file by one with only the members. Readers finish in the former one. Returns false if
-    /// that cannot be written: a full disk must go on deleting.
+    /// Replaces the file with one that has only the live members. Current readers finish in the old file.
+    /// Returns false if the new file cannot be written, because deletions must still work on a full disk.
     fn compact(&self) -> io::Result<bool> {
         let (incoming, aside) = (&self.root.incoming, self.root.incoming_name());
         if let Err(error) = self.write_members(&aside) {

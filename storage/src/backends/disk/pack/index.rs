@@ -1,9 +1,9 @@
-//! Rebuilds the table of a pack from its members. Everything here blocks.
+//! Rebuilds a disk pack's damaged table from its members, the small blobs in it. Everything here blocks.
 //!
-//! A zeroed slot looks empty, so the table alone does not prove that a member is absent. Deleted
-//! members are erased, however: any other byte between the known members belongs to a lost one. Each
-//! member follows a copy of its slot, by which it is found again. Packs of earlier releases have no
-//! such headers. Their lost members stay unexplained, and must be kept.
+//! A zeroed slot looks empty, so the table alone does not prove that a member is absent. Deleted members are
+//! erased, however, so any non-zero byte between the known members belongs to a lost one. Each member has a
+//! header, a copy of its slot, by which it is found again. Packs of earlier releases have no headers. Their
+//! lost members cannot be identified, and their bytes must be kept.
 
 use std::fs::File;
 use std::io;
@@ -11,13 +11,13 @@ use std::ops::Range;
 
 use super::table::{Entry, HEADER_BYTES, SLOT_BYTES, Slot, TABLE_BYTES, Table, read_padded};
 
-/// Several times the size of a full pack. A larger gap is not read, and counts as unexplained.
+/// Several times the size of a full pack. A larger gap is not read, and leaves the table incomplete.
 const GAP_BYTES_MAX: u64 = 64 << 20;
 
 const ZEROS: [u8; 4096] = [0; 4096];
 
 pub struct Index {
-    /// The stored table, with the members that it had lost.
+    /// The stored table, plus the lost members that were found.
     pub table: Table,
     /// Whether the table accounts for every byte. Only then may the file be compacted or unlinked.
     pub is_complete: bool,
@@ -102,7 +102,7 @@ impl Gap {
         }
     }
 
-    /// A header names its own position, so a pack that a client stores as an object is not mistaken.
+    /// A header records its own offset, so headers inside a client's object that is itself a pack are ignored.
     fn member_at(&self, at: usize, accept: Accept) -> Option<Entry> {
         let (header, rest) = self.bytes[at..].split_at_checked(SLOT_BYTES)?;
         let Slot::Taken(entry) = Slot::decode(header) else { return None };

@@ -1,5 +1,5 @@
-//! Reads members of packs. Readers take no lock: bytes never move within a file, and slot and bytes are
-//! read through the same descriptor.
+//! Reads small blobs (members) from disk packs. Readers take no lock: bytes never move within a file, and a
+//! member's table slot and its bytes are read through the same descriptor.
 
 use std::fs::File;
 use std::io;
@@ -16,7 +16,7 @@ use crate::backends::disk::page_cache::{open_cached, read_cached};
 use crate::backends::disk::root::{DiskRoot, IoKind};
 use crate::error::Error;
 
-/// A member that is deleted while it is read looks damaged, and is gone at the second look.
+/// A member that is deleted during a read looks damaged. The second attempt finds that it is gone.
 const LOOKS: usize = 2;
 
 /// A read that misses the page cache makes the kernel fetch the page. On a busy node, the page has
@@ -72,7 +72,7 @@ pub fn has(root: &DiskRoot, key: &BackendKey) -> bool {
         .is_some_and(|seat| matches!(from_disk(root, &seat, key, Table::read), Ok(Some(_))))
 }
 
-/// The page cache has no clear answer.
+/// The page cache cannot answer the lookup, so the disk must be read.
 struct AskDisk;
 
 fn from_cache(root: &DiskRoot, seat: &Seat) -> Result<Option<Record>, AskDisk> {

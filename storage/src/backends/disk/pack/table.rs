@@ -1,5 +1,5 @@
-//! The table at the start of a pack. An empty slot is all zeros. No slot crosses a sector, so a write
-//! that a power failure tears leaves each of them old or new.
+//! The table at the start of a disk pack, with one slot for each small blob (member). An empty slot is all
+//! zeros. No slot crosses a sector, so a write torn by a power failure leaves each slot either old or new.
 //!
 //! | Bytes of a slot, little-endian | |
 //! |---|---|
@@ -63,7 +63,7 @@ pub struct Record {
 pub struct Table(Vec<u8>);
 
 impl Slot {
-    /// Where the slot for a number lies.
+    /// The byte range of the slot for a blob number.
     pub fn place(number: u64) -> Range<usize> {
         let start = BlobKey::count_in(number) as usize % SLOTS * SLOT_BYTES;
         start..start + SLOT_BYTES
@@ -89,12 +89,12 @@ impl Slot {
 }
 
 impl Entry {
-    /// Of bytes and label together.
+    /// The combined length of the member's bytes and label.
     pub fn length(&self) -> u64 {
         self.size_bytes + self.label_bytes
     }
 
-    /// `None`: it is damaged, or a crash came before its sync.
+    /// `None`: the member is damaged, or a crash came before its sync.
     pub fn read(&self, file: &File) -> io::Result<Option<Record>> {
         Ok(self.check(read_padded(file, self.offset, self.length())?.into()))
     }
@@ -152,7 +152,7 @@ impl Table {
         file.write_all_at(&self.0, 0)
     }
 
-    /// It may be taken by another number.
+    /// The slot for this number. A blob with another number may occupy it.
     pub fn slot(&self, number: u64) -> Slot {
         Slot::decode(&self.0[Slot::place(number)])
     }
@@ -193,7 +193,7 @@ impl Table {
     }
 }
 
-/// What lies behind the end of a file that a crash has cut reads as zeros, as its holes do.
+/// Reads a range. Bytes past the end of a file that a crash truncated read as zeros, like holes.
 pub fn read_padded(file: &File, offset: u64, length: u64) -> io::Result<Vec<u8>> {
     let (mut bytes, mut filled) = (vec![0; length as usize], 0);
     while filled < bytes.len() {

@@ -1,5 +1,5 @@
-//! Gives each pack one writer at a time, on a blocking thread. It takes all that waits, and syncs once
-//! for it. Who is alone never waits for others.
+//! Group commit for disk packs (files of many small blobs). Each pack has one writer at a time, on a blocking
+//! thread, which applies all queued changes with one sync. A single caller never waits for others to join.
 
 use std::io;
 use std::sync::Arc;
@@ -50,7 +50,7 @@ async fn submit(
             has_writer
         };
         if !has_writer {
-            // It goes on if its first caller leaves, since others may wait by then.
+            // A separate task, so that it continues for other callers if the first one cancels.
             tokio::spawn(Writer { root: Arc::clone(root), path, is_done: false }.run());
         }
         let outcome = answered.await.map_err(|_| Error::Stopped { operation })?;
@@ -66,7 +66,7 @@ struct Writer {
 }
 
 impl Writer {
-    /// The writer itself goes to the thread, so that the pack gets no other one while that works.
+    /// The writer itself moves to the blocking thread, so that the pack gets no second writer meanwhile.
     async fn run(mut self) -> Result<(), Error> {
         let root = Arc::clone(&self.root);
         loop {
@@ -92,7 +92,7 @@ impl Writer {
         (!self.is_done).then_some(changes)
     }
 
-    /// Returns the members whose callers went away meanwhile. Nobody would know them.
+    /// Appends members. Returns those whose callers have cancelled: nothing refers to them, so they are removed.
     fn append(&self, additions: Vec<(NewMember, Answer)>) -> Vec<u64> {
         let (members, answers): (Vec<_>, Vec<_>) = additions.into_iter().unzip();
         if members.is_empty() {
@@ -126,7 +126,7 @@ impl Writer {
 }
 
 impl Drop for Writer {
-    /// If it panics, or never runs because the process stops, those who wait get an error.
+    /// If the writer panics, or never runs because the process stops, the waiting callers get an error.
     fn drop(&mut self) {
         if !self.is_done {
             self.root.packs.waiting.lock().remove(&self.path);
@@ -134,7 +134,7 @@ impl Drop for Writer {
     }
 }
 
-/// One caller's part of a common outcome.
+/// Extracts one caller's result from the result of a batch.
 fn share(outcome: &io::Result<Vec<bool>>, place: usize) -> io::Result<bool> {
     match outcome {
         Ok(each) => Ok(each[place]),
