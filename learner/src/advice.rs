@@ -1,15 +1,16 @@
-//! What an owner pays today and what to do about it, without Vaultaire: lifecycle rules for what is
-//! there and what comes, and what is paid besides. It takes a log, an inventory or both.
+//! Cost advice for a bucket owner who does not run Vaultaire. From an access log, an inventory or both, it computes the
+//! current bill, recommends lifecycle rules for existing and future objects, and lists costs that tiering cannot
+//! change.
 //!
 //! ```text
-//! survey     a log -> today's bill and sums       census     an inventory alone -> sums
-//! folders    keys -> folders                      tree       folders as rules can name them
-//! usage      the sums, by age and size            habits     sums -> what objects of an age do
-//! tariff     prices by the day                    forecast   habits and rules -> the coming year
-//! schedules  the rules that are tried             appraisal  what one is worth, and what bars it
-//! choice     finds the rules of the file: plan    outlook    what they are promised to save
-//! besides    lists, egress, versions, uploads     unread     what tiers save if nobody reads
-//! actions    all of it as one list                table      folders for a spreadsheet
+//! survey     a log -> the current bill, usage sums    census     an inventory alone -> usage sums
+//! folders    keys -> numbered prefixes                tree       the prefixes that rules can name
+//! usage      usage sums by age and size               habits     sums -> read and delete rates by age
+//! tariff     daily prices                             forecast   rates and rules -> next year's costs
+//! schedules  the candidate rules                      appraisal  a rule's saving, and whether it is safe
+//! choice     selects the rules: a `plan`              outlook    their expected saving, with a range
+//! besides    LIST, egress, versions, uploads          unread     each tier's saving if nothing is read
+//! actions    all advice as one list                   table      results by prefix, also as CSV
 //! compact    compression and packs, which do need Vaultaire
 //! ```
 
@@ -65,17 +66,17 @@ use crate::pricing::Mover;
 use crate::provider::Provider;
 use crate::report::{Bill, per_month};
 
-/// Without a log, nothing younger goes where reads are paid for: new objects are those that are read.
+/// Without a log, younger objects are not moved to tiers with retrieval fees, because most reads are of new objects.
 const UNLOGGED_DAYS_MIN: u32 = 30;
 
-/// Money is in nano-dollars.
+/// The complete advice. Money is in nano-dollars.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Advice {
     pub book: String,
     pub provider: String,
     pub objects: u64,
     pub log: ReadStats,
-    /// The tier that objects without a known one are taken to be in.
+    /// The tier that is assumed for objects whose storage class is unknown.
     pub hot: String,
     /// How many objects have a known storage class. All others count as hot.
     pub known_classes: u64,
@@ -84,13 +85,13 @@ pub struct Advice {
     #[serde(flatten)]
     pub logged: Option<Logged>,
     pub paid: Paid,
-    /// What is paid and is not in `today`, the dearest first.
+    /// Costs that are not included in `today`, the largest first.
     pub besides: Vec<Beside>,
     #[serde(rename = "former_versions")]
     pub noncurrent_versions: NoncurrentVersions,
     /// Everything to do, with the largest saving first.
     pub actions: Vec<Action>,
-    /// The rules that the file adds, with the largest saving first, and those that it drops.
+    /// The rules that the new rule file adds, with the largest saving first, and those that it drops.
     pub rules: Vec<FolderRule>,
     pub dropped_rules: Vec<String>,
     /// Each folder with the new rule that covers it.
@@ -100,32 +101,32 @@ pub struct Advice {
     pub unread: Vec<Unread>,
     /// None: no bill was given.
     pub bill: Option<Comparison>,
-    /// Objects are in colder tiers, and no rules were named that could have moved them.
+    /// Objects are in colder tiers, but the user supplied no lifecycle rules that could have moved them.
     pub lacks_present_rules: bool,
     #[serde(skip)]
     pub change: Change,
     /// The rules of each bucket of the log after that change.
     #[serde(skip)]
     pub planned_rules: Vec<Lifecycle>,
-    /// Who carries out rules. None: nobody.
+    /// The provider that applies lifecycle rules. None: there is no such provider.
     #[serde(skip)]
     pub rules_provider: Option<Provider>,
 }
 
-/// What the time of a log has cost.
+/// The costs of the period that a log covers.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Logged {
     pub charge_from: u64,
     pub until: u64,
-    /// With the rules that the buckets have.
+    /// The bill under the buckets' current lifecycle rules.
     pub today: Bill,
-    /// What the file would have saved of that, had it been in force from the beginning.
+    /// How much of that the new rules would have saved, had they been in force from the beginning.
     pub rules_saving_nanousd: i128,
-    /// Its last days have read far more than those before.
+    /// The last days of the log have far more reads than the earlier ones.
     pub ends_in_burst: bool,
 }
 
-/// What the objects cost in a month: on average in the time of a log, or as an inventory lists them.
+/// The monthly cost of the objects: averaged over the log, or as an inventory lists them.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Paid {
     pub month_nanousd: i128,
@@ -232,7 +233,7 @@ impl Advice {
         self.rules_provider.map(of).unwrap_or_default()
     }
 
-    /// Chooses the rules, and makes them those of the file.
+    /// Chooses the rules, and records them as the content of the new rule file.
     fn plan<'a>(
         &mut self,
         evidence: Evidence<'a>,
@@ -263,7 +264,7 @@ impl Advice {
         json::configuration(self.rules_provider?, &self.change)
     }
 
-    /// What the actions save in a month for certain: those that only may, and a cluster, are left out.
+    /// The monthly saving of the actions, excluding those with only an upper bound and those that need a cluster.
     pub fn saving_month_nanousd(&self) -> i128 {
         let certain =
             self.actions.iter().filter(|action| !action.is_at_most && !action.needs_vaultaire);
@@ -275,13 +276,13 @@ impl Advice {
         self.rules.iter().filter(|row| row.coming_saving_nanousd >= SAVING_MIN_NANOUSD)
     }
 
-    /// What switches on a log. None: there is one, or no provider that is known.
+    /// The command that enables access logging. None: there is already a log, or the provider is unknown.
     pub fn log_command(&self) -> Option<String> {
         let bucket = self.change.buckets.first().filter(|_| self.logged.is_none())?;
         Some(self.rules_provider?.log_command(bucket))
     }
 
-    /// Says where objects are taken to be, if nothing tells it.
+    /// A message about the storage class that is assumed, if the input does not state it.
     pub fn assumed_classes(&self) -> Option<String> {
         let is_untold = self.known_classes == 0
             && self.change.present.rules.is_empty()
@@ -294,7 +295,7 @@ impl Advice {
         })
     }
 
-    /// Why there is no action, for people.
+    /// A message that explains why there is no action.
     pub fn nothing_to_do(&self) -> &'static str {
         match (self.rules_provider, self.change.present.rules.is_empty()) {
             (None, _) => "No lifecycle rules can be set here.",
@@ -304,7 +305,7 @@ impl Advice {
         }
     }
 
-    /// What the reader should know. Empty: the figures are as good as they look.
+    /// Warnings about the reliability of the figures. Empty: there are none.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = self.log.warnings();
         warnings.extend(self.change.present.warnings());
@@ -345,7 +346,7 @@ impl Advice {
     }
 }
 
-/// Puts the real bill beside all that was worked out. None: there is none.
+/// Compares the provider's invoice with the computed costs. None: no invoice was given.
 fn against_bill<'a>(
     survey: &Survey<'_>,
     ledgers: impl Iterator<Item = &'a Ledger<'a>>,

@@ -1,4 +1,4 @@
-//! From charges and decisions to a bill.
+//! Turns the charges and tiering decisions of a simulation into a bill.
 //!
 //! ```text
 //! ledger       charges -> a bill                   present      an inventory -> where objects are today

@@ -1,8 +1,8 @@
-//! Chooses the tiers to which a simple rule moves objects.
+//! Chooses the warm and the cold tier of a price book, to which the simple age-based policies move objects.
 
 use vaultaire_proto::prices::Book;
 
-/// All tiers except the hot one and those that move their objects by themselves.
+/// All tiers except the hot one and those that tier automatically, such as Intelligent-Tiering.
 fn plain_tiers(book: &Book, allowed: &[usize]) -> impl Iterator<Item = usize> {
     let tiers = allowed.iter().copied();
     tiers.filter(|tier| *tier != book.hot && book.tiers[*tier].native.is_none())

@@ -1,14 +1,15 @@
-//! A log sorted by object, in one file. Plans read it from beginning to end and hold one object at a time, and
-//! each night only the days that have changed are read from the log. It is a cache: whatever is wrong with the
-//! file, it is made anew, and then has the same content.
+//! The digest: an access log sorted by object, in one file. Plans stream it and hold one object at a time, and each
+//! night only the days that have changed are read from the log. It is a cache: a missing or damaged file is rebuilt,
+//! with the same content.
 //!
 //! ```text
-//! events    what happened to an object, and how it is stored       update    a digest and changed days -> the next one
-//! joined    a digest and the `stock` of current objects -> a source of objects
-//! own       what they mean for objects of the cluster's own        adopted   and for those of an adopted bucket
+//! events    the events of one object, and their encoding      update    a digest and changed days -> a new digest
+//! joined    a digest and the `stock` (current objects) -> a stream of objects for the planner
+//! own       interprets them for the cluster's own buckets     adopted   does so for an adopted bucket
 //! ```
 //!
-//! The file has the entries of each bucket by key, then its contents as JSON, and in its last frame where these are.
+//! The file has the entries of each bucket by key, then a table of contents in JSON, whose position is in the last
+//! frame.
 
 pub mod events;
 pub mod update;
@@ -36,11 +37,11 @@ use crate::spill::file::{EncryptedFile, FRAME_BYTES, Reader, Writer};
 use crate::spill::read_array;
 use crate::spill::spool::Spool;
 
-/// Begins the last frame. A file of another format is made anew.
+/// Begins the last frame. A file of another format is rebuilt.
 const FORMAT: [u8; 16] = *b"vaultaire dig. 1";
 
-/// The parts of a log that are read together, such as those of a day, each with a number that changes
-/// whenever they do.
+/// A source is a set of log files that are read together, such as those of a day. Each has a fingerprint that changes
+/// whenever its files do.
 pub type Sources = BTreeMap<String, u64>;
 
 #[derive(Clone, Debug)]
@@ -51,7 +52,7 @@ pub struct Digest {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Contents {
-    /// Events name their source by its place here.
+    /// Events refer to their source by its index here.
     sources: Sources,
     buckets: BTreeMap<String, Section>,
 }
@@ -59,7 +60,7 @@ struct Contents {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Section {
     bytes: Range<u64>,
-    /// Of the first access and the last. None: it has only notes.
+    /// The times of the first and the last access. None: the bucket has only notes, such as records of moves.
     times_s: Option<(u64, u64)>,
 }
 
@@ -71,7 +72,7 @@ pub struct Traffic {
 }
 
 impl Digest {
-    /// Reads all of a file. None: it is missing, damaged, cut, or of another secret or format.
+    /// Opens and verifies a file. None: it is missing, damaged or truncated, or has another secret or format.
     pub fn open(path: &Path, secret: &[u8]) -> Option<Self> {
         let file = Arc::new(EncryptedFile::open(path, secret).ok()?);
         Some(Self { contents: Contents::read(&file).ok()?, file })

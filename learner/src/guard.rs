@@ -1,7 +1,7 @@
-//! The policy `guarded`: what a cluster does. New objects go to the hot tier. Each midnight it
-//! plans as `learned` does, and makes the moves that save most for their risk, as long as all risks
-//! together stay within the bucket's budget and what moves have saved so far. Stakes and their order
-//! come from `live`, which plans for real clusters.
+//! Simulates the policy `guarded`, which real clusters follow. New objects go to the hot tier. Each midnight it plans
+//! as the policy `learned` does, and makes the moves that save most for their risk (their worst-case loss), while the
+//! total risk stays within the bucket's risk budget plus the savings so far. Moves are valued and ranked by the same
+//! code as in `live`, which plans for real clusters.
 //!
 //! ```text
 //! event_log   object versions -> events, to be read back in time order
@@ -43,7 +43,7 @@ const BUDGET_DAYS: i128 = 91;
 
 pub struct GuardOutcome<'a> {
     pub ledger: Ledger<'a>,
-    /// For each bucket: its budget in nano-dollars, and what objects lost beyond the risks of their moves.
+    /// For each bucket: its budget in nano-dollars, and the losses that exceeded the risks of its moves.
     pub accounts: Vec<(i128, ExactAmount)>,
 }
 

@@ -1,5 +1,5 @@
-//! Compares the places where the data of a log could be stored, each with its whole cost, and
-//! recommends one. Amounts are monthly averages over the period of the log, in nano-dollars.
+//! Compares hosting options for the workload in an access log, such as other providers, a cache or own disks, by total
+//! cost, and recommends one. Amounts are monthly averages over the period of the log, in nano-dollars.
 //!
 //! ```text
 //! assumptions  what a log cannot show        providers  the books to compare, and their conditions
@@ -35,10 +35,10 @@ use crate::options::Options;
 use crate::report::{Report, days_enough};
 use crate::text::{days, share, size};
 
-/// A shorter log does not even show a weekly pattern.
+/// The shortest log that can justify a move or a cluster. A shorter one does not even show a weekly pattern.
 const MOVE_DAYS_MIN: u64 = 7;
 
-/// A log that fills less of its days gets a note.
+/// The result carries a note if the log covers less than this share of its days.
 const PARTIAL_DAYS_SHARE: f64 = 0.95;
 
 /// A simulation, and what to compare it with.
@@ -67,7 +67,7 @@ pub struct Hosting {
     pub cluster_pays: bool,
     /// The recommendation and its reasons, in sentences.
     pub verdict: Vec<String>,
-    /// What could change the result.
+    /// Caveats that could change the result.
     pub notes: Vec<String>,
 }
 
@@ -150,7 +150,7 @@ impl Hosting {
     }
 }
 
-/// A log from one monthly job to the next has two runs in one month, and nothing tells whether they recur.
+/// A warning for a log that may span just two runs of a monthly job, and cannot show whether they recur.
 fn long_pause(workload: &Workload<'_>) -> Option<String> {
     let spans = workload.spans;
     let is_long = spans.pause_days >= 2.0 && spans.pause_days * 4.0 > spans.request_days;

@@ -1,13 +1,13 @@
-//! The real bill of a provider beside what was worked out as paid today, line by line. It reads AWS's
-//! Cost and Usage Reports, Azure's cost exports and Google's billing export, and keeps sums by day.
+//! Compares a provider's real bill with the costs that this crate has computed, line by line. It reads AWS's Cost and
+//! Usage Reports, Azure's cost exports and Google's billing export, and keeps sums by day.
 //!
 //! ```text
 //! files      a file in CSV, Parquet or JSON lines -> rows
-//! columns    what each provider calls the fields of a row
+//! columns    each provider's names for the fields of a row
 //! amazon, azure, google
-//!            a row -> what it is paid for, as `items` names it
+//!            a row -> the kind of charge, as `items` defines it
 //! sums       rows -> sums by day, in which a report that is there twice counts once
-//! compare    those sums and ours -> lines; causes: why a line differs
+//! compare    billed and computed sums -> lines; causes: why a line differs
 //! metered    the same for the metered costs of a cluster
 //! ```
 
@@ -39,7 +39,7 @@ use crate::logs::folders;
 use crate::pricing::ChargeKind;
 use crate::provider::Provider;
 
-/// What a provider charged for object storage.
+/// A provider's charges for object storage, as read from its bill.
 #[derive(Debug)]
 pub struct Invoice {
     provider: Provider,
@@ -48,7 +48,7 @@ pub struct Invoice {
     notes: Vec<String>,
 }
 
-/// What was worked out as paid on one day, counted from 1970, for one thing in one tier of the book.
+/// The computed cost of one kind of charge in one tier of the price book, on one day counted from 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Charge {
     pub day: u64,
@@ -97,7 +97,7 @@ impl Invoice {
         reports.finish(shown.join(", "))
     }
 
-    /// `computed` is what simulate worked out as paid today, on the days `days` (days since 1970).
+    /// `computed` has the costs that `simulate` computed for the current setup, on `days` (days since 1970).
     pub fn compare(
         &self,
         book: &Book,

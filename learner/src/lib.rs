@@ -1,5 +1,5 @@
-//! What an access log would have cost under any tiering policy and price book, and the least it
-//! could have cost. The crate moves nothing and contacts no cluster: its caller supplies the log.
+//! The tiering planner and simulator. It computes the cost of an access log under any tiering policy and price book,
+//! and the lowest possible cost. The crate moves nothing and contacts no cluster: its caller supplies the log.
 //!
 //! ```text
 //! logs      log files -> accesses                      traces    a seed -> a generated log
@@ -9,14 +9,14 @@
 //! model     accesses before a time -> a network that predicts reads
 //! planner   a forecast and prices -> the best tier, in integer arithmetic
 //! policies  a version, step by step -> decisions       optimum   a whole version -> decisions
-//! lifecycle a provider's own rules -> what they do with a version
-//! advice    a log or an inventory -> what is paid today, the rules to set, and one list to act on
-//! guard     the planner's moves in time order -> those that a cluster's budget covers
+//! lifecycle a provider's lifecycle rules -> their effect on a version
+//! advice    a log or an inventory -> the current bill, recommended rules, and a list of actions
+//! guard     the planner's moves in time order -> those that a cluster's risk budget covers
 //! pricing   a version and decisions -> charges         bill      charges -> what they cost
 //! simulator all policies over a whole log -> a `report`
 //! hosting   a log and price books -> the whole cost of each place for the data, and its setup
-//! invoice   a provider's real bill -> how it differs from what was worked out
-//! page      a bill as a page for people
+//! invoice   a provider's real bill -> how it differs from the computed costs
+//! page      results -> HTML pages
 //! live      a growing log and recorded moves -> savings so far, and what should move next
 //! metering  measured requests and stored bytes -> what a cluster's cloud backends have cost
 //! ```

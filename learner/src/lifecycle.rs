@@ -1,5 +1,5 @@
-//! Lifecycle rules, which a provider carries out by itself: objects of some age, counted from their
-//! creation, move to a colder tier or expire, whether they are read or not.
+//! Models lifecycle rules, which a provider applies by itself: objects of some age, counted from their creation, move
+//! to a colder tier or expire, whether they are read or not.
 //!
 //! The rules are those of S3 (Amazon S3 User Guide, "Transitioning objects using Amazon S3
 //! Lifecycle" and "How S3 Lifecycle interacts with other bucket configurations"): an age is rounded
@@ -7,10 +7,10 @@
 //! object moves back, and where several rules move an object at once, the coldest tier wins.
 //!
 //! ```text
-//! mod       rules, and what they do with a version
-//! file      the rules that buckets have                  commands   what fetches and sets them
-//! change    the rules to add and to drop                 json, terraform   the files that do so
-//! tags      the rules that move what a plan has tagged
+//! mod       rules, and their effect on a version
+//! file      parses the buckets' current rules            commands   the shell commands that get and set them
+//! change    the rules to add and to drop                 json, terraform   write a change as a file
+//! tags      the rules that move objects that a plan has tagged
 //! ```
 
 pub mod change;
@@ -44,15 +44,15 @@ pub struct Transition {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rule {
-    /// The objects that it is for: those whose keys begin with this.
+    /// The rule applies to objects whose keys begin with this prefix.
     pub prefix: String,
-    /// And whose size is between these. None: the provider's minimum holds.
+    /// The size limits of those objects. None: the provider's minimum applies.
     pub larger_than: Option<u64>,
     pub smaller_than: Option<u64>,
     pub transitions: Vec<Transition>,
     /// The age at which objects are deleted.
     pub expires_days: Option<u32>,
-    /// Its place among the rules of its file.
+    /// Its index among the rules of its file.
     pub origin: usize,
 }
 
@@ -66,14 +66,14 @@ pub struct Lifecycle {
 }
 
 impl Rule {
-    /// Whether its prefix and its own sizes admit an object.
+    /// Whether an object matches the rule's prefix and explicit size limits.
     pub fn admits(&self, key: &str, size_bytes: u64) -> bool {
         key.starts_with(&self.prefix)
             && self.larger_than.is_none_or(|limit| size_bytes > limit)
             && self.smaller_than.is_none_or(|limit| size_bytes < limit)
     }
 
-    /// Its transitions for an object that it admits.
+    /// The rule's transitions for an object that matches it.
     pub fn transitions_for(
         &self,
         book: &Book,
@@ -105,7 +105,7 @@ impl Lifecycle {
         Self::of_all(transitions.map(|(days, tier)| Transition { days, tier }).collect())
     }
 
-    /// The places of the rules that admit an object.
+    /// The indexes of the rules that match an object.
     pub fn admitting(&self, key: &str, size_bytes: u64) -> impl Iterator<Item = usize> {
         (0..self.rules.len()).filter(move |place| self.rules[*place].admits(key, size_bytes))
     }
@@ -125,8 +125,8 @@ impl Lifecycle {
         rules.filter_map(|rule| rule.expires_days).min()
     }
 
-    /// What happens to an object if the rules come into force when its life begins: it is in the hot
-    /// tier or where it was, and moves. Older objects move at the first midnight.
+    /// The moves of an object if the rules take effect at the start of `life`. It starts in the hot tier or in its
+    /// current one. Objects that are already old enough move at the first midnight.
     pub fn steps(&self, book: &Book, life: &Life, key: &str) -> Vec<TierStep> {
         let tier = life.present.unwrap_or(book.hot);
         let due = self.transitions(book, key, life.size_bytes).into_iter().map(|transition| {
@@ -139,7 +139,7 @@ impl Lifecycle {
     }
 }
 
-/// The steps that an object in `tier` makes of those that are due, which come in time order.
+/// Filters the `due` steps, which are in time order, to those that move an object in `tier` to ever colder tiers.
 pub fn descent(book: &Book, tier: usize, due: impl Iterator<Item = TierStep>) -> Vec<TierStep> {
     let mut steps: Vec<TierStep> = Vec::new();
     for step in due.filter(|step| step.tier != book.hot) {
@@ -152,7 +152,7 @@ pub fn descent(book: &Book, tier: usize, due: impl Iterator<Item = TierStep>) ->
     steps
 }
 
-/// Smaller objects stay where they are. Where no provider moves them, the most common minimum holds.
+/// The minimum size for transitions. For a provider without lifecycle rules, it is the most common minimum.
 pub fn bytes_min(book: &Book) -> u64 {
     Provider::of(book).unwrap_or(Provider::Amazon).bytes_min()
 }

@@ -1,19 +1,19 @@
-//! Plans a day of a cluster: what its tiers have cost and saved until now, and what should move
-//! next. It uses no cluster, network or clock: the caller provides the objects, which are read
-//! as a stream: memory grows with neither their number nor the length of the log.
+//! Computes one day's tiering plan for a running cluster: the costs and savings so far (the ledger), and the moves to
+//! make next. It uses no cluster, network or clock. The caller provides the objects as a stream, so memory grows with
+//! neither their number nor the length of the log.
 //!
 //! ```text
 //! day         the input of a plan
 //! terms       copies, the speed of restores and egress -> the prices of one bucket
 //! copies      the number of copies on past days
 //! placed      recorded moves -> the tier of an object, and its costs so far
-//! proposals   an object and its forecast -> a move; all moves -> those that the budgets cover
-//! in_place    the same for a bucket whose store makes the moves
+//! proposals   an object and its forecast -> a move; all moves -> those that the risk budgets cover
+//! in_place    the same for an adopted bucket, whose provider makes the moves
 //! promotion   when the reads of an object have cost more than its return to the hot tier
-//! compared    what simple policies would have cost, and the optimum
-//! totals      the costs and the stock of all objects -> the ledger
+//! compared    the costs under simple policies, and the optimum
+//! totals      the costs and sizes of all objects -> the ledger
 //! savings     all results, as they are stored and shown
-//! quote       what one object would cost in each tier
+//! quote       the cost of one object in each tier
 //! ```
 
 pub mod day;
@@ -68,7 +68,7 @@ use crate::stake::Stake;
 #[derive(Debug)]
 pub struct Planned {
     pub savings: Savings,
-    /// Those that save most for their risk come first.
+    /// The proposed moves, with the highest saving per risk first.
     pub proposals: Spool<Proposal>,
     pub renewals: Vec<PlannedRenewal>,
     /// The weights of the network if one was trained. None: one was given, or the log is too short.
@@ -129,7 +129,7 @@ pub fn plan(day: &Day<'_>, progress: &Progress) -> Result<Planned, Error> {
     Ok(Planned { savings, proposals, renewals, model: trained.map(weights::to_bytes).transpose()? })
 }
 
-/// What all threads share.
+/// The inputs that all threads share.
 struct Task<'a> {
     day: &'a Day<'a>,
     window: Window,
@@ -137,11 +137,11 @@ struct Task<'a> {
     decides_s: u64,
     /// None: the log is too short for forecasts.
     forecaster: Option<&'a Learnt>,
-    /// The rules of each bucket of the log. None: it is not tiered.
+    /// The tiering settings of each bucket of the log. None: it is not tiered.
     buckets: Vec<Option<&'a BucketRules>>,
-    /// The prices for the terms of each of these buckets.
+    /// The price book for each set of pricing terms, such as the number of copies, that these buckets have.
     books: &'a BTreeMap<&'a Terms, Book>,
-    /// What sending a byte to a client costs.
+    /// The cost of sending one byte to a client.
     egress_byte: ExactAmount,
     /// None: no comparison was asked for.
     rules: Option<Rules<'a>>,
@@ -164,7 +164,7 @@ struct Batch<'a> {
     accesses: usize,
 }
 
-/// What a decision takes besides the forecast.
+/// The inputs of a decision other than the forecast.
 #[derive(Clone, Copy)]
 struct Circumstances<'a> {
     rules: &'a BucketRules,
@@ -286,14 +286,13 @@ impl<'a> Task<'a> {
         rules: &BucketRules,
         lives: &mut [Life],
     ) -> Option<Subject> {
-        // Plans for a bucket that is only watched were not carried out, and while the log was too
-        // short nothing was decided.
+        // All objects are due if earlier plans had no effect: in shadow mode, or while the log was too short.
         let has_decided = rules.live && self.day.planned_s >= self.decides_s;
         let planned_s = if has_decided { self.day.planned_s } else { 0 };
         let now_s = self.day.now_s;
         let place = lives.len().checked_sub(1)?;
         let life = lives.last_mut().filter(|life| life.until_s == now_s)?;
-        // The object goes on. If it ended now, there would be no decision at this midnight.
+        // Extend the life past midnight, because a version that ends at a midnight gets no decision there.
         life.until_s = now_s + 1;
         if planned_s > 0 {
             let points = points::of(&life.within(self.window)?);
@@ -320,7 +319,8 @@ impl<'a> Task<'a> {
         Ok(())
     }
 
-    /// None: the bucket has no rule of its own. One that has failed is not asked again, and spoils no other plan.
+    /// Runs a bucket's custom policy. None: it has none. A policy that fails is not run again, and other buckets
+    /// are unaffected.
     fn ask_rule(
         &self,
         bucket: u32,
@@ -344,7 +344,7 @@ impl<'a> Task<'a> {
         self.decided.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds what the bucket's rule, or else the policy `learned`, does with this object in its present tier.
+    /// Adds the decision of the bucket's custom policy, or else of the policy `learned`, for an object.
     fn decide(
         &self,
         (object, subject): (&Object, &Subject),
@@ -379,7 +379,7 @@ impl<'a> Task<'a> {
             None if let Some(answers) = answers => Stake::of_rule(view, answers.decide(view))?
                 .map_or(Ok(None), |stake| Proposal::of(view, stake))?,
             None => Proposal::new(view)?,
-            // What somebody else has put into a colder class is not brought up.
+            // An adopted object that another client put into a colder class is not moved to a warmer one.
             Some(_) if place.tier != self.day.book.hot && !has_moved => {
                 in_place::proposal(view, WayUp::Closed)?
             }
@@ -388,7 +388,7 @@ impl<'a> Task<'a> {
         let bucket = || self.day.objects.buckets()[object.bucket as usize].clone();
 
         match proposal {
-            // The risk of a move was charged when the object was sent.
+            // The risk of a move in progress was already charged when the move was queued.
             Some(proposal)
                 if [Standing::Unpriced, Standing::Underway(proposal.to)].contains(&standing) => {}
             Some(mut proposal) => {
@@ -411,7 +411,7 @@ impl<'a> Task<'a> {
     }
 }
 
-/// Ends an object that is gone after its last known read or move.
+/// Ends an object that no longer exists, but whose DELETE is not logged, at its last known read or move.
 fn end_when_last_seen(lives: &mut [Life], placed: &[TierStep], now_s: u64) {
     if let Some(last) = lives.last_mut().filter(|life| life.until_s == now_s) {
         let read_s = last.reads.last().map_or(last.from_s, |read| read.at_s);

@@ -10,15 +10,15 @@
 //! inventory             an inventory or a listing -> stored objects, some of which the log may not contain
 //! parquet               a Parquet file -> rows of text
 //! builder, names        accesses of all files -> a log
-//! duplicates, copies    requests that are told twice; files that are there twice
-//! requests              what is paid for besides accesses: lists, parts of uploads
+//! duplicates, copies    requests that are logged twice; files that are there twice
+//! requests              billed requests other than accesses: listings, parts of uploads
 //! stored, sizes         inventory objects and missing sizes; ranges: range requests -> one read
 //! unlogged              inventory objects that the log never names, in a temporary file
 //! versions              noncurrent versions of inventories, each counted once
 //! classes               the storage class that each object is in, and when it changed
 //! access, accesses      one access; all of a log, in memory or in a temporary file
 //! read_stats, inventory_stats, reasons
-//!                       what was skipped or looked wrong, as warnings
+//!                       warnings about skipped or implausible input
 //! ```
 
 pub mod access;
@@ -121,8 +121,8 @@ pub struct Source {
     pub lines_before: u32,
 }
 
-/// A request at `at_s` that an archived object can be read until `until_s`. It keeps a restored copy
-/// longer, and restores one if there is none.
+/// A request at `at_s` to keep an archived object readable until `until_s`. It extends a restored copy, and restores
+/// one if there is none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Renewal {
     pub at_s: u64,
@@ -143,7 +143,7 @@ pub struct Log {
     /// When the first copy of an object came from another region, long after it was written there.
     pub arrivals: BTreeMap<u32, u64>,
     pub requests: OtherRequests,
-    /// Objects from before the log of which it tells nothing but their deletion, not even a size.
+    /// Objects from before the log for which it has only a DELETE, without a size.
     pub vanished: Vec<u32>,
     pub first_s: u64,
     pub last_s: u64,
@@ -152,14 +152,14 @@ pub struct Log {
     pub sources: Vec<Source>,
 }
 
-/// What is known of an object besides its accesses.
+/// The facts about an object other than its accesses.
 #[derive(Clone, Debug)]
 pub struct ObjectFacts<'a> {
     pub bucket: u32,
     pub key: &'a str,
     /// The storage class in which an inventory lists it.
     pub class: Option<&'a str>,
-    /// The changes of its class that the log or an inventory tells, with their times.
+    /// The changes of its class that the log or an inventory shows, with their times.
     pub moves: Vec<(u64, &'a str)>,
     pub renewals: &'a [Renewal],
 }
@@ -208,7 +208,7 @@ impl Log {
         counts.into_iter().collect()
     }
 
-    /// The storage class in which an inventory lists an object. None: no inventory tells it.
+    /// The storage class in which an inventory lists an object. None: no inventory states it.
     pub fn storage_class(&self, object: u32) -> Option<&str> {
         self.classes.listed(object)
     }

@@ -1,5 +1,5 @@
-//! What cloud backends cost, from measured quantities instead of from the access log. Nodes store
-//! quantities and no amounts, so that a change of the price book also applies to the past.
+//! Computes the cost of a cluster's cloud backends (stores) from measured quantities instead of from the access log.
+//! Nodes store quantities and not amounts of money, so that a change of the price book also applies to the past.
 //!
 //! ```text
 //! quantities   what nodes store: requests and bytes of a day, and the stored bytes over time

@@ -1,12 +1,12 @@
-//! Forecasts when objects are read. Networks are trained on the log itself, always on what happened
-//! before.
+//! Forecasts when objects will be read and deleted. Small neural networks are trained on the access log itself, always
+//! only on events before the time of the forecast.
 //!
 //! ```text
 //! grid         when statistics are updated and networks trained
 //! memory       accesses of one object -> its history in numbers
-//! rates, days  accesses of all objects -> what is known of each group; statistics counts for both
+//! rates, days  accesses of all objects -> statistics of each group of similar keys; `statistics` counts for both
 //! features     all of these -> the input of a network for one decision
-//! samples      past decisions and their outcomes       train, network   samples -> chances
+//! samples      past decisions and their outcomes       train, network   samples -> probabilities
 //! mixture      forecasts of networks and of the group -> one forecast
 //! weights      networks as bytes
 //! forecaster   all of it, over a whole log
@@ -41,7 +41,7 @@ pub fn first_forecast_s(first_s: u64) -> u64 {
 
 /// A trained model: an ensemble of networks, or another one to compare with it.
 pub trait Model: Send + Sync {
-    /// For each member, the chance of every output for each row of features.
+    /// For each member of the ensemble, the probability of every output for each row of features.
     fn voices(&self, seen: &[f32]) -> Result<Vec<Vec<f32>>, Error>;
 }
 

@@ -1,4 +1,4 @@
-//! Objects of a log: their versions, what they have in common, and when a policy decides about them.
+//! The objects of an access log as tiering policies see them: their versions, their groups, and their decision points.
 //!
 //! ```text
 //! history    accesses -> versions, each from its PUT to its end, with its reads

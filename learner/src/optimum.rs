@@ -1,8 +1,8 @@
-//! The least that an object version can cost with perfect foresight. No policy can cost less.
+//! Computes the optimum: the lowest cost of an object version with perfect foresight. No policy can cost less.
 //!
 //! It is exact for each object. Moves are possible at any midnight into any allowed tier, and
 //! everything is priced as in `pricing`. Packing, free allowances and volume discounts are ignored.
-//! Moves are those of a worker; where the provider's own rules cost less, `simulation` takes them.
+//! Moves are priced as copies by a worker; where lifecycle transitions cost less, `simulation` uses those.
 //!
 //! **Search.** A path is a sequence of tiers up to some time. Its future depends only on the
 //! present tier, the end of the minimum storage duration, the start of the idle time and the expiry of a

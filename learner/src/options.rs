@@ -28,19 +28,19 @@ pub struct Options {
     pub charge_from_s: Option<u64>,
     /// Names of policies; empty means all.
     pub policies: Vec<String>,
-    /// One more policy.
+    /// A custom policy to simulate in addition.
     pub own_rule: Option<Arc<dyn RuleProgram>>,
     /// Also use tiers whose objects must be restored before they can be read.
     pub allow_archive: bool,
-    /// The lifecycle rules that the buckets have now, which are part of what is paid today.
+    /// The buckets' current lifecycle rules, which determine the current bill.
     pub present_rules: LifecycleFile,
     /// Who moves objects today: the provider, or the workers of a cluster, for which no rules are written.
     pub mover: Mover,
     /// New rules delete noncurrent versions after this many days. None: they delete none.
     pub versions_days: Option<u32>,
-    /// The budget of each bucket under `guarded`. None: a cluster's default.
+    /// The risk budget of each bucket under `guarded`. None: a cluster's default.
     pub budget: Option<NanoUsd>,
-    /// The files of a real bill, to be put beside what is paid today.
+    /// The files of a provider's real bill, to be compared with the computed one.
     pub bills: Vec<PathBuf>,
     pub invocation: Invocation,
     /// What it costs to send a gigabyte to its reader. None: nothing.
@@ -61,7 +61,7 @@ impl Options {
     }
 }
 
-/// What tests change as far as they need to.
+/// The default options for tests.
 #[cfg(test)]
 impl Default for Options {
     fn default() -> Self {

@@ -1,4 +1,4 @@
-//! HTML pages for people. Each is one file, for phones and wide screens, light and dark.
+//! Renders simulation and savings reports as HTML. Each page is one file, for phones and wide screens, light and dark.
 //!
 //! ```text
 //! mod       the report of a simulation, and what all pages share

@@ -1,6 +1,6 @@
-//! Finds the best tier for an object from its forecast: the costs of each tier until the next read
-//! and after it, with at most one move, at the beginning of any span. The object moves only if
-//! moving now is better than moving later or not at all.
+//! Chooses the cheapest tier for one object from its read forecast, which divides the next year into *spans* of days.
+//! It computes the expected cost of each tier until the next read and after it, with at most one move, at the beginning
+//! of any span. The object moves only if moving now is better than moving later or not at all.
 //!
 //! From the forecast on everything is in integers, so every node makes the same plan.
 //!
@@ -133,7 +133,7 @@ fn copy_rent(tier: &Costs, curve: &Curve, span: usize) -> i64 {
     expected(waits, tier.copy) * (bound(span + 1) - bound(span))
 }
 
-/// What the costs of an object that stays in its tier depend on.
+/// The state on which the costs of an object that stays in its tier depend.
 #[derive(Clone, Copy)]
 struct Stay {
     /// The rest of the minimum storage duration, and the idle time, in half days.

@@ -1,4 +1,4 @@
-//! Policies decide which tier an object lives in. They know only what happened before the decision.
+//! The tiering policies that the simulator compares. A policy chooses an object's tier, using only earlier events.
 
 pub mod policy;
 pub mod adaptive_ttl;
@@ -34,7 +34,7 @@ impl Policy for Stay {
     }
 }
 
-/// What a policy may learn from. It must use only what lies before each decision.
+/// The data that a policy may learn from. It must use only events before each decision.
 #[derive(Clone, Copy)]
 pub struct PolicyContext<'a> {
     pub objects: &'a dyn ObjectSource,
@@ -98,8 +98,8 @@ pub fn needs_forecasts(name: &str) -> bool {
     name == learned::NAME || name == learned::GUARDED_NAME
 }
 
-/// Creates a policy. None for `guarded`, which needs all objects at once, and for what the provider
-/// does by itself, which decides nothing.
+/// Creates a policy. None for `guarded`, which needs all objects at once, and for lifecycle rules, which the provider
+/// applies without decision points.
 pub fn by_name(name: &str, world: PolicyContext<'_>) -> Result<Option<Box<dyn Policy>>, Error> {
     let PolicyContext { objects, book, window, allowed } = world;
     Ok(Some(match name {

@@ -1,5 +1,5 @@
-//! What an object version costs with a given sequence of tiers. All charges come from here, whether
-//! a rule, a network or the optimum made the decisions.
+//! Computes the charges of an object version for a given sequence of tiers. All charges come from here, whether a rule,
+//! a network or the optimum made the decisions. Storage is priced per *tick*, a fixed fraction of a month.
 //!
 //! A move pays the rest of the minimum storage duration in the old tier, the transition into the new one and,
 //! unless the provider moves the object by itself, for reading all of it. Reading an archived object
@@ -18,7 +18,7 @@ use vaultaire_proto::prices::{Book, Tier};
 use crate::logs::Renewal;
 use crate::objects::history::{Life, Read, TierStep};
 
-/// All that is done with a version. Both lists are in time order.
+/// The moves of a version, and the renewals of its restored copies. Both lists are in time order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Itinerary {
     pub steps: Vec<TierStep>,
@@ -311,7 +311,8 @@ impl TierState {
         }
     }
 
-    /// What is owed after the end: by an object that goes on, the rest of its minimum storage duration.
+    /// The cost still owed at the end of the log: the rest of the minimum storage duration of an object that still
+    /// exists.
     pub fn owed(&self, prices: Prices<'_>) -> ExactAmount {
         if self.has_ended { ExactAmount::ZERO } else { self.early_delete_fee(prices) }
     }

@@ -1,6 +1,6 @@
-//! Recognises objects through which others are found, such as the indexes of known tools. They may
-//! be idle for months and then be needed at once, before anything else can be read. So they are
-//! never put where they would have to be restored.
+//! Recognises index objects by their keys: the metadata through which known backup and data lake tools find their other
+//! objects. They may be idle for months and then be needed at once, before anything else can be read. So they are never
+//! moved to an archive.
 
 /// Folders of such objects, anywhere in a key: of restic, Delta Lake, Apache Iceberg (and others
 /// that use the same name) and Apache Hudi.

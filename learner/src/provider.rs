@@ -1,4 +1,4 @@
-//! The providers that carry out lifecycle rules by themselves, and what they let rules do.
+//! The providers that offer lifecycle rules (Amazon, Azure and Google), and their limits on those rules.
 
 use vaultaire_proto::prices::{Book, Tier};
 
@@ -26,7 +26,7 @@ pub const GOOGLE_PREFIXES_MAX: usize = 50;
 pub const AZURE_RESTORED_DAYS: u32 = 7;
 
 impl Provider {
-    /// None: nobody moves the objects of this book by rules.
+    /// The provider of a price book. None: it offers no lifecycle rules.
     pub fn of(book: &Book) -> Option<Self> {
         [Self::Amazon, Self::Azure, Self::Google]
             .into_iter()
@@ -58,8 +58,8 @@ impl Provider {
         }
     }
 
-    /// Whether a rule can move objects to a tier. The tiers of the others that move objects by
-    /// themselves are a setting of the bucket or the account.
+    /// Whether a rule can move objects to a tier. Except at Amazon, automatic tiering is a setting of the bucket or
+    /// the account, and not a rule's destination.
     pub fn moves_to(self, tier: &Tier) -> bool {
         match self {
             Self::Amazon => true,

@@ -1,4 +1,4 @@
-//! The result of a simulation as it is serialized. Money is in nano-dollars.
+//! The report of a simulation as it is serialized: the bill and the saving of each policy. Money is in nano-dollars.
 
 pub mod series;
 
@@ -34,36 +34,36 @@ pub struct Report {
     pub tiers: Vec<String>,
     /// How often forecasts came true. None: there were none.
     pub calibration: Option<Calibration>,
-    /// After this many days a log shows what moves save.
+    /// The log length, in days, that is needed to show the savings of moves.
     pub days_enough: u64,
-    /// What is paid if nothing changes.
+    /// The bill if nothing changes.
     #[serde(skip)]
     pub today: Bill,
     pub optimum: Bill,
     pub all_hot: Bill,
     #[serde(serialize_with = "with_former_names")]
     pub policies: BTreeMap<String, Bill>,
-    /// Against what is paid today: of each policy, of `optimum` and of `all_hot`.
+    /// The savings of each policy, of `optimum` and of `all_hot`, compared with the current bill.
     pub savings: BTreeMap<String, Saving>,
 }
 
-/// How much less than today something costs.
+/// A saving compared with the current bill.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Saving {
     /// In the whole time that is charged.
     pub total_nanousd: i128,
     pub month_nanousd: i128,
     pub year_nanousd: i128,
-    /// From then on the sum of all that was paid is never higher than today. None: it ends higher.
+    /// The day from which the cumulative cost never exceeds that of the current setup. None: it ends higher.
     pub pays_back_after_days: Option<u64>,
-    /// By how much that sum was higher at most.
+    /// The most by which the cumulative cost exceeded it before.
     pub behind_most_nanousd: i128,
 }
 
 /// Days of a year of the calendar, in hundredths.
 const YEAR_DAYS_100: i128 = 36_525;
 
-/// What an amount of some days is in a month.
+/// Converts an amount for some days to a monthly one.
 pub fn per_month(amount: i128, days: u64) -> i128 {
     amount * YEAR_DAYS_100 / (100 * i128::from(days)) / 12
 }
@@ -71,8 +71,8 @@ pub fn per_month(amount: i128, days: u64) -> i128 {
 /// Rules wait this long before an object moves to the coldest tier.
 const LAST_MOVE_DAYS: u64 = 90;
 
-/// How long a log shows what moves save: until the last objects of its beginning have moved and have
-/// stayed in their tier for the shortest time that is charged there.
+/// The log length that is needed to show the savings of moves: until the objects from its beginning have made their
+/// last move, and have stayed for that tier's minimum storage duration.
 pub fn days_enough(book: &Book, allowed: &[usize]) -> u64 {
     let stays = allowed.iter().map(|tier| u64::from(book.tiers[*tier].min_duration_days));
     LAST_MOVE_DAYS + stays.max().unwrap_or(0)
@@ -84,7 +84,7 @@ impl Report {
         Window { from_s: self.charge_from, until_s: self.until }.days()
     }
 
-    /// What an amount of the whole time is in a year.
+    /// Converts an amount for the whole period to a yearly one.
     pub fn in_a_year(&self, amount: i128) -> i128 {
         amount * YEAR_DAYS_100 / (100 * i128::from(self.days()))
     }
@@ -164,7 +164,7 @@ impl Report {
         all.map(|(name, bill)| (name.to_owned(), self.saving(bill))).collect()
     }
 
-    /// What the reader of the results should know. Empty: they are as good as they look.
+    /// Warnings about the reliability of the results. Empty: there are none.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         if self.days() < self.days_enough {
@@ -206,13 +206,13 @@ pub struct Bill {
     pub guard: Option<GuardFigures>,
 }
 
-/// What the guard reports for each bucket besides its bill.
+/// The risk budget figures of the policy `guarded` for each bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct GuardFigures {
-    /// The loss budget: by default what three months of hot storage cost, when the bucket held most.
+    /// The risk budget: by default three months of hot storage at the bucket's largest size.
     pub budget_nanousd: BTreeMap<String, i128>,
-    /// What objects lost beyond the risks of their moves, mainly by being read more than once before
-    /// they were back. The budget does not cover it.
+    /// The losses that exceeded the risks of the moves, mainly from objects that were read more than once before they
+    /// returned to the hot tier. The budget does not cover them.
     pub excess_nanousd: BTreeMap<String, i128>,
     /// Always zero, for programs that look for it.
     pub switching_nanousd: BTreeMap<String, i128>,
@@ -303,8 +303,8 @@ impl Bill {
     }
 }
 
-/// How much less some restores cost at a tier's slowest speed. What their requests did not cost was
-/// paid for their bytes.
+/// How much less some restores would cost at a tier's slowest speed. The amount paid beyond their request fees is
+/// attributed to their bytes.
 fn slow_saving(tier: &Tier, count: u64, paid: i128) -> Option<i128> {
     let (used, slowest) = (
         tier.restore?,

@@ -1,4 +1,5 @@
-//! What a move costs, and what it can lose.
+//! Computes the fee and the *risk* of a move between tiers. The risk is the move's loss if the forecast is wrong and
+//! the object is read again. It is charged against the bucket's risk budget.
 
 use vaultaire_proto::prices::calendar::MONTH_TICKS;
 use vaultaire_proto::prices::card::ObjectPrices;

@@ -27,7 +27,7 @@ pub trait Record: Sized {
     type Key: Ord + Debug;
 
     fn key(&self) -> Self::Key;
-    /// The order of the keys. Where these are dear to make, records are compared directly.
+    /// Compares by key. An implementation can compare records directly if its keys are expensive to build.
     fn order(&self, other: &Self) -> Ordering {
         self.key().cmp(&other.key())
     }

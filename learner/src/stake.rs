@@ -1,4 +1,5 @@
-//! What a move between tiers saves and risks.
+//! The *stake* of a planned move between tiers: its expected saving and its risk (worst-case loss). Plans rank moves by
+//! the ratio of the two.
 
 use std::cmp::Ordering;
 
@@ -27,7 +28,7 @@ impl Stake {
         moving.map(|plan| Self::of_plan(view, &allowed, &plan)).transpose()
     }
 
-    /// The same for a tier that a rule has chosen. The move may well be expected to lose.
+    /// The same for a tier that a custom policy has chosen. The move may be expected to lose money.
     pub fn of_rule(view: ObjectView<'_>, tier: usize) -> Result<Option<Self>, Error> {
         let allowed = learned::allowed(view);
         let situation = learned::situation(view, &allowed).filter(|_| tier != view.tier);
@@ -46,7 +47,7 @@ impl Stake {
         Ok(Self { to, saves: rounded(book, saved)?, risk: rounded(book, risk(view, to))? })
     }
 
-    /// What saves more for its risk comes first. A risk of zero counts as one nano-dollar.
+    /// Orders moves by saving per risk, best first. A risk of zero counts as one nano-dollar.
     pub fn by_merit(self, other: Self) -> Ordering {
         let saves = |own: Self, than: Self| i128::from(own.saves) * i128::from(than.risk.max(1));
         saves(other, self).cmp(&saves(self, other))

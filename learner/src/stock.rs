@@ -1,5 +1,5 @@
-//! The objects that exist now, sorted like a digest. They come from a cluster's rows, from a listing or from an
-//! inventory, in any order.
+//! The *stock*: the objects that currently exist, sorted by bucket and key so that a plan can merge them with the
+//! sorted access log. They come from a cluster's catalog, a listing or an inventory, in any order.
 
 use std::cmp::Ordering;
 use std::io::{self, Read};
@@ -17,7 +17,7 @@ use crate::spill::spool::Spool;
 /// Some 40 MiB with keys of the usual length.
 const IN_MEMORY_MAX: usize = if cfg!(test) { 500 } else { 128 << 10 };
 
-/// Times are those of the log.
+/// One current object. Times are by the access log's clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StockedObject {
     /// Its number among the buckets of a plan.

@@ -1,4 +1,4 @@
-//! Text, money, sizes and shares as pages show them.
+//! Formats text, money, sizes and percentages for HTML reports.
 
 /// Names come from the log, so they may contain HTML.
 pub fn escaped(text: &str) -> String {

@@ -1,5 +1,5 @@
-//! Generates access logs of known kinds of workload from a seed. Policies are tuned and judged on
-//! them, so the same options give the same bytes on every machine, whatever is held out.
+//! Generates synthetic access logs of known kinds of workload from a seed. Policies are tuned on one part and evaluated
+//! on a held-out part, so the same options give the same bytes on every machine, whatever is held out.
 //!
 //! ```text
 //! options     what to generate                         purpose     a stream of random numbers for each

@@ -1,5 +1,5 @@
-//! Everything that an owner can do, as one list with the largest saving first: what it brings in a
-//! month, and the commands that do it.
+//! Builds the list of cost-saving actions that `simulate` recommends to a bucket owner, with the largest saving first.
+//! Each action has its monthly saving and the commands that carry it out.
 
 use std::cmp::Reverse;
 
@@ -19,17 +19,17 @@ const VERSION_DAYS: u32 = 30;
 /// Commands are spelt out for this many buckets.
 pub(super) const BUCKETS_MAX: usize = 3;
 
-/// What saves less than this part of the bill is not worth a line.
+/// An action is not listed if it saves less than the bill divided by this number.
 pub const WORTHWHILE_PART: i128 = 200;
 
 /// A smaller monthly saving is shown as $0.00.
 pub const SAVING_MIN_NANOUSD: i128 = 5_000_000;
 
-/// The files that commands name if the owner has named none.
+/// The file names that commands use if the owner has given none.
 const RULES_PATH: &str = "rules.json";
 pub const PRESENT_PATH: &str = "present.json";
 
-/// A book without a price for sending.
+/// A price book without egress fees.
 const FREE_EGRESS_BOOK: &str = "cloudflare-r2";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -51,7 +51,7 @@ pub struct Action {
     pub what: ActionKind,
     pub title: String,
     pub month_nanousd: i128,
-    /// All of this is at stake, and how much of it is saved depends on the owner's programs.
+    /// The amount is an upper bound. The actual saving depends on the owner's applications.
     pub is_at_most: bool,
     pub details: String,
     pub commands: Vec<String>,
@@ -86,8 +86,8 @@ impl Action {
     }
 }
 
-/// What needs nothing but the provider. Sending is among it only if the log `has_addresses`, as all
-/// readers may well be in the bucket's own region.
+/// The actions that need only the provider. Egress is included only if the log `has_addresses`, since otherwise all
+/// readers may be in the bucket's own region.
 pub fn all(advice: &Advice, options: &Options, has_addresses: bool) -> Vec<Action> {
     let Some(provider) = advice.rules_provider else { return Vec::new() };
     let writer = Writer { advice, provider, invocation: &options.invocation };
@@ -217,7 +217,7 @@ impl Writer<'_> {
         self.advice.change.buckets.len() == 1 || self.provider == Provider::Azure
     }
 
-    /// Prints the present rules as `--lifecycle` reads them: for several buckets, under each name.
+    /// The command that prints the current rules as `--lifecycle` reads them: for several buckets, under each name.
     pub fn fetch_rules(&self, is_one_file: bool) -> String {
         if is_one_file {
             return self.provider.fetch_command(self.buckets().next().unwrap_or_default());
@@ -229,8 +229,8 @@ impl Writer<'_> {
         )
     }
 
-    /// Writes the file unless that was done, and puts it in force. A file replaces all rules, so those
-    /// that a bucket has are fetched first.
+    /// The commands that write the rule file, unless that was done, and apply it. A file replaces all rules, so the
+    /// bucket's current rules are fetched first.
     fn set_rules(&self, versions_days: Option<u32>) -> Vec<String> {
         let (change, Invocation { inputs, options, rules_path }) =
             (&self.advice.change, self.invocation);
@@ -248,7 +248,7 @@ impl Writer<'_> {
         }
         match (path.ends_with(".tf"), is_one_file) {
             (true, _) => {
-                // Google's rules are no resource of their own.
+                // In Terraform, Google's rules are a part of the bucket resource.
                 let moving = format!("# first move what {} holds into your google_storage_bucket", quoted(path));
                 commands.extend((self.provider == Provider::Google).then_some(moving));
                 commands.push("terraform apply".to_owned());

@@ -1,5 +1,6 @@
-//! What a change of rules is worth for a group of objects in the coming year. It is worked out by the
-//! earlier part of the log and by its last third, and only what both bear out counts.
+//! Estimates how much a change of lifecycle rules saves in the next year for one group of similar objects, and rejects
+//! unsafe rules. The saving is estimated twice, from the first two thirds of the access log and from its last third,
+//! and the lower estimate counts.
 
 use std::collections::BTreeSet;
 use std::ops::{Add, Sub};
@@ -12,27 +13,27 @@ use crate::advice::tree::Folder;
 use crate::advice::usage::{Group, PARTS, Period, SIZES_BYTES, Usage};
 use crate::lifecycle::{Lifecycle, Transition};
 
-/// A log that shows no read has not proved that none comes. Each rule has to bear this many reads of
-/// every object in each stretch of the log's length. No log counts for less than two months.
+/// A safety margin, since a log without reads does not prove that none will come. Each rule must still pay if every
+/// object is read this many more times per log length. A shorter log counts as two months long.
 const DOUBTED_READS: f64 = 1.0;
 const DOUBTED_DAYS_MIN: f64 = 61.0;
 
 /// A shorter log proves too little for a tier that needs restores.
 const ARCHIVE_LOG_DAYS_MIN: f64 = 90.0;
 
-/// An amount in nano-dollars, by the earlier part of the log and by the later one.
+/// Two estimates in nano-dollars: from the earlier part of the log, and from the later one.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Worth([f64; 2]);
 
-/// What is known of all buckets alike.
+/// The inputs that are the same for all buckets.
 #[derive(Clone, Copy, Debug)]
 pub struct Evidence<'a> {
     pub book: &'a Book,
-    /// It is empty if there is no log.
+    /// The period of the log. It is empty if there is no log.
     pub period: Period,
 }
 
-/// A group of a folder, ready to be priced.
+/// A group of objects in one folder that rules cannot distinguish, ready to be priced.
 pub struct Subject<'a> {
     evidence: Evidence<'a>,
     rules: &'a Lifecycle,
@@ -40,14 +41,14 @@ pub struct Subject<'a> {
     usage: &'a Usage,
     /// The highest age that an object of its folder has reached.
     oldest_days: u64,
-    /// The reads of each object in a day that no log announces.
+    /// The additional reads per object and day that are assumed as a safety margin.
     doubted_reads: f64,
     habits: [Habits; 2],
     present: Fate,
 }
 
 impl Worth {
-    /// Of a rule that must not be written, whatever it saves elsewhere.
+    /// The value of a rule that must not be written, whatever it saves elsewhere.
     const BARRED: Self = Self([f64::NEG_INFINITY; 2]);
 
     pub fn proved(self) -> f64 {
@@ -106,7 +107,7 @@ impl<'a> Evidence<'a> {
     }
 }
 
-/// What those of the present rules that go on moving do with a group.
+/// The transitions and expiry that the current rules apply to a group. Only rules selected by `moves` transition it.
 fn fate(
     book: &Book,
     (rules, group): (&Lifecycle, &Group),
@@ -127,7 +128,8 @@ impl Subject<'_> {
         &self.present
     }
 
-    /// Its fate under a new file, which moves no small objects unless a rule names their size.
+    /// The group's transitions and expiry under a new rule file, which moves small objects only if a rule names their
+    /// size.
     pub fn fate(&self, dropped: &BTreeSet<usize>, added: &[Transition]) -> Fate {
         let kept = |origin| !dropped.contains(&origin);
         let mut fate = fate(self.evidence.book, (self.rules, self.group), kept, false);
@@ -136,7 +138,7 @@ impl Subject<'_> {
         Fate { expires_days: self.present.expires_days, ..fate }
     }
 
-    /// The places in their file of the present rules that move its objects.
+    /// The indexes, in their file, of the current rules that move the group's objects.
     pub fn movers(&self) -> impl Iterator<Item = usize> {
         let rules = self.group.rules.iter().map(|place| &self.rules.rules[*place]);
         rules.filter(|rule| !rule.transitions.is_empty()).map(|rule| rule.origin)
@@ -147,8 +149,8 @@ impl Subject<'_> {
         forecast::year(self.evidence.book, (self.usage, &habits), &self.present, fate)
     }
 
-    /// What a year costs with all that is owed at its end. Fees count twice, so that a move has to
-    /// pay for itself in half of it.
+    /// The cost of a year, including the minimum storage duration that remains at its end. Transition fees count twice,
+    /// so that a move must pay for itself in half a year.
     pub fn cost(&self, fate: &Fate) -> Worth {
         self.cost_of(self.usage, fate)
     }
@@ -158,7 +160,7 @@ impl Subject<'_> {
         self.cost_of(&self.all_hot(), fate)
     }
 
-    /// What a year costs with everything in the hot tier. It is the same before and after a change.
+    /// The cost of a year with everything in the hot tier. It is the same before and after a change.
     pub fn unruled(&self) -> f64 {
         let fate = Fate { transitions: Vec::new(), expires_days: self.present.expires_days };
         forecast::year(self.evidence.book, (&self.all_hot(), &self.habits[1]), &fate, &fate)
@@ -174,7 +176,7 @@ impl Subject<'_> {
         }))
     }
 
-    /// Its objects as if they were in the hot tier.
+    /// The group's objects as if they were in the hot tier.
     fn all_hot(&self) -> Usage {
         let mut hot = Usage::default();
         for ((_, ages), stock) in &self.usage.stock {
@@ -183,7 +185,7 @@ impl Subject<'_> {
         hot
     }
 
-    /// What a schedule saves besides the present rules that stay, by which the group costs `rest`.
+    /// The saving from adding a schedule to the current rules that are kept, under which the group costs `rest`.
     pub fn gain(
         &self,
         (dropped, rest): (&BTreeSet<usize>, Worth),
@@ -197,7 +199,7 @@ impl Subject<'_> {
         if schedule.iter().all(|transition| self.is_outlived(*transition)) {
             return gain;
         }
-        // Objects may be deleted just beyond the highest age that anybody has seen.
+        // Assume the worst case: objects are deleted just beyond the highest observed age.
         let oldest_days = u32::try_from(self.oldest_days).unwrap_or(u32::MAX);
         let expires_days =
             Some(fate.expires_days.map_or(oldest_days, |days| days.min(oldest_days)));
@@ -206,7 +208,7 @@ impl Subject<'_> {
         Worth([0, 1].map(|part| gain.0[part].min(least.0[part])))
     }
 
-    /// Whether objects are known to live until a move has had its time.
+    /// Whether objects are known to outlive a transition plus the tier's minimum storage duration or first idle period.
     fn is_outlived(&self, transition: Transition) -> bool {
         let tier = &self.evidence.book.tiers[transition.tier];
         let idle_days = tier.native.as_ref().and_then(|native| native.steps.first());
@@ -214,8 +216,8 @@ impl Subject<'_> {
         self.oldest_days >= u64::from(transition.days + days)
     }
 
-    /// Whether a move may leave readers before an object that has to be restored. It does not if
-    /// nobody reads, or if reads end before the move and objects have rested as long again.
+    /// Whether a transition might archive objects that clients still read. It is safe if the log is long enough and has
+    /// no reads, or if reads stop before the transition's age and objects have then been idle for as long again.
     fn may_lock_out(&self, transition: Transition) -> bool {
         let has_rested = |read_days: u64| {
             let rested_days = self.usage.oldest_days.saturating_sub(read_days);

@@ -1,5 +1,5 @@
-//! What is on a bill whatever tier the objects are in: lists and other requests, sending to the
-//! internet, noncurrent versions and the parts of unfinished uploads.
+//! Computes the costs that do not depend on the choice of tier: LIST and other requests, egress to the internet,
+//! noncurrent versions, and the parts of incomplete multipart uploads.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ use crate::pricing::{ChargeKind, Meter};
 use crate::report::per_month;
 use crate::text::{grouped, size};
 
-/// The destination in a price book that readers are taken to be in.
+/// The egress destination in a price book that is assumed for all readers.
 const INTERNET: &str = "internet";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -40,9 +40,9 @@ pub struct Beside {
     /// Requests, versions or uploads, and their bytes.
     pub count: u64,
     pub bytes: u64,
-    /// In the time that is charged.
+    /// The cost over the billed period.
     pub total_nanousd: i128,
-    /// For what is stored, in a month from now on. For the rest, in an average month of the log.
+    /// For storage, the cost of the next month. For other kinds, the cost of an average month of the log.
     pub month_nanousd: i128,
 }
 
@@ -77,7 +77,7 @@ impl Beside {
 }
 
 impl NoncurrentVersions {
-    /// What they cost in a month, each where it is.
+    /// Computes their monthly cost, each in its own storage class.
     pub fn of(book: &Book, stats: &InventoryStats) -> Result<Self, Error> {
         let month = |(class, bytes): (&String, &u64)| {
             book.for_bytes(book.tiers[tier_of(book, class)].storage, *bytes)
@@ -99,7 +99,7 @@ impl NoncurrentVersions {
 }
 
 impl<'a> Besides<'a> {
-    /// `sent_bytes` is what reads sent on each day.
+    /// `sent_bytes` has the bytes that reads sent on each day.
     pub fn new(survey: &'a Survey<'a>, sent_bytes: &BTreeMap<u64, u128>) -> Self {
         let mut besides = Self { survey, kinds: BTreeMap::new() };
         besides.add_requests();
@@ -113,7 +113,7 @@ impl<'a> Besides<'a> {
         self.kinds.values().map(|(ledger, _)| ledger)
     }
 
-    /// The dearest comes first.
+    /// Returns the costs, the largest first.
     pub fn listed(&self) -> Result<Vec<Beside>, Error> {
         let (book, mut listed) = (self.survey.book, Vec::new());
         for (ledger, beside) in self.kinds.values() {
@@ -173,8 +173,8 @@ impl<'a> Besides<'a> {
         }
     }
 
-    /// What went to private addresses has stayed at the provider. Where the owner has named a
-    /// destination, sending is in today's bill.
+    /// Adds egress, except to private addresses, which are within the provider. If the owner has named a destination,
+    /// egress is already in the current bill.
     fn add_egress(&mut self, sent_bytes: &BTreeMap<u64, u128>) {
         let Survey { log, book, options, .. } = *self.survey;
         let price = book.egress.iter().find(|(name, _)| name == INTERNET);
@@ -196,7 +196,7 @@ impl<'a> Besides<'a> {
         }
     }
 
-    /// Nothing tells since when they are former ones, so they count for all of the time.
+    /// It is unknown when these versions became noncurrent, so they are charged for the whole period.
     fn add_noncurrent_versions(&mut self) {
         let Survey { log, book, window, .. } = *self.survey;
         let mut versions = log.stats.inventory.noncurrent_versions;
@@ -213,7 +213,7 @@ impl<'a> Besides<'a> {
         }
     }
 
-    /// Only those are counted that are left at the end and are too old to be still under way.
+    /// Counts only the uploads that are incomplete at the end of the log, and too old to be still in progress.
     fn add_uploads(&mut self) {
         let Survey { log, book, window, options, .. } = *self.survey;
         let abandoned_s = |(bucket, begun_s): (u32, u64)| {

@@ -1,5 +1,5 @@
-//! Sums the rows of an inventory by folder as they are read, for an owner who has no log. No object is
-//! kept, so the memory does not grow with the bucket.
+//! Sums an inventory by folder (key prefix) while it is read, so that lifecycle rules can be recommended without an
+//! access log. No object is kept, so memory use does not grow with the bucket.
 
 use std::collections::{HashMap, HashSet};
 
@@ -23,7 +23,7 @@ use crate::logs::versions::VersionSorter;
 /// How many names are remembered to find objects that are listed twice.
 const NAMES_MAX: usize = 1 << 20;
 
-/// A column with more names is not one of storage classes.
+/// A column with more distinct values cannot be a column of storage classes.
 const CLASSES_MAX: usize = 255;
 
 /// Objects of unknown age count as this old, so that rules move them.
@@ -33,7 +33,7 @@ pub struct Census<'a> {
     book: &'a Book,
     present: &'a LifecycleFile,
     today_s: u64,
-    /// The time at which the present table tells ages.
+    /// The time from which ages in the current inventory file are computed.
     listed_s: u64,
     buckets: Vec<(String, Lifecycle)>,
     bucket_numbers: HashMap<String, u32>,
@@ -45,13 +45,13 @@ pub struct Census<'a> {
     names: HashSet<u64>,
     repeated: u64,
     former: VersionSorter,
-    /// Why a row could not be counted. No later one is.
+    /// The error that prevented a row from being counted. No later row is counted.
     unkept: Option<Error>,
     stats: InventoryStats,
 }
 
 impl<'a> Census<'a> {
-    /// Ages count until `today_s`, unless an inventory tells its own date.
+    /// Ages are computed as of `today_s`, unless an inventory has its own date.
     pub fn new(book: &'a Book, present: &'a LifecycleFile, today_s: u64) -> Self {
         Self {
             book,

@@ -1,5 +1,5 @@
-//! Chooses the rules of a file: for each folder one schedule or rules for its children, which of the
-//! present rules stay, and all that within the provider's limits.
+//! Chooses the lifecycle rules to recommend, within the provider's limits. Each folder (key prefix) gets either one
+//! schedule of transitions or separate rules for its children. It also decides which of the current rules to keep.
 
 use std::collections::BTreeSet;
 
@@ -12,17 +12,18 @@ use crate::lifecycle::change::Change;
 use crate::lifecycle::json;
 use crate::provider::Provider;
 
-/// What a change must save, as a share of what its objects cost without any rule: a new rule, and any
-/// change of what present rules do. The second keeps advice from changing with each new log.
+/// The minimum saving of a new rule, and of a change to current rules, as a share of the objects' cost without any
+/// rule. The second limit keeps the advice from changing with each new log.
 const NEW_SHARE: f64 = 0.02;
 const CHANGE_SHARE: f64 = 0.04;
 
-/// How much more than one rule for a folder those for its children must save, and a later schedule
-/// than a simpler one.
+/// The additional saving required to prefer rules for a folder's children to one rule for the folder, and to prefer a
+/// schedule to a simpler one.
 const SPLIT_SHARE: f64 = 0.03;
 const SCHEDULE_SHARE: f64 = 0.005;
 
-/// A rule that makes a child dearer by this share is left to the other children where that costs nothing.
+/// If a folder's rule raises a child's cost by this share, only the other children get rules, provided that costs
+/// nothing.
 const HARM_SHARE: f64 = 0.5;
 
 #[derive(Clone, Copy)]
@@ -30,17 +31,17 @@ pub struct Chooser<'a, 'b> {
     pub evidence: Evidence<'a>,
     pub provider: Provider,
     pub schedules: &'a [Schedule],
-    /// The change without new rules for moves.
+    /// The change to the rule file before any new transition rules are added.
     pub base: &'b Change,
 }
 
-/// What each schedule saves in a folder and all within it, and the best rules there.
+/// The saving of each schedule in a folder and its descendants, and the best rules for them.
 struct Appraised<'a> {
     /// By schedule and range of sizes.
     gains: Vec<[Worth; SIZES_BYTES.len()]>,
-    /// What it costs without any rule.
+    /// The cost without any rule.
     unruled: f64,
-    /// Whether present rules that stay move some of it.
+    /// Whether a current rule that is kept moves some of the objects.
     is_ruled: bool,
     picks: Vec<Pick<'a>>,
 }
@@ -57,14 +58,16 @@ impl<'a> Chooser<'a, '_> {
         whole
     }
 
-    /// Adds to the present rules that do no harm, or replaces those that better ones would cover.
+    /// Plans one rule file. It either adds to the harmless current rules, or replaces those that better ones would
+    /// cover.
     fn plan_file(self, buckets: &'a [Bucket]) -> Plan<'a> {
         let droppable = self.droppable(buckets);
         let adding = self.plan_without(buckets, self.harmful(buckets, &droppable));
         if adding.dropped == droppable {
             return adding;
         }
-        // A rule whose objects have all moved seems to save nothing more, and has to stay for new ones.
+        // Drop only the rules that a new one covers. A rule whose objects have all moved appears to save nothing, but
+        // is still needed for new objects.
         let mut replaced = adding.dropped.clone();
         for pick in self.plan_without(buckets, droppable.clone()).picks {
             let subjects = pick
@@ -82,7 +85,7 @@ impl<'a> Chooser<'a, '_> {
         let overlaps = |pick: &Pick<'_>| {
             pick.folder.all().any(|folder| self.is_ruled(pick.bucket, folder, &adding.dropped))
         };
-        // Where a rule has to be overruled anyway, fewer rules are easier to read.
+        // If a new rule overlaps a current one anyway, prefer replacing it: fewer rules are easier to read.
         let margin = if adding.picks.iter().any(overlaps) { -SCHEDULE_SHARE } else { CHANGE_SHARE };
         let is_better = replacing.worth > adding.worth + margin * unruled;
         if is_better && !replacing.picks.is_empty() { replacing } else { adding }
@@ -94,7 +97,7 @@ impl<'a> Chooser<'a, '_> {
         })
     }
 
-    /// Whether a present rule that stays is for a folder, if only for objects of other sizes.
+    /// Whether a current rule that is kept applies to a folder, even if only to objects of other sizes.
     fn is_ruled(self, bucket: &Bucket, folder: &Folder, dropped: &BTreeSet<usize>) -> bool {
         let admits =
             |place: &usize| folder.usage.groups.keys().any(|group| group.rules.contains(place));
@@ -104,8 +107,8 @@ impl<'a> Chooser<'a, '_> {
         })
     }
 
-    /// The present rules of which everything is known: what they do, and to which objects. Without a
-    /// log nothing speaks against any.
+    /// The current rules that may be dropped, because their effect and all their objects are known. Without a log there
+    /// is no evidence against any rule.
     fn droppable(self, buckets: &'a [Bucket]) -> BTreeSet<usize> {
         let is_seen = |name: &Option<String>| match name {
             Some(name) => buckets.iter().any(|bucket| bucket.name == *name),
@@ -120,8 +123,8 @@ impl<'a> Chooser<'a, '_> {
         movers.filter(|origin| self.evidence.has_log() && is_known(origin)).collect()
     }
 
-    /// The present rules that cost more than they save, also on objects that they have not moved yet.
-    /// Otherwise a rule would be dropped for having done its work.
+    /// The current rules that cost more than they save, even if no object had moved yet. Without that second test, a
+    /// rule would be dropped just because it has already moved its objects.
     fn harmful(self, buckets: &'a [Bucket], droppable: &BTreeSet<usize>) -> BTreeSet<usize> {
         let ruled = self.subjects(buckets).filter(|subject| subject.movers().next().is_some());
         let (ruled, mut dropped): (Vec<Subject<'_>>, _) = (ruled.collect(), BTreeSet::new());
@@ -164,7 +167,7 @@ impl<'a> Chooser<'a, '_> {
         Plan { worth: rest.proved() + worth(&picks), picks, dropped }
     }
 
-    /// Those rules that save most, as many as the provider takes.
+    /// Selects the rules that save most, up to the provider's limit.
     fn fitting(
         self,
         buckets: &[Bucket],
@@ -273,8 +276,8 @@ fn from_size(gains: &[Worth], sizes: usize) -> f64 {
     gains[sizes..].iter().fold(Worth::default(), |sum, gain| sum + *gain).proved()
 }
 
-/// A bucket with a single folder has its rule for that, since nothing is known of others to come. A
-/// number in its name may well change.
+/// If a bucket has a single folder, the rule is restricted to it, since nothing is known of future folders. This does
+/// not apply if a number in the folder's name may change.
 fn narrowed(folder: &Folder) -> &Folder {
     let is_lasting = |only: &Folder| {
         !only.is_unnamed && !only.prefix.contains(|letter: char| letter.is_ascii_digit())

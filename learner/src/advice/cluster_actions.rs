@@ -1,4 +1,4 @@
-//! The actions that need a cluster: compression, packs and automatic tiering.
+//! Adds the recommendations that need a Vaultaire cluster to the cost advice: compression, packs and automatic tiering.
 
 use std::cmp::Reverse;
 
@@ -17,7 +17,8 @@ use crate::report::{Report, per_month};
 use crate::text::{money, share};
 
 impl Advice {
-    /// Adds compression and packs, if they are worth a line. A cluster's own log has the sizes after them.
+    /// Adds compression and packs, if they save enough to be listed. The sizes in a cluster's own log already reflect
+    /// both.
     pub(super) fn add_compact(&mut self, book: &Book, options: &Options, buckets: &[Bucket]) {
         if options.mover == Mover::Provider {
             let both = compact::compression(book, buckets).into_iter().chain(compact::packs(
@@ -42,7 +43,7 @@ impl Advice {
         });
     }
 
-    /// Saves the current rules of the buckets for `--lifecycle`. None: the provider has no rules.
+    /// The command that saves the buckets' current rules for `--lifecycle`. None: the provider has no rules.
     pub fn fetch_rules_command(&self) -> Option<String> {
         let invocation = Invocation::default();
         let writer =
@@ -50,7 +51,7 @@ impl Advice {
         Some(format!("{} > {PRESENT_PATH}", writer.fetch_rules(writer.is_one_file())))
     }
 
-    /// Adds what a cluster would have saved beyond the provider's rules, if that is worth a line.
+    /// Adds a cluster's saving beyond the provider's lifecycle rules, if it is large enough to be listed.
     pub fn add_cluster(&mut self, report: &Report) {
         let (Some(bill), Some(logged)) = (report.policies.get(guard::NAME), &self.logged) else {
             return;

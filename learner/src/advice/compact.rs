@@ -1,5 +1,5 @@
-//! What a cluster would save by storing the same objects more compactly: compressed, or in packs. Both are
-//! against today's storage, so neither adds to what rules save on the same objects.
+//! Estimates how much a cluster would save by compressing objects, or by combining small ones into packs. Both savings
+//! are relative to the current storage cost, so neither can be added to the saving of lifecycle rules.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +14,10 @@ use crate::lifecycle::commands::quoted;
 use crate::provider::Provider;
 use crate::text::{grouped, money, size};
 
-/// What is left of tables, which shrink least of all text that was measured.
+/// The assumed compressed size of text, as a share. It is that of tables, which compressed least in measurements.
 const TEXT_SHARE: f64 = 0.4;
 
-/// Younger objects are taken to be in use.
+/// Younger objects are assumed to be in use.
 const RESTING_DAYS_MIN: u64 = 30;
 
 /// In nano-dollars.
@@ -48,7 +48,7 @@ pub fn compression(book: &Book, buckets: &[Bucket]) -> Option<Action> {
     )
 }
 
-/// For the tier where they save most.
+/// The action that packs small objects into the tier where that saves most.
 pub fn packs(book: &Book, allowed: &[usize], buckets: &[Bucket]) -> Option<Action> {
     let is_azure = Provider::of(book) == Some(Provider::Azure);
     let takes_packs = |tier: &usize| {
@@ -67,7 +67,7 @@ pub fn packs(book: &Book, allowed: &[usize], buckets: &[Bucket]) -> Option<Actio
 fn packs_in(book: &Book, to: usize, buckets: &[Bucket]) -> Option<Action> {
     let (mut saving, mut packed) = (Saving::default(), book.clone());
     packed.tiers[to].takes_packs = true;
-    // Only the first range of sizes is out of the reach of rules.
+    // Lifecycle rules can move all objects except those in the smallest size range.
     for (bucket, _, usage) in usages(buckets).filter(|(_, sizes, _)| *sizes == 0) {
         let rests_days = usage.oldest_read_days.map_or(0, |days| days + 1).max(RESTING_DAYS_MIN);
         for (_, stock) in usage
@@ -97,7 +97,7 @@ fn packs_in(book: &Book, to: usize, buckets: &[Bucket]) -> Option<Action> {
 }
 
 impl<'a> Saving<'a> {
-    /// Leaves out what does not pay within a year.
+    /// Adds a monthly saving and its one-time fee, unless the fee is not recovered within a year.
     fn add(&mut self, bucket: &'a str, stock: &Stock, month: f64, fee: f64) {
         if month > fee / 12.0 {
             self.stock.add(*stock);
@@ -133,13 +133,13 @@ impl<'a> Saving<'a> {
     }
 }
 
-/// What storing this share of each object costs.
+/// The monthly cost of storing this share of each object.
 fn month(book: &Book, tier: usize, stock: &Stock, share: f64) -> f64 {
     let day = Tariff::of(book, tier, stock.mean_bytes() * share).storage_after(stock.mean_days());
     day * Tariff::month_days(book) * stock.objects as f64
 }
 
-/// Each with its bucket and its range of sizes.
+/// The usage of all groups, each with its bucket and its size range.
 fn usages(buckets: &[Bucket]) -> impl Iterator<Item = (&str, usize, &Usage)> {
     buckets.iter().flat_map(|bucket| {
         let groups = bucket.root.all().flat_map(|folder| &folder.usage.groups);

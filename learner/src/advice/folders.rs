@@ -1,30 +1,30 @@
-//! Numbers the folders of buckets as far as lifecycle rules can tell them apart: by the beginning of a
-//! key, up to its second folder. Folders that are named by date count as one.
+//! Assigns numbers to the folders (key prefixes) for which lifecycle rules may be recommended, up to two levels deep.
+//! Folders that are named by date count as one.
 
 use std::collections::HashMap;
 
 /// How many leading folders of a key are told apart.
 const DEPTH_MAX: usize = 2;
 
-/// The most folders, in all and within one other. What lies in further ones counts for the folder
-/// around them. No provider takes more than a thousand rules.
+/// The maximum number of folders, in total and per parent. Objects in further folders count towards the parent. No
+/// provider accepts more than a thousand rules.
 const COUNT_MAX: usize = 4_096;
 const CHILDREN_MAX: [usize; DEPTH_MAX] = [1_024, 256];
 
-/// What every year begins with for which a rule is written.
+/// The first digits of a year, by which dated folders are recognized.
 const CENTURY: &str = "20";
 
-/// A folder comes after the one around it.
+/// All folders. A folder has a higher number than its parent.
 #[derive(Debug, Default)]
 pub struct Folders {
-    /// The folder that is all of a bucket, by the bucket's number.
+    /// The root folder of each bucket, by the bucket's number.
     pub roots: Vec<usize>,
     pub all: Vec<NumberedFolder>,
 }
 
 #[derive(Debug, Default)]
 pub struct NumberedFolder {
-    /// What its keys begin with. It ends with a slash, or with the century of many dated folders.
+    /// The key prefix. It ends with a slash, or with the century if it covers many dated folders.
     pub prefix: String,
     /// By the text that follows the prefix.
     pub children: HashMap<String, usize>,
@@ -67,8 +67,8 @@ impl Folders {
     }
 }
 
-/// The names of a key's folders, and whether each is one. A date ends them. The name of an object may
-/// begin like dated folders, whose rule it then shares.
+/// The components of a key, and whether each is a folder. A date is the last component. An object whose name begins
+/// like dated folders shares their rule.
 fn names(key: &str) -> impl Iterator<Item = (&str, bool)> {
     let mut is_over = false;
     key.split_inclusive('/').take(DEPTH_MAX).map_while(move |name| {

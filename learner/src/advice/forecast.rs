@@ -1,5 +1,5 @@
-//! What the objects of a group will cost in each of the coming months under some rules: those that are
-//! there grow older, new ones come, and all keep the habits of their age.
+//! Forecasts the cost of a group of objects under given lifecycle rules, for each of the next twelve months. Existing
+//! objects age, new ones are written, and all are read and deleted at the rates observed for their age (`Habits`).
 
 use vaultaire_proto::prices::Book;
 
@@ -14,7 +14,7 @@ pub const MONTHS: usize = 12;
 /// Objects are written at noon on average.
 const NEW_DAYS: f64 = 0.5;
 
-/// What rules do with the objects of a group.
+/// The transitions and the expiry that rules apply to the objects of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Fate {
     /// By age.
@@ -22,7 +22,7 @@ pub struct Fate {
     pub expires_days: Option<u32>,
 }
 
-/// In nano-dollars, from now until the end of some month.
+/// Cumulative costs in nano-dollars, from now until the end of some month.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Costs {
     pub paid: f64,
@@ -30,7 +30,7 @@ pub struct Costs {
     pub owed: f64,
     /// The part of `paid` that is for moves.
     pub fees: f64,
-    /// What it would cost besides if every object were read once a day.
+    /// The additional cost if every object were read once a day.
     pub read_daily: f64,
 }
 
@@ -45,7 +45,7 @@ struct Cohort {
     entered_days: f64,
     /// The share of them that is not deleted yet.
     alive: f64,
-    /// For each object that there was at first.
+    /// The costs per object that the cohort had at first.
     costs: Costs,
 }
 
@@ -58,7 +58,7 @@ impl Costs {
     }
 }
 
-/// `present` has brought the objects to where they are.
+/// Forecasts a year under `fate`. `present` describes the current rules, which put the objects in their tiers.
 pub fn year(book: &Book, (usage, habits): (&Usage, &Habits), present: &Fate, fate: &Fate) -> Year {
     let mut year = Year::default();
     for ((tier, _), stock) in &usage.stock {
@@ -72,7 +72,7 @@ pub fn year(book: &Book, (usage, habits): (&Usage, &Habits), present: &Fate, fat
     for (tier, objects, size_bytes) in habits.written.iter().copied().filter(|new| new.1 > 0.0) {
         let mut cohort = Cohort::new(book, tier, size_bytes, NEW_DAYS);
         cohort.costs.paid = cohort.tariff.put;
-        // What is written within a month is half a month old at its end.
+        // Objects written within a month are on average half a month old at its end.
         let of_one = cohort.follow(book, tier, (habits, fate), 0.5);
         let mut of_all = Costs::default();
         for (sum, costs) in year.iter_mut().zip(of_one) {
@@ -109,7 +109,7 @@ impl Cohort {
         (habits, fate): (&Habits, &Fate),
         first_months: f64,
     ) -> Year {
-        // Times are ages in days here. What is overdue happens at the next midnight.
+        // Times are ages in days here. An overdue transition happens at the next midnight.
         let (begins, midnight) = (self.age_days, self.age_days as u64 + 1);
         let due = fate
             .transitions
@@ -146,7 +146,7 @@ impl Cohort {
         (self.tariff, self.entered_days) = (tariff, self.age_days);
     }
 
-    /// Goes on until an age, or until a habit or a price changes before it.
+    /// Advances to an age, or to an earlier one at which a rate or a price changes.
     fn grow_older(&mut self, habits: &Habits, until_days: f64) {
         let (tariff, ages) = (self.tariff, ages_of(self.age_days as u64));
         let after = [tariff.duration_days, tariff.idle_steps[0].0, tariff.idle_steps[1].0];

@@ -1,5 +1,6 @@
-//! What objects of each age do in a day, by some parts of a log: how much of them is read, rests and is
-//! deleted. Ages that the log has not seen are taken to be like the oldest that it has.
+//! Derives the habits of a group of objects from an access log: for each age, the daily rates at which they are read,
+//! idle and deleted. The log is divided into three parts, which can be weighted differently. Ages beyond the log's
+//! range get the rates of the oldest observed age.
 
 use vaultaire_proto::prices::calendar::DAY_S;
 
@@ -12,30 +13,30 @@ const RANGES: usize = AGES_DAYS.len() - 1;
 /// The weight of a part that only fills in ages that the others have not seen.
 const FILLER: f64 = 1e-9;
 
-/// Where more than this share was deleted at the oldest ages, nothing is taken to live on.
+/// If more than this share was deleted at the oldest ages, no object is assumed to live longer.
 const ENDING_SHARE: f64 = 0.5;
 
 /// Of a range in which everything is deleted, this share is left, so that its rate is finite.
 const LEFT_MIN: f64 = 1e-4;
 
-/// Reads of younger objects come and go with what is written.
+/// The age from which objects count as old. Reads of younger objects vary with the write rate.
 const OLD_DAYS: u64 = 31;
 
-/// Which parts of a log the future is taken to be like.
+/// Selects the parts of a log, or the fixed assumption, on which a forecast is based.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Like {
-    /// All of it, the latest most.
+    /// The whole log, with most weight on the latest part.
     Log,
     /// All but the last part.
     Earlier,
     Part(usize),
-    /// Whatever the log says, nobody reads.
+    /// No object is read, whatever the log shows.
     Unread,
     /// Every object is read once a month.
     ReadMonthly,
 }
 
-/// For one byte of some age, in a day.
+/// The daily rates per byte of one age.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Rates {
     pub sent: f64,
@@ -50,11 +51,11 @@ pub struct Rates {
 pub struct Habits {
     /// For each range of ages.
     pub rates: [Rates; RANGES],
-    /// What is written in a day: the tier, how many objects, and their mean size.
+    /// The daily writes: the tier, the number of objects, and their mean size.
     pub written: Vec<(usize, f64, f64)>,
 }
 
-/// The sums of some ages and parts, in bytes and days.
+/// Usage summed over some ages and log parts, in bytes and days.
 #[derive(Clone, Copy, Debug, Default)]
 struct Pool {
     stored: f64,
@@ -82,7 +83,7 @@ impl OldReads {
         self.0.iter().map(|part| part.stored).sum()
     }
 
-    /// Half the distance between the busiest part and the calmest, in reads of each object a day.
+    /// Half the difference between the most and the least active part of the log, in reads per object and day.
     pub fn change(&self) -> f64 {
         let seen = || {
             self.0.iter().filter(|part| part.stored > 0.0).map(|part| part.sums.sent / part.stored)
@@ -146,7 +147,7 @@ fn by_age(pools: &[Pool; RANGES]) -> [Rates; RANGES] {
         rates[ages] = Rates { deleted, ..own.rates(beyond) };
         beyond = rates[ages];
         if !is_seen(ages + 1) {
-            // The log may have seen only days of its oldest range, and miss what comes each month.
+            // The log may cover only a few days of its oldest age range, and so miss monthly events.
             let mut oldest = Pool::default();
             let is_near = |younger: &usize| AGES_DAYS[younger + 1] * 3 > AGES_DAYS[ages] * 2;
             (0..=ages).filter(is_near).for_each(|younger| oldest.add(pools[younger], 1.0));
@@ -158,7 +159,7 @@ fn by_age(pools: &[Pool; RANGES]) -> [Rates; RANGES] {
     rates
 }
 
-/// A bucket that was filled at once is not filled again, so one part that differs counts little.
+/// The daily writes. One unusual part of the log has little weight, because an initial bulk load does not recur.
 fn written(usage: &Usage, period: Period, like: Like) -> Vec<(usize, f64, f64)> {
     let mut tiers: Vec<usize> = usage.written.keys().map(|(tier, _)| *tier).collect();
     tiers.dedup();
@@ -208,7 +209,7 @@ impl Pool {
         }
     }
 
-    /// `younger` stands in where no rest could be seen.
+    /// Computes the rates. Those of `younger` are used where the log could not show idle times.
     fn rates(self, younger: Rates) -> Rates {
         let idle = |step: usize| match self.watched[step] > 0.0 {
             true => self.sums.idle[step] / self.watched[step],

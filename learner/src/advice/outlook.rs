@@ -1,5 +1,5 @@
-//! What a plan is promised to save in the coming year, and within which range. The range follows from
-//! how much the parts of the log differ in what they lead one to expect.
+//! Computes the expected saving of the recommended lifecycle rules over the next year, with a range. The range widens
+//! with the difference between the estimates from the three parts of the access log.
 
 use serde::Serialize;
 
@@ -9,30 +9,30 @@ use crate::advice::habits::Like;
 use crate::advice::plan::{Bucket, Plan};
 use crate::advice::table::FolderCosts;
 
-/// A fourth part would lie between three others only half of the time. It does so nine times in ten if
-/// both ends move out by about this many times their distance.
+/// Widens the range. A fourth estimate would lie within the range of three others only half of the time. It does so
+/// nine times in ten if both ends move out by about this multiple of their distance.
 const SPREAD_TIMES: f64 = 1.25;
 
-/// By how much a saving may be higher and lower even if all parts agree. Sums by age are coarse and
-/// months uneven, and reads that no log announces only ever lower it.
+/// The upper and lower margins of a saving even if all parts agree. Sums by age are coarse, months are uneven, and
+/// unexpected reads can only lower the saving.
 const MARGIN_SHARES: [f64; 2] = [0.05, 0.15];
 
-/// The first is what is promised.
+/// The assumptions to estimate with. The first one gives the expected saving.
 const WITH_LOG: [Like; 4] = [Like::Log, Like::Part(0), Like::Part(1), Like::Part(2)];
 const WITHOUT_LOG: [Like; 2] = [Like::Unread, Like::ReadMonthly];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Outlook {
-    /// From the day on which the file is put in force until the end of each of twelve months.
+    /// Cumulative figures, from the day on which the rules take effect to the end of each of twelve months.
     pub months: Vec<Promise>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Promise {
-    /// What the objects cost if nothing changes.
+    /// The cost of the objects if nothing changes.
     pub cost_nanousd: i128,
     pub saving_nanousd: i128,
-    /// Without a log, the low end is that of objects that are all read once a month.
+    /// Without a log, the low end assumes that every object is read once a month.
     pub saving_low_nanousd: i128,
     pub saving_high_nanousd: i128,
 }
@@ -89,7 +89,7 @@ impl Outlook {
         Self { months: (0..MONTHS).map(promise).collect() }
     }
 
-    /// The promise for an average month of the year.
+    /// The expected figures for an average month of the year.
     pub fn month(&self) -> Promise {
         let (year, months) = (self.months.last().copied().unwrap_or_default(), MONTHS as i128);
         Promise {
@@ -100,7 +100,7 @@ impl Outlook {
         }
     }
 
-    /// After how many months the sum of savings is never below zero any more.
+    /// The number of months after which the cumulative saving stays non-negative.
     pub fn pays_back_months(&self) -> usize {
         self.months
             .iter()

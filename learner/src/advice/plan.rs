@@ -1,4 +1,4 @@
-//! The rules that were chosen, and the folders that they cover.
+//! The result of choosing lifecycle rules: the new rules, the folders that they cover, and the current rules to drop.
 
 use std::collections::BTreeSet;
 
@@ -23,17 +23,17 @@ pub struct Pick<'a> {
     pub bucket: &'a Bucket,
     pub folder: &'a Folder,
     pub schedule: &'a [Transition],
-    /// The first range of sizes that it is for.
+    /// The index of the smallest size range that the rule applies to.
     pub sizes: usize,
-    /// What it saves in a year, in nano-dollars.
+    /// The rule's saving in a year, in nano-dollars.
     pub worth: f64,
 }
 
 #[derive(Debug, Default)]
 pub struct Plan<'a> {
-    /// What saves most comes first.
+    /// The new rules, with the largest saving first.
     pub picks: Vec<Pick<'a>>,
-    /// The places of the present rules that move objects no longer.
+    /// The indexes of the current rules whose transitions are removed.
     pub dropped: BTreeSet<usize>,
     /// Only for comparing plans with each other.
     pub worth: f64,

@@ -1,4 +1,4 @@
-//! The schedules that are tried on each folder.
+//! Lists the candidate lifecycle rules that are evaluated for each folder. A schedule is one or two transitions by age.
 
 use vaultaire_proto::prices::Book;
 
@@ -26,7 +26,7 @@ pub fn all(
     let warm = default_tiers::warm_tier(book, allowed);
     let moves = |tier: usize| {
         let days_min = if Some(tier) == warm { provider.warm_days_min() } else { 0 };
-        // A tier that moves its objects by itself waits for them to become idle.
+        // A tier such as Intelligent-Tiering already waits until its objects are idle.
         let ages = match book.tiers[tier].native {
             Some(_) => 0..=BETWEEN_DAYS,
             None => days_min.max(paid_reads_days_min)..=u32::MAX,

@@ -1,5 +1,5 @@
-//! Goes through a log, object by object: once for today's bill and the sums that rules are chosen by,
-//! and once more for what exactly those rules would have saved.
+//! The two passes over an access log that cost advice needs. The first computes the current bill, and the usage sums
+//! from which lifecycle rules are chosen. The second computes exactly how much the chosen rules would have saved.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -25,8 +25,8 @@ use crate::options::Options;
 use crate::pricing::{Itinerary, Meter, Prices, Total, charge_moves};
 use crate::shares;
 
-/// A log ends in a burst if its last days have read this many times as much as usual days, and this
-/// part of all bytes at least.
+/// A log ends in a burst if its last days read this multiple of the usual daily bytes, and at least this fraction of
+/// all bytes.
 const BURST_DAYS: u64 = 60;
 const BURST_TIMES: u128 = 2;
 const BURST_PART: u128 = 5;
@@ -36,28 +36,28 @@ pub struct Survey<'a> {
     pub book: &'a Book,
     pub options: &'a Options,
     pub present: Present<'a>,
-    /// The time that is charged, and the time that habits are learnt from.
+    /// The billed period, and the period from which access rates are derived.
     pub window: Window,
     pub period: Period,
     pub ticks: Ticks,
     folders: Folders,
 }
 
-/// What the time that is charged has cost.
+/// The costs of the billed period.
 pub struct Found<'a> {
     pub today: Ledger<'a>,
     /// By the number of each folder.
     pub folders: Vec<FolderCosts>,
-    /// What reads sent, by day since 1970.
+    /// The bytes that reads sent, by day since 1970.
     pub sent_bytes: BTreeMap<u64, u128>,
 }
 
-/// A version of an object as it lives today.
+/// An object version, with its tiers under the current rules.
 pub struct Version<'a> {
     pub bucket: u32,
     key: &'a str,
     folder: usize,
-    /// Nothing tells when it was written.
+    /// Its write time is unknown.
     is_undated: bool,
     pub life: &'a Life,
     pub course: &'a Course,
@@ -175,8 +175,8 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// Adds to each folder what the rules would have saved there had they come into force when charging
-    /// began, and returns the sum.
+    /// Adds to each folder the saving of the rules had they taken effect at the start of the billed period. Returns the
+    /// total.
     pub fn backtest(
         &self,
         planned: &[Lifecycle],
@@ -242,7 +242,7 @@ impl<'a> Survey<'a> {
         total.amount
     }
 
-    /// Shows every version to `add`. Returns what each thread has made of its own.
+    /// Calls `add` with every version. Returns the accumulator of each thread.
     pub fn each_version<T: Send>(
         &self,
         nothing: impl Fn() -> T + Sync,

@@ -1,4 +1,4 @@
-//! What each rule and each folder costs and saves, also as a table for spreadsheets.
+//! Reports the cost and saving of each recommended lifecycle rule and each folder, also as CSV for spreadsheets.
 
 use std::cmp::Reverse;
 use std::io::Write;
@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::lifecycle::change::NewRule;
 use crate::report::per_month;
 
-/// The most folders that are told.
+/// The maximum number of folders that are reported.
 const FOLDERS_MAX: usize = 1_000;
 
 const HEADER: [&str; 9] = [
@@ -30,12 +30,12 @@ const HEADER: [&str; 9] = [
     "coming_saving_usd_a_month",
 ];
 
-/// Of the objects that lie directly in a folder.
+/// The costs of the objects directly in a folder.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FolderCosts {
     pub objects: u64,
     pub bytes: u64,
-    /// In the time that is charged.
+    /// The cost in the billed period.
     pub today: ExactAmount,
     pub saving: ExactAmount,
     /// In the coming year, in nano-dollars.
@@ -50,7 +50,7 @@ pub struct FolderRule {
     pub rule: NewRule,
     pub objects: u64,
     pub bytes: u64,
-    /// What these objects cost in the time that is charged: today, and how much less by the file.
+    /// The cost of these objects in the billed period under the current rules, and the saving of the new rules.
     pub today_nanousd: i128,
     pub saving_nanousd: i128,
     /// The same in an average month of the coming year.
@@ -120,7 +120,7 @@ pub fn rows(
     Ok((rules, folders))
 }
 
-/// Writes a row for each folder. Without a log, today is taken to be like the coming year.
+/// Writes a row for each folder. Without a log, the forecast for the next year is used as the current cost.
 pub fn write_folders(out: impl Write, advice: &Advice) -> Result<(), Error> {
     let unwritten = |source: csv::Error| Error::Unwritten { source: source.into() };
     let mut writer = csv::Writer::from_writer(out);
@@ -149,7 +149,7 @@ pub fn write_folders(out: impl Write, advice: &Advice) -> Result<(), Error> {
     writer.flush().map_err(|source| Error::Unwritten { source })
 }
 
-/// A spreadsheet would run a name that begins like a formula.
+/// Escapes a name that a spreadsheet would evaluate as a formula.
 fn as_text(name: &str) -> String {
     if name.starts_with(['=', '+', '-', '@', '\t', '\r']) {
         format!("'{name}")

@@ -1,5 +1,5 @@
-//! The prices of a tier for an object of some size, by the day and as floats. Forecasts use them; a bill
-//! never does.
+//! The daily prices of a tier for an object of a given size, in floating point. They are only for the forecasts that
+//! evaluate lifecycle rules; bills use exact amounts.
 
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
@@ -15,12 +15,12 @@ const COPY_DAYS: f64 = 1.5;
 pub struct Tariff {
     /// For a day, with monitoring.
     pub storage: f64,
-    /// After how many idle days it costs less, and how much less than before.
+    /// For each price step, the idle days after which it applies, and its reduction from the previous price.
     pub idle_steps: [(f64, f64); IDLE_STEPS],
     pub put: f64,
     pub transition: f64,
     pub get: f64,
-    /// Sending all of it, and restoring it first.
+    /// The retrieval of the whole object, including a restore where one is needed.
     pub retrieval: f64,
     pub restore: f64,
     pub duration_days: f64,

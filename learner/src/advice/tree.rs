@@ -1,6 +1,6 @@
-//! The folders of a bucket with their usage, as rules are chosen for them. Folders that are written for
-//! a short time each, one after the other, become one *series*: a rule for one of them would cover
-//! nothing that is written tomorrow.
+//! The tree of a bucket's folders (key prefixes) with their usage, for which lifecycle rules are chosen. Folders that
+//! are each written for a short time, one after the other, are merged into one *series*, because a rule for one of them
+//! would not cover future objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,11 +11,11 @@ use crate::advice::habits::OldReads;
 use crate::advice::usage::{FolderUsage, initial};
 use crate::lifecycle::Lifecycle;
 
-/// A passing folder is written for this part of its parent's time at most.
+/// A folder is short-lived if it is written for at most its parent's write period divided by this number.
 const PASSING_PART: u64 = 3;
 
-/// How many passing folders, begun on different days, make a series: with numbers in their names, and
-/// with any names.
+/// How many short-lived folders, begun on different days, make a series: with numbers in their names, and with any
+/// names.
 const NUMBERED_MIN: usize = 3;
 const NAMED_MIN: usize = 8;
 
@@ -25,19 +25,19 @@ const OVERDUE: u64 = 3;
 #[derive(Debug, Default)]
 pub struct Folder {
     pub prefix: String,
-    /// The numbers of the folders that `usage` is of.
+    /// The numbers of the folders that are summed in `usage`.
     pub numbers: Vec<usize>,
-    /// Of the objects that are in none of its children.
+    /// The usage of the objects that are in none of its children.
     pub usage: FolderUsage,
     pub children: Vec<Folder>,
     /// A series that shares its prefix with other objects can have no rule of its own.
     pub is_unnamed: bool,
-    /// By how many reads of each object in a day the folders that are named like it have changed.
+    /// How much the read rate of similarly named folders varies over the log, in reads per object and day.
     pub unrest: f64,
 }
 
 impl Folder {
-    /// Builds the folder of a number, and takes its usage and that of all within it.
+    /// Builds the folder with a number and its descendants, and moves their usage into the tree.
     pub fn new(
         (folders, number): (&Folders, usize),
         usages: &mut [FolderUsage],
@@ -61,8 +61,8 @@ impl Folder {
         folder
     }
 
-    /// Folders whose names differ in numbers only hold the same kind of data. Where some of them wake
-    /// up or fall asleep, the quiet of another proves little.
+    /// Sets `unrest`. Folders whose names differ only in numbers hold the same kind of data. If some of them change
+    /// between idle and active, an idle one may become active too.
     fn share_unrest(&mut self) {
         let mut alike: BTreeMap<String, Vec<&mut Self>> = BTreeMap::new();
         for child in &mut self.children {
@@ -120,7 +120,7 @@ impl Folder {
         };
         let (members, others): (Vec<Self>, Vec<Self>) =
             std::mem::take(&mut self.children).into_iter().partition(is_member);
-        // The twentieth day or run of a series looks like a century.
+        // The number 20 in a series of days or runs looks like the start of a year.
         let stem = |child: &Self| before_number(&child.prefix[named_from..]).to_owned();
         let is_twentieth = |child: &Self| {
             !child.prefix.ends_with('/') && members.first().map(stem) == Some(stem(child))
@@ -138,7 +138,7 @@ impl Folder {
         Some(series)
     }
 
-    /// What the names of a series begin with before their numbers, if no other key here does.
+    /// The prefix that the names of a series share before their numbers, unless another key here has it too.
     fn stem_of(&self, members: &[Self]) -> Option<String> {
         let names = || members.iter().map(|member| &member.prefix[self.prefix.len()..]);
         let stem = before_number(names().next()?);
@@ -156,7 +156,7 @@ impl Folder {
         other.children.into_iter().for_each(|child| self.absorb(child));
     }
 
-    /// A present rule for one folder of a series will not cover the next ones.
+    /// Ignores current rules for single folders of a series, because they will not cover future folders.
     fn forget_past_rules(&mut self, rules: &Lifecycle) {
         for (mut group, usage) in std::mem::take(&mut self.usage.groups) {
             group.rules.retain(|place| rules.rules[*place].prefix.len() <= self.prefix.len());

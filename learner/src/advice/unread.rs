@@ -1,5 +1,5 @@
-//! What an inventory alone can tell: what its objects cost, what each tier would save if nobody read
-//! them, and how many reads would eat that up.
+//! Estimates from an inventory alone, without an access log: the monthly storage cost, each tier's saving if no object
+//! is read, and the read rate at which that saving disappears.
 
 use serde::Serialize;
 use vaultaire_proto::prices::Book;
@@ -11,16 +11,16 @@ use crate::lifecycle::bytes_min;
 use crate::pricing::is_colder;
 use crate::provider::Provider;
 
-/// If every object moved to a tier that costs less there.
+/// The result of moving every object that would cost less there to one tier.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Unread {
     pub storage_class: String,
     pub objects: u64,
     pub saving_month_nanousd: i128,
-    /// For the moves, once.
+    /// The one-time transition fees.
     pub fee_nanousd: i128,
-    /// How often each object can be read in a month until nothing is saved. None: reads cost no more
-    /// there, but what is read does not get cheaper.
+    /// The monthly reads per object at which the saving is zero. None: reads cost no more in this tier, but objects
+    /// that are read do not get cheaper.
     pub reads_a_month: Option<f64>,
     pub needs_restores: bool,
 }
@@ -65,7 +65,7 @@ pub fn by_tier(book: &Book, allowed: &[usize], buckets: &[Bucket]) -> Vec<Unread
 }
 
 impl Unread {
-    /// The reads that eat the saving up, for people.
+    /// Describes the break-even read rate in words.
     pub fn limit_in_words(&self) -> String {
         let restores = if self.needs_restores { ", each after a restore of hours" } else { "" };
         match self.reads_a_month {

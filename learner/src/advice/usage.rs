@@ -1,6 +1,6 @@
-//! How the objects of a folder are used, summed by age and size. That is all that the cost of a
-//! lifecycle rule depends on, and it takes no more memory for more objects. Sums are integers, so that
-//! they do not depend on how objects are divided among threads.
+//! Sums the storage, reads and deletions of the objects in a folder (key prefix) by age and size. The cost of a
+//! lifecycle rule depends on nothing else, and the sums need constant memory. They are integers, so that they do not
+//! depend on how objects are divided among threads.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -12,7 +12,7 @@ use crate::lifecycle::Lifecycle;
 use crate::objects::history::Life;
 
 /// The days at which ranges of ages begin. Ages count from the midnight before an object was written,
-/// so a rule of 30 days acts at 31. Ranges are narrow where people delete.
+/// so a rule of 30 days acts at 31. Ranges are narrow around common retention periods.
 pub const AGES_DAYS: [u64; 52] = [
     0, 1, 2, 3, 4, 6, 7, 8, 9, 11, 14, 15, 16, 19, 22, 26, 30, 31, 32, 36, 43, 51, 60, 61, 62, 70,
     80, 90, 91, 92, 105, 120, 140, 160, 180, 181, 182, 210, 240, 270, 300, 330, 365, 366, 367, 450,
@@ -28,10 +28,10 @@ pub const MONTH_DAYS: f64 = 30.4375;
 /// A log is summed in thirds, so that a rule can be chosen on some of it and judged on the rest.
 pub const PARTS: usize = 3;
 
-/// How many steps of a tier that moves its objects by itself are told apart.
+/// The number of price steps that are modeled for a tier such as Intelligent-Tiering.
 pub const IDLE_STEPS: usize = 2;
 
-/// The time of a log, and the idle times that matter in it.
+/// The period of a log, and the idle times that matter in it.
 #[derive(Clone, Copy, Debug)]
 pub struct Period {
     pub from_s: u64,
@@ -42,11 +42,11 @@ pub struct Period {
 /// The objects of a folder that rules cannot tell apart.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Group {
-    /// A place in `SIZES_BYTES`.
+    /// An index into `SIZES_BYTES`.
     pub sizes: usize,
-    /// The places of the bucket's present rules that admit them.
+    /// The indexes of the bucket's current rules that match these objects.
     pub rules: Vec<usize>,
-    /// Nothing tells when they were written, so their reads say nothing of young objects.
+    /// Their write times are unknown, so their reads say nothing about young objects.
     pub is_undated: bool,
 }
 
@@ -57,7 +57,7 @@ pub struct FolderUsage {
     pub written_s: Option<(u64, u64)>,
     /// A bit for each byte that comes after its prefix in some key.
     pub initials: u128,
-    /// How many objects were deleted of which neither age nor size is known.
+    /// The number of deleted objects of which neither age nor size is known.
     pub vanished: u64,
 }
 
@@ -65,11 +65,11 @@ pub struct FolderUsage {
 pub struct Usage {
     /// By part of the log and range of ages.
     pub ages: BTreeMap<(usize, usize), AgeSums>,
-    /// What is there at the end, by tier and range of ages.
+    /// The objects that exist at the end of the log, by tier and age range.
     pub stock: BTreeMap<(usize, usize), Stock>,
-    /// What of that could be compressed, by tier.
+    /// The compressible ones among them, by tier.
     pub texts: BTreeMap<usize, Stock>,
-    /// What was written, by tier and part of the log.
+    /// The objects that were written, by tier and part of the log.
     pub written: BTreeMap<(usize, usize), Stock>,
     /// The highest age that an object has reached, and at which one was read.
     pub oldest_days: u64,
@@ -81,13 +81,13 @@ pub struct Usage {
 pub struct AgeSums {
     pub stored: u128,
     pub deleted: u128,
-    /// What deleted objects would still have stored in this range of ages.
+    /// The storage that deleted objects would have used in the rest of this age range.
     pub unlived: u128,
     pub sent: u128,
     pub requests: u128,
     /// The size of each object, for each day on which it was read.
     pub fetched: u128,
-    /// For each idle time: what was stored while the log could tell, and what of that was so idle.
+    /// For each idle time: the storage for which the log can show that much idleness, and the part that was so idle.
     pub watched: [u128; IDLE_STEPS],
     pub idle: [u128; IDLE_STEPS],
 }
@@ -106,7 +106,7 @@ impl Period {
         let idle_days = |step: usize| {
             native.and_then(|native| native.steps.get(step)).map_or(0, |step| step.idle_days)
         };
-        // A short log shows no long rest. Half of its length stands in.
+        // A short log cannot show a long idle time, so half of its length is used instead.
         let idle_s = std::array::from_fn(|step| {
             (u64::from(idle_days(step)) * DAY_S).min((until_s - from_s) / 2)
         });
@@ -132,7 +132,7 @@ pub fn ages_of(days: u64) -> usize {
 }
 
 impl FolderUsage {
-    /// Notes an object, and returns the sums that it belongs to. `rest` is its key behind the prefix.
+    /// Records an object, and returns the sums of its group. `rest` is its key after the folder's prefix.
     pub fn of_object(
         &mut self,
         rules: &Lifecycle,
@@ -167,8 +167,8 @@ impl FolderUsage {
         self.groups.values().map(|usage| usage.oldest_days).max().unwrap_or(0)
     }
 
-    /// The age at which objects seem to be deleted, as an inventory lists none that were. They are if
-    /// about as many have vanished in a log as have come near the highest age in as long a time.
+    /// Infers an age at which objects are deleted, since an inventory lists no deleted objects. There is one if the log
+    /// deletes about as many unlisted objects as would have reached the highest age during the log.
     pub fn retention_days(&self, period: Period) -> Option<u32> {
         let oldest_days = self.oldest_days() as f64;
         let next = self.stock().filter(|stock| stock.mean_days() >= oldest_days - period.days());
@@ -205,7 +205,7 @@ impl Usage {
         }
     }
 
-    /// Adds all of a version that the log shows. It was written to one tier, and ends in another.
+    /// Adds the whole logged life of a version. It was written to the tier `uploaded`, and ends in `tier`.
     pub fn add_version(
         &mut self,
         period: Period,
@@ -215,7 +215,7 @@ impl Usage {
         let born_s = life.created_s - life.created_s % DAY_S;
         let age_days = |at_s: u64| at_s.saturating_sub(born_s) / DAY_S;
         let (from_s, bytes) = (life.from_s.max(period.from_s), u128::from(life.size_bytes.max(1)));
-        // The rest after the last read goes with what is stored, so most versions take a single pass.
+        // The idle time after the last read is added together with the storage, so most versions need one pass.
         let rests_s = life.reads.last().map_or(from_s, |read| read.at_s);
         self.spread(period, born_s, from_s..life.until_s, |sums, time| {
             let add = |sum: &mut u128, since_s: u64| {
@@ -252,7 +252,7 @@ impl Usage {
         if !life.has_ended {
             return self.add_stock(tier, (key, life.size_bytes), (life.created_s, period.until_s));
         }
-        // The last second of the version tells its range, also where it ends at a midnight.
+        // The version's last second determines its age range, even if it ends exactly at midnight.
         let days = age_days(life.until_s.saturating_sub(1));
         self.oldest_days = self.oldest_days.max(days);
         let sums = self.ages.entry((period.part_of(life.until_s), ages_of(days))).or_default();
@@ -263,8 +263,8 @@ impl Usage {
             .saturating_add(bytes * u128::from(range_ends_s.saturating_sub(life.until_s)));
     }
 
-    /// Cuts some time of an object where a part of the log or a range of ages ends, and shows each piece
-    /// with its sums to `add`.
+    /// Splits a period of an object's life at the boundaries of log parts and age ranges, and calls `add` with each
+    /// piece and its sums.
     fn spread(
         &mut self,
         period: Period,
@@ -336,13 +336,13 @@ impl Stock {
     }
 }
 
-/// No log has the bytes, so names have to tell.
+/// Logs do not contain object data, so compressible text is recognized by these file extensions.
 const TEXT_ENDINGS: [&str; 15] = [
     "json", "jsonl", "ndjson", "geojson", "csv", "tsv", "log", "txt", "xml", "html", "sql", "js",
     "css", "svg", "yaml",
 ];
 
-/// A cluster stores smaller objects as they come.
+/// A cluster does not compress smaller objects.
 const TEXT_BYTES_MIN: u64 = 16 << 10;
 
 pub fn is_text(key: &str, size_bytes: u64) -> bool {

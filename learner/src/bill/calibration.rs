@@ -1,5 +1,5 @@
-//! Compares forecasts with what happened: whether reads predicted with some probability came about
-//! as often as that. Probabilities of similar size are counted together.
+//! Measures the calibration of read forecasts: whether reads predicted with some probability occurred that often.
+//! Forecasts with similar probabilities are counted in one bin.
 
 use serde::Serialize;
 use vaultaire_proto::prices::calendar::DAY_S;

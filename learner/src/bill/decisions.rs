@@ -1,4 +1,4 @@
-//! Collects the decisions of many threads and sorts them by time, with a bounded number in memory.
+//! Collects the tiering decisions of all simulation threads and sorts them by time, with a bounded number in memory.
 
 use std::io::{self, Read, Write};
 use std::sync::{Mutex, PoisonError};
@@ -10,7 +10,7 @@ use crate::planner::record::Record as PlanRecord;
 use crate::spill::sorter::{Sorted, Sorter};
 use crate::spill::{Record, read_array};
 
-/// Marks a renewal in a temporary file, where a move has the tier that it leaves.
+/// Marks the renewal of a restored copy in a temporary file, in the field where a move has its old tier.
 const RENEWAL: u64 = u64::MAX;
 
 /// What a policy does with an object. The decisions of a policy determine its whole bill.

@@ -1,6 +1,6 @@
-//! A bill. Charges are summed exactly by bucket, tier, kind and day. They are rounded once for each
-//! bucket, tier, kind and month (UTC), as a provider's bill does. The amount of a day is the
-//! rounded month to date minus that of the day before, so all breakdowns add up to the total.
+//! Accumulates charges into a bill. Charges are summed exactly by bucket, tier, kind and day, and rounded once for each
+//! bucket, tier, kind and month (UTC), as providers do. The amount of a day is the rounded month to date minus that of
+//! the day before, so all breakdowns add up to the total. Storage is charged per tick, a fixed fraction of a month.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -41,7 +41,7 @@ pub struct Ledger<'a> {
     pub transitions: u64,
     /// How many restores there were in each tier.
     pub restores: BTreeMap<usize, u64>,
-    /// The rest of the minimum storage duration at the end, which is in no line.
+    /// The cost of the minimum storage duration that remains at the end. It is in no line of the bill.
     pub owed: ExactAmount,
     /// By bucket and tier.
     pub other_copies: BTreeMap<(u32, usize), Vec<OtherCopies>>,

@@ -1,5 +1,5 @@
-//! Where objects are today and how they came there, in the tiers of a price book. Three things tell
-//! it: the moves in the log, the rules that the bucket has, and an inventory with its date.
+//! Reconstructs the tier that each object is actually in, and its earlier moves, as the baseline of a simulation. It
+//! combines the transitions in the access log, the bucket's current lifecycle rules, and a dated inventory.
 
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
@@ -14,7 +14,7 @@ use crate::pricing::{Itinerary, is_colder};
 /// The class that is priced in place of one that the book lacks. Both are read and charged alike.
 const ALIKE: [(&str, &str); 1] = [("ONEZONE_IA", "STANDARD_IA")];
 
-/// Providers carry out a rule up to this long after its midnight, and list objects as late.
+/// Providers apply a rule up to this long after it is due, and inventories can lag as much.
 const RULES_LATE_S: u64 = 2 * DAY_S;
 
 /// A storage class that the price book lacks.
@@ -47,8 +47,8 @@ impl Course {
         self.moves.iter().rfind(|step| step.at_s <= at_s).map_or(self.uploaded, |step| step.tier)
     }
 
-    /// What a part of the version is charged by. For one from before, the steps begin with its last
-    /// move before that part.
+    /// The tier steps by which a part of the version's life is charged. If the version is older than that part, they
+    /// begin with its last earlier move.
     pub fn itinerary(&self, life: &Life) -> Itinerary {
         // A move in the second of the upload is a move, too.
         let is_before = |step: &TierStep| !life.is_new && step.at_s <= life.from_s;
@@ -71,8 +71,8 @@ impl<'a> Present<'a> {
         Self { log, book, rules }
     }
 
-    /// Ends the versions of an object that expire, sets the tier that each is in when it is charged
-    /// from `from_s` on, and returns their courses.
+    /// Ends the versions of an object that expire, sets the tier of each at `from_s`, when billing begins, and returns
+    /// the tier history of each.
     pub fn place(&self, facts: &ObjectFacts<'_>, lives: &mut [Life], from_s: u64) -> Vec<Course> {
         let listed_s = self.log.classes.listed_s.unwrap_or(self.log.classes.written_last_s);
         let listed = lives.iter().rposition(|life| life.created_s <= listed_s);
@@ -92,7 +92,8 @@ impl<'a> Present<'a> {
         lives.iter_mut().enumerate().map(place).collect()
     }
 
-    /// Most logs do not tell what a rule deletes. What was read or listed later has lived that long.
+    /// Applies expiration rules, whose deletions most logs omit. A version lives at least until its last read or
+    /// listing.
     fn expire(&self, facts: &ObjectFacts<'_>, life: &mut Life, listed_s: Option<u64>) {
         let Some(days) = self.rules[facts.bucket as usize].expires_days(facts.key, life.size_bytes)
         else {
@@ -145,7 +146,7 @@ impl<'a> Present<'a> {
             }
             _ => step,
         };
-        // A log that tells moves tells all of them.
+        // A log that has any transitions is assumed to have all of them.
         let ruled_until_s = if log.stats.transitions > 0 { log.first_s } else { life.until_s };
         let is_open = |step: &TierStep| {
             let is_overtaken = |next: &TierStep| {
@@ -177,7 +178,7 @@ fn known_tier(book: &Book, class: &str) -> Option<usize> {
     book.tier(class).or_else(in_any_case)
 }
 
-/// Those of some classes with their numbers of objects that the book lacks.
+/// Returns the classes that the price book lacks, with their numbers of objects.
 pub fn unpriced<'a>(
     book: &Book,
     classes: impl Iterator<Item = (&'a str, u64)>,

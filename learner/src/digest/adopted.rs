@@ -1,6 +1,7 @@
-//! What a digest, a journal and the stock mean for the objects of an adopted bucket. Others write there too, so
-//! the stock may tell of a version that no log has. And others choose classes too, so each version has a home:
-//! the class that it would be in without the cluster. Only what it costs less than there counts as saved.
+//! Builds the planner's view of the objects in an adopted bucket from the access log, the journal of tags that plans
+//! have set, and the stock (the current objects). Other clients write there too, so the stock may have versions that no
+//! log shows. They also choose storage classes, so each version has a *home*: the class that it would be in without the
+//! cluster. Savings are computed against that class.
 
 use serde::{Deserialize, Serialize};
 use vaultaire_proto::prices::Book;
@@ -18,7 +19,8 @@ use crate::objects::history::{self, Life, TierStep};
 use crate::objects::source::Standing;
 use crate::stock::StockedObject;
 
-/// A store dates an upload by its beginning, a log by its end, and their clocks differ.
+/// Tolerances for matching a listed version to a logged PUT. A listing has the start of an upload, a log has its end,
+/// and their clocks differ.
 const PUT_EARLIER_S_MAX: u64 = 60;
 const PUT_LATER_S_MAX: u64 = DAY_S;
 
@@ -36,7 +38,7 @@ pub enum Holdback {
 }
 
 impl Holdback {
-    /// Follows "objects" or "an object".
+    /// A phrase that follows "objects" or "an object" in a message.
     pub fn in_words(self) -> &'static str {
         match self {
             Self::Tagged => "tagged, for the store's rule to move",
@@ -50,22 +52,22 @@ impl Holdback {
     }
 }
 
-/// What the journal says of one object.
+/// The tag journal's entries for one object.
 #[derive(Debug, Default)]
 pub struct TagHistory<'a> {
     /// A tag that may be on the object, with its time.
     pub open: Option<(u64, &'a Tagging)>,
-    /// The last version that has moved may still exist.
+    /// The versions that were moved. Only the last one may still exist.
     pub moved: Vec<MovedVersion<'a>>,
     /// The version that turned out to have other tags.
     refused: Option<&'a Tagging>,
-    /// The sum of what its moves can lose.
+    /// The sum of the risks (maximum losses) of its moves.
     pub risked: i64,
 }
 
 #[derive(Debug)]
 pub struct MovedVersion<'a> {
-    /// The first one, which tells its home.
+    /// The version's first tag, which records its home class.
     pub tagging: &'a Tagging,
     /// When the last tag was set.
     pub tagged_s: u64,
@@ -101,7 +103,7 @@ impl<'a> TagHistory<'a> {
         history
     }
 
-    /// Without an open tag, it is the copy that brings the last version back up.
+    /// Records a move. Without an open tag, the move is the copy that returns the last version to the hot class.
     fn add_move(&mut self, at_s: u64, class: &'a str) {
         if let Some((tagged_s, tagging)) = self.open.take() {
             self.risked = self.risked.saturating_add(tagging.risk);
@@ -118,7 +120,7 @@ impl<'a> TagHistory<'a> {
         self.moved.last_mut().into_iter().for_each(|last| last.steps.push((at_s, class)));
     }
 
-    /// The last version that has moved, unless its end was noted.
+    /// The last version that has moved, unless its deletion or replacement is recorded.
     pub fn last_moved(&self) -> Option<&MovedVersion<'a>> {
         self.moved.last().filter(|last| last.ended_s.is_none())
     }
@@ -126,7 +128,7 @@ impl<'a> TagHistory<'a> {
 
 #[derive(Clone, Copy, Debug)]
 pub struct AdoptedObjects<'a> {
-    /// Its tiers are the store's classes.
+    /// Its tiers are the storage classes of the source bucket.
     pub book: &'a Book,
     pub rules: &'a StoreRules,
     pub first_s: u64,
@@ -134,7 +136,7 @@ pub struct AdoptedObjects<'a> {
     pub now_s: u64,
 }
 
-/// A version that the stock or the journal tells of.
+/// A version that is known from the stock or the tag journal.
 struct Version {
     written_s: u64,
     size_bytes: u64,
@@ -163,13 +165,13 @@ impl AdoptedObjects<'_> {
         }
     }
 
-    /// Those that existed while the log was kept, oldest first.
+    /// The versions that existed during the period of the log, oldest first.
     fn versions(&self, history: &TagHistory<'_>, stocked: Option<&StockedObject>) -> Vec<Version> {
         let tier = |class: &str| self.book.tier(class).unwrap_or(self.book.hot);
         let mut versions = Vec::new();
         let mut current = stocked.filter(|object| object.written_s < self.now_s);
         for MovedVersion { tagging, steps, ended_s, .. } in &history.moved {
-            // If somebody else has changed its class since, nothing of that is the cluster's merit.
+            // If another client has changed its class since, the cluster takes no credit for this version.
             match current.filter(|object| tagging.is_of(object)) {
                 Some(object) if steps.last().is_some_and(|(_, class)| *class != object.tier) => {
                     continue;
@@ -206,7 +208,7 @@ impl AdoptedObjects<'_> {
 }
 
 impl Version {
-    /// Lets it begin, unless the log has its PUT.
+    /// Inserts an access that begins this version, unless the log has its PUT.
     fn add_to(&self, object: u32, accesses: &mut Vec<Access>) {
         let near =
             self.written_s.saturating_sub(PUT_EARLIER_S_MAX)..self.written_s + PUT_LATER_S_MAX;
@@ -222,7 +224,7 @@ impl Version {
         }
     }
 
-    /// Gives its life a home and an end. One that never moved is the last.
+    /// Sets the home class and the end of this version in `lives`. A version that never moved is the last one.
     fn describe(&self, lives: &mut [Life]) {
         let moved_s = self.steps.first().map_or(u64::MAX, |step| step.at_s);
         let Some(life) = lives.iter_mut().rfind(|life| life.from_s <= moved_s) else { return };

@@ -1,4 +1,5 @@
-//! What happened to one object, as a digest stores it: some seven bytes for a day with a read.
+//! The events of one object in a digest (the access log sorted by object), and their encoding, which takes about seven
+//! bytes for a day with a read. An event is an access, or a note: the cluster's record of a move, restore or tag.
 
 use std::cmp::Ordering;
 use std::io::{self, Read};
@@ -13,7 +14,7 @@ use crate::spill::fields::{
 };
 use crate::spill::{Record, read_array, temporary_file_error};
 
-/// The low bits of an event's first byte are its kind. The others spare fields that are as usual.
+/// The low bits of an event's first byte are its kind. The other bits mark fields that are omitted as defaults.
 const KINDS: [LoggedOperation; 3] =
     [LoggedOperation::Put, LoggedOperation::Get, LoggedOperation::Delete];
 const NOTE: u8 = 3;
@@ -40,23 +41,23 @@ pub struct Requests {
     pub operation: LoggedOperation,
     pub count: u64,
     pub size_bytes: Option<u64>,
-    /// By all of them. None: the whole object, once.
+    /// The bytes sent by all of its requests. None: the whole object, once.
     pub sent_bytes: Option<u64>,
 }
 
-/// What a cluster records beside its access log. Journals of adopted buckets store these as they are.
+/// An event that a cluster records in addition to accesses. Tag journals of adopted buckets store notes in this form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Note {
-    /// It came into this tier or class.
+    /// The object moved into this tier or class.
     Moved(String),
-    /// A plan found it in this tier without a note of the move, which happened at this time or later.
+    /// A plan found the object in this tier without a record of the move, which happened at this time or later.
     Inferred(String),
-    /// It was restored or its copy renewed, until this time.
+    /// The object was restored, or its restored copy renewed, until this time.
     Restored(u64),
-    /// Its first copy came from another region.
+    /// The object's first copy arrived from another region.
     Arrived,
-    /// An adopted object is about to get a tag. `Moved` or one of the next two tells what came of it.
+    /// An adopted object is about to be tagged. `Moved` or one of the next two variants records the outcome.
     Tagged(Tagging),
     /// The tag was not set, or was taken off before it had an effect.
     Untagged,
@@ -70,11 +71,11 @@ pub enum Note {
 pub struct Tagging {
     pub size_bytes: u64,
     pub written_s: u64,
-    /// None: the store has told no id.
+    /// None: the provider returned no version ID.
     pub version: Option<String>,
     pub from: String,
     pub to: String,
-    /// What the move can lose, in nano-dollars.
+    /// The most that the move can lose, in nano-dollars.
     pub risk: i64,
 }
 
@@ -107,7 +108,7 @@ impl Event {
         (self.at_s, self.note().is_none())
     }
 
-    /// Adds its accesses: one, unless that cannot count so many requests.
+    /// Appends the event as one access, or as several if one cannot hold its request count.
     pub fn add_to(&self, object: u32, accesses: &mut Vec<Access>) {
         let EventKind::Requests(Requests { operation, mut count, size_bytes, mut sent_bytes }) =
             self.kind
@@ -133,8 +134,8 @@ impl Event {
     }
 }
 
-/// Where more than `kept_max` reads follow each other within a period, joins all but the last. They cost the same
-/// then, and the first and the last time of a day are all that forecasts look at.
+/// Merges each run of more than `kept_max` reads within a period, except its last read. The cost stays the same, and
+/// forecasts use only the first and the last read of a day.
 pub fn folded(events: &[Event], period_s: u64, kept_max: usize) -> Vec<Event> {
     let continues = |one: &Event, next: &Event| {
         let is_alike = one
@@ -168,7 +169,7 @@ pub fn folded(events: &[Event], period_s: u64, kept_max: usize) -> Vec<Event> {
 /// The events of one object.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// Only entries that are being sorted are told apart by it.
+    /// Distinguishes entries only while they are being sorted.
     pub(super) bucket: u32,
     pub key: Box<str>,
     events: Vec<u8>,

@@ -1,4 +1,5 @@
-//! Reads digests and the stock side by side, by key, and so has all that is known of one object after the other.
+//! Merge-joins digests (access logs sorted by object) with the stock (the current objects, sorted likewise), so that
+//! the planner receives all information about one object at a time.
 
 use crate::digest::events::{Entry, Event};
 use crate::error::Error;
@@ -22,7 +23,7 @@ pub struct Join<'a> {
 #[derive(Debug)]
 pub struct JoinedObject<'a> {
     pub name: ObjectName<'a>,
-    /// By digest, and in each by source.
+    /// Ordered by digest, and within each by source (the set of log files that the event came from).
     pub events: Vec<Event>,
     pub stocked: Option<&'a StockedObject>,
 }
@@ -73,7 +74,7 @@ impl JoinedObject<'_> {
     }
 }
 
-/// What a plan makes of an object. Without accesses, it passes it over.
+/// An object as the planner sees it. The planner skips an object without accesses.
 #[derive(Debug, Default)]
 pub struct Interpretation {
     pub accesses: Vec<Access>,
@@ -120,7 +121,7 @@ impl<I: Interpreter> ObjectSource for DigestedObjects<'_, I> {
         true
     }
 
-    /// A node that plans has its other cores for its clients.
+    /// One thread, because the planning node needs its other cores for clients.
     fn shares(&self) -> usize {
         1
     }

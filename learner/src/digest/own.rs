@@ -1,5 +1,6 @@
-//! What a digest and the stock mean for a cluster's own objects. All writes are in the log, and all new objects
-//! are in the hot tier.
+//! Builds the planner's view of the objects in a cluster's own buckets from the digest (the access log and the notes
+//! that record moves, sorted by object) and the stock (the current objects). Unlike in adopted buckets, all writes are
+//! in the log, and all new objects are in the hot tier.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -16,10 +17,10 @@ use crate::objects::history::{self, TierStep};
 use crate::objects::source::Standing;
 use crate::stock::StockedObject;
 
-/// Later plans find the others.
+/// The maximum number of inferred moves that one plan records. Later plans find the others.
 const INFERRED_MOVES_MAX: usize = 20_000;
 
-/// A move that only the object tells of. Unless it is noted, it is forgotten when the object is deleted.
+/// A move that only the object's catalog row shows. Unless a note records it, it is lost when the object is deleted.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct InferredMove {
     pub at_s: u64,
@@ -40,7 +41,7 @@ pub struct OwnObjects<'a> {
     pub inferred: Mutex<BTreeSet<InferredMove>>,
 }
 
-/// What was done with an object, as the workers noted it. Times are those of the log.
+/// The moves and restores of an object, as workers recorded them. Times are by the access log's clock.
 #[derive(Clone, Debug, Default)]
 pub struct MoveNotes {
     /// The second, and the new tier.
@@ -78,8 +79,8 @@ impl MoveNotes {
         }
     }
 
-    /// Puts them in order, and adds the last move and restore where only the object tells them: notes are stored
-    /// some minutes late, and a crash loses them. Returns that move if it ends a noted stay in another tier.
+    /// Sorts the notes, and adds the last move and restore if only the catalog shows them: notes are stored some
+    /// minutes late, and a crash loses them. Returns that move if it follows a recorded move to another tier.
     pub fn complete(
         &mut self,
         stocked: Option<&StockedObject>,

@@ -1,6 +1,6 @@
-//! Makes the next digest from the former one and the sources that have changed. What a source has added is
-//! dropped when it changes or leaves, and is worked out from that source alone. So a digest that was updated
-//! equals one that is made anew.
+//! Updates a digest (the access log sorted by object) incrementally. The log is divided into sources, such as the files
+//! of one day. When a source changes or disappears, its events are dropped, and new ones are computed from that source
+//! alone. An updated digest therefore equals one that is built from scratch.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs;
@@ -20,7 +20,7 @@ use crate::spill::spool::{Lookahead, Spool};
 /// Some 40 MiB with keys of the usual length.
 const IN_MEMORY_MAX: usize = if cfg!(test) { 500 } else { 256 << 10 };
 
-/// So many reads in a row stay as they are.
+/// Runs of up to this many reads are not merged.
 const READS_KEPT_MAX: usize = 4;
 
 /// A source that has to be read.
@@ -57,7 +57,7 @@ impl DigestUpdate {
         Self { former, sources, kept, changed, buckets, bucket_numbers, added }
     }
 
-    /// None: the former digest has all of it.
+    /// Returns the number of a source that must be read. None: the former digest has all of it.
     pub fn wants(&self, source: &str) -> Option<SourceNumber> {
         self.changed.get(source).copied()
     }
@@ -66,7 +66,7 @@ impl DigestUpdate {
         &self.changed
     }
 
-    /// Lets the next update read a source again, even if it does not change.
+    /// Makes the next update read a source again, even if it does not change.
     pub fn distrust(&mut self, SourceNumber(source): SourceNumber) {
         self.sources
             .values_mut()
@@ -94,7 +94,7 @@ impl DigestUpdate {
                 at_s: access.at_s(),
                 kind: EventKind::Requests(Requests::of(access)),
             });
-            // Another part may tell of a move between any two seconds.
+            // Another part of the log may record a move between any two seconds.
             match is_wanted(bucket) {
                 true => self.add(bucket, key, &folded(&Vec::from_iter(events), 1, READS_KEPT_MAX)),
                 false => Ok(()),
@@ -122,7 +122,7 @@ impl DigestUpdate {
         self.added.push(Entry::new(number, key.into(), events))
     }
 
-    /// Writes the digest to a path, which it gets only when it is complete, or else to a temporary file.
+    /// Writes the digest and renames it to `path` once it is complete. Without a path, it stays a temporary file.
     pub fn finish(self, path: Option<&Path>, secret: &[u8]) -> Result<Digest, Error> {
         if let Some(former) = self
             .former
@@ -139,7 +139,7 @@ impl DigestUpdate {
             fs::rename(&unfinished, path).map_err(|source| digest.file.failed(source))?;
             Ok(digest)
         });
-        // It must not keep the disk full. If it cannot be removed, the next one replaces it.
+        // An unfinished file must not keep the disk full. If it cannot be removed, the next update replaces it.
         written.inspect_err(|_| _ = fs::remove_file(&unfinished))
     }
 
@@ -206,7 +206,7 @@ impl Merge {
         {
             events.extend(entry.events()?);
         }
-        // Notes alone keep their order, which no clock can disturb.
+        // If there are only notes, they keep their recorded order, which a wrong clock cannot disturb.
         if events.iter().any(|event| event.note().is_none()) {
             events.sort_by_key(|event| (event.source, event.time()));
         }

@@ -1,7 +1,6 @@
-//! Stores the events of all objects until they are replayed. Objects are simulated one after the
-//! other, but the guard needs the events of a whole bucket in time order. So events are written
-//! here by window and read back window by window. They are kept in an unnamed temporary file, which
-//! disappears when it is closed.
+//! Stores the events of all objects for the simulation of the policy `guarded`. Objects are read one after the other,
+//! but a risk budget is shared by a bucket, so its events must be replayed in time order. They are therefore written
+//! by time window and read back window by window, in an unnamed temporary file that disappears when it is closed.
 
 use std::fs::File;
 use std::io::{self, Read as _, Seek, SeekFrom, Write};
@@ -29,7 +28,7 @@ pub enum EventKind {
         bytes: u64,
         requests: u32,
     },
-    /// A policy may move the object.
+    /// A decision point: a midnight at which a policy may move the object.
     Point {
         idle_since_s: u64,
         forecast: Option<Box<Forecast>>,
@@ -58,7 +57,7 @@ impl LifeStart {
             object,
             size_bytes: self.size_bytes,
             from_s: self.from_s,
-            // The planner does not ask for it.
+            // The planner does not use the creation time.
             created_s: self.from_s,
             seen_s: self.from_s,
             arrived_s: 0,

@@ -1,5 +1,5 @@
-//! Replays the events of one bucket in time order, and makes the plan of each midnight as far as the
-//! budget covers it.
+//! Simulates the policy `guarded` for one bucket. It replays the bucket's events in time order, and at each midnight
+//! makes the planned moves whose risk (worst-case loss) still fits into the risk budget.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -41,15 +41,15 @@ pub struct BucketReplay<'a> {
     objects: HashMap<u32, TrackedObject>,
     /// The time of the last event.
     now_s: u64,
-    /// The moves that are planned at that time, and those that had no room before.
+    /// The moves that are planned at that time, and those that the budget could not cover earlier.
     planned: BTreeMap<u32, Stake>,
     refused: BTreeMap<u32, Stake>,
     budget: ExactAmount,
     risked: ExactAmount,
-    /// What moves have saved until now, and what they save in a tick.
+    /// The savings of all moves so far, and their current rate per tick (the time unit of storage prices).
     saved: ExactAmount,
     saving_rent: ExactAmount,
-    /// What objects that have ended lost beyond the risks of their moves.
+    /// The losses of ended objects that exceeded the risks of their moves.
     pub excess: ExactAmount,
     pub ledger: Ledger<'a>,
     /// New decisions. The caller takes them after each event.
@@ -85,7 +85,7 @@ impl<'a> BucketReplay<'a> {
             self.carry_out();
         }
         self.advance_to(at_s);
-        // A move that had no room was planned for an object as it was then.
+        // A refused move is obsolete, because it was planned for the object's earlier state.
         self.refused.remove(&object);
         self.planned.remove(&object);
         match kind {
@@ -102,7 +102,7 @@ impl<'a> BucketReplay<'a> {
         Ok(())
     }
 
-    /// As a month begins, a cluster looks again at the objects that its budget had no room for.
+    /// Advances the time. At the start of a month, a cluster reconsiders the moves that its budget could not cover.
     fn advance_to(&mut self, to_s: u64) {
         while self.now_s < to_s {
             let next_s =
@@ -129,7 +129,7 @@ impl<'a> BucketReplay<'a> {
         self.objects.insert(object, tracked);
     }
 
-    /// Charges an object, and puts what it has really saved in the place of what was counted for it.
+    /// Charges an object, and replaces its estimated contribution to the savings with its actual saving.
     fn charge(&mut self, object: u32, happening: Happening) {
         let Some(tracked) = self.objects.get_mut(&object) else { return };
         let cards = self.config.book.cards(tracked.start.size_bytes);
@@ -137,7 +137,7 @@ impl<'a> BucketReplay<'a> {
         let rent = tracked.saving_rent(prices);
         let counted = tracked.saved
             + rent.times(prices.ticks.between(tracked.state.charged_until_s, self.now_s));
-        // Storage comes first, so that the most that it has saved is known before any fee.
+        // Storage is charged first, so that the object's peak saving is known before any fee.
         tracked.charge(prices, Happening::Rest(self.now_s), &mut self.ledger);
         tracked.charge(prices, happening, &mut self.ledger);
         self.saved += tracked.saved - counted;
@@ -189,7 +189,7 @@ impl<'a> BucketReplay<'a> {
         Ok(())
     }
 
-    /// Makes the planned moves that there is room for. One that risks too much leaves it to later ones.
+    /// Makes the planned moves that the budget covers. A move that risks too much is skipped, and later ones are tried.
     fn carry_out(&mut self) {
         let mut planned: Vec<(u32, Stake)> =
             std::mem::take(&mut self.planned).into_iter().collect();

@@ -1,5 +1,5 @@
-//! An object under `guarded`, beside its twin that never moves. The difference of their charges is what
-//! its moves have saved.
+//! Tracks the costs of one object in the simulation of the policy `guarded`, together with a twin that has the same
+//! reads but never moves. The difference between their charges is the saving of the object's moves.
 
 use std::ops::Range;
 
@@ -27,10 +27,10 @@ pub struct TrackedObject {
     pub state: TierState,
     twin: TierState,
     pub entered_s: u64,
-    /// What its moves have saved until it was last charged, and at most until then.
+    /// The saving of its moves up to its last charge, and the peak of that saving.
     pub saved: ExactAmount,
     saved_most: ExactAmount,
-    /// The risks of its moves, and the most by which its saving has fallen beyond them.
+    /// The sum of the risks of its moves, and the most by which a fall from the peak saving has exceeded that sum.
     pub risked: ExactAmount,
     pub excess: ExactAmount,
 }
@@ -96,7 +96,7 @@ impl TrackedObject {
         self.excess = self.excess.max(self.saved_most - self.saved - self.risked);
     }
 
-    /// What it saves in each tick from now on, at least: its twin may get cheaper while it rests.
+    /// A lower bound for the saving per tick from now on. The twin's tier may get cheaper while it is idle.
     pub fn saving_rent(&self, prices: Prices<'_>) -> ExactAmount {
         let (card, home) = (&prices.cards[self.state.tier], &prices.cards[self.twin.tier]);
         if self.state.tier == self.twin.tier && card.phases.len() == 1 {

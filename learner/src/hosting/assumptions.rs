@@ -1,4 +1,5 @@
-//! What a comparison needs to know that no log shows. The defaults are examples, not market prices.
+//! The inputs of a hosting comparison that no access log shows, such as server and disk prices. The defaults are
+//! examples, not market prices.
 
 use serde::Serialize;
 use vaultaire_proto::money::NanoUsd;

@@ -1,4 +1,4 @@
-//! Replays the reads of a log in time order through caches of several sizes.
+//! Estimates how many bytes a read cache would miss, by replaying the reads of a log through caches of several sizes.
 //!
 //! The model is one least-recently-used cache of whole objects, as if a load balancer sent each key to
 //! one node. Logs have no offsets, so a range is a hit only after the whole object was read.
@@ -27,7 +27,7 @@ const IN_MEMORY_MAX: usize = 1 << 20;
 #[derive(Debug)]
 pub struct Cache {
     pub node_bytes: u64,
-    /// What was fetched from the provider within the window.
+    /// The bytes fetched from the provider within the billed period.
     pub missed_bytes: u128,
     free_bytes: u64,
     entries: HashMap<u64, Entry>,

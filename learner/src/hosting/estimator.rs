@@ -1,5 +1,5 @@
-//! Prices a workload under each option. Noncurrent versions are known only from an inventory, and
-//! count for the whole period.
+//! Prices the workload of an access log under each hosting option: the current provider, other providers, a cache, and
+//! own disks. Noncurrent versions are known only from an inventory, and count for the whole period.
 
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
@@ -50,7 +50,7 @@ impl<'a> Estimator<'a> {
         Ok(Self { inputs, workload, removal_fees: fees.0 as f64 })
     }
 
-    /// What the current provider offers without a cluster. The first option is to change nothing.
+    /// The options at the current provider that need no cluster. The first option is to change nothing.
     pub fn provider_features(&self) -> Vec<HostingOption> {
         let Inputs { book, advice, .. } = self.inputs;
         let feature = |name: &str, description: String, feature: Feature, bill: ByKind| {
@@ -391,8 +391,8 @@ impl<'a> Estimator<'a> {
         self.removal_fees + self.sending_all(book, read_bytes)
     }
 
-    /// The egress for reading all data once. It is free within what the period's reads leave of a
-    /// monthly allowance.
+    /// The egress cost of reading all data once. The part of a monthly free allowance that the period's reads leave
+    /// unused is deducted.
     fn sending_all(&self, book: &Book, read_bytes: f64) -> f64 {
         let moved_bytes = self.moved_bytes();
         let allowance = providers::free_egress_times_stored(book) as f64 * moved_bytes;
@@ -411,7 +411,7 @@ impl<'a> Estimator<'a> {
         self.monthly(bytes / OWN_GIGABYTE * self.inputs.assumptions.bandwidth_gb_nanousd as f64)
     }
 
-    /// The monthly average of what the requests of the whole period have caused.
+    /// Converts a request-driven total for the whole period to a monthly average.
     fn monthly(&self, total: f64) -> f64 {
         total * MONTH_DAYS / self.workload.spans.request_days
     }

@@ -1,4 +1,4 @@
-//! One way to store the data, with its costs.
+//! One hosting option, such as another provider or own disks, with its costs: a row of the hosting comparison.
 
 use serde::Serialize;
 use vaultaire_proto::prices::Book;
@@ -73,12 +73,12 @@ pub enum Kind {
     },
 }
 
-/// What the current provider does without a cluster.
+/// A choice at the current provider that needs no cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
     Stay,
     LifecycleRules,
-    /// With the place of its storage class in the current book.
+    /// With the index of its storage class in the current price book.
     IntelligentTiering(usize),
 }
 

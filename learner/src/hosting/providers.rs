@@ -1,5 +1,5 @@
-//! The providers that are compared, and their conditions for a whole account, which a price book has
-//! no keys for.
+//! Selects the providers for a hosting comparison, and defines their account-wide terms, such as free egress
+//! allowances, which a price book cannot express.
 
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::free::{FreeAmount, Period};

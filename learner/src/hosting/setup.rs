@@ -1,5 +1,5 @@
-//! The files that put an option into practice: its steps with their commands, and its configuration.
-//! The steps need waiting and decisions between them, so they are a text and not a script.
+//! Generates the setup files for a hosting option: instructions with commands, and a configuration. The steps need
+//! waiting and decisions between them, so they are a text and not a script.
 
 mod config;
 mod cluster;

@@ -1,5 +1,5 @@
-//! Chooses an option, and says why. More effort needs a clear gain: another provider must beat the
-//! current one by a margin, and a cluster must beat the best option without one by that margin.
+//! Recommends one hosting option, and explains why. More effort needs a clear gain: another provider must beat the
+//! current one by a margin, and a cluster must beat the best option without a cluster by the same margin.
 
 use crate::advice::Advice;
 use crate::advice::actions::{ActionKind, SAVING_MIN_NANOUSD};

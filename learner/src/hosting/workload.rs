@@ -1,4 +1,4 @@
-//! Reads a log once, and sums the bytes and requests that each option would be billed for. The sums
+//! Reads an access log once, and sums the bytes and requests that each hosting option would be billed for. The sums
 //! are integers, so they do not depend on the number of threads.
 
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
@@ -113,7 +113,7 @@ pub struct Remaining {
     pub fees: ExactAmount,
 }
 
-/// What one thread has summed.
+/// The sums of one thread.
 struct Sums<'a> {
     current: Ledger<'a>,
     with_rules: Ledger<'a>,
@@ -126,7 +126,7 @@ struct Sums<'a> {
     has_reads_by_hour: Vec<bool>,
 }
 
-/// What all threads share.
+/// The inputs that all threads share.
 struct Scan<'a> {
     survey: &'a Survey<'a>,
     planned_rules: &'a [Lifecycle],
@@ -330,7 +330,7 @@ impl<'a> Destination<'a> {
         &self.book.tiers[self.tier]
     }
 
-    /// When a version comes here. None: it stays on own disks.
+    /// When a version moves to this destination. None: it stays on own disks.
     fn arrival_s(&self, life: &Life) -> Option<u64> {
         // A migration moves existing objects here directly.
         let Some(days) = self.after_days.filter(|_| life.is_new) else { return Some(life.from_s) };
@@ -371,7 +371,7 @@ impl Quantities {
         self.byte_seconds as f64 / (spans.storage_days * DAY_S as f64)
     }
 
-    /// What a share of the reads sends beyond a monthly allowance of `times` the stored bytes.
+    /// The bytes that a share of the reads sends beyond a monthly allowance of `times` the stored bytes.
     pub fn read_bytes_beyond(&self, times: u64, share: f64, spans: Spans) -> f64 {
         let free_per_day = times as f64 * self.stored_bytes(spans) / PERIOD_DAYS as f64;
         let beyond = (0_u64..).zip(&self.read_bytes_by_period).map(|(period, bytes)| {

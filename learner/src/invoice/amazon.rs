@@ -1,5 +1,6 @@
-//! What a row of a Cost and Usage Report is paid for (Amazon S3 User Guide, "Understanding your AWS
-//! billing and usage reports for Amazon S3"). Its usage type may begin with a region, as `EU-` does.
+//! Classifies the rows of an AWS Cost and Usage Report by kind of charge and storage class (Amazon S3 User Guide,
+//! "Understanding your AWS billing and usage reports for Amazon S3"). A usage type may begin with a region, as in
+//! `EU-`.
 
 use crate::invoice::columns::{Field, Row};
 use crate::invoice::items::{Item, Measure, first_of, has};
@@ -45,7 +46,7 @@ const ADJUSTMENTS: [(&str, &str); 5] = [
     ("Fee", "fees"),
 ];
 
-/// None: it is not for object storage.
+/// Classifies a row. None: it is not for object storage.
 pub fn item(row: &Row<'_>) -> Option<Item> {
     if !PRODUCTS.contains(&row.text(Field::Service)) {
         return None;
@@ -84,7 +85,7 @@ fn of_usage(usage: &str, operation: &str) -> Option<Item> {
 }
 
 /// Restored copies and a part of the metadata of archives are billed as STANDARD, and only the
-/// operation tells that they belong to an archive.
+/// operation shows that they belong to an archive.
 fn storage(usage: &str, operation: &str, class: &'static str) -> Item {
     if has(operation, "RestoreObject") {
         Item::priced(ChargeKind::RestoreCopy, archive(operation), Measure::Other)
@@ -122,7 +123,7 @@ fn requests(usage: &str, operation: &str, class: Option<&'static str>) -> Option
     })
 }
 
-/// The request for a restore counts as retrieval, as it does in what is worked out.
+/// A restore request counts as retrieval, as it does in the computed costs.
 fn restore(class: Option<&'static str>, operation: &str) -> Item {
     let class = class.or((!operation.is_empty()).then(|| archive(operation)));
     Item::Priced { kind: ChargeKind::Retrieval, class, measure: Measure::Other }

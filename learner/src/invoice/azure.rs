@@ -1,4 +1,5 @@
-//! What a row of Azure's cost export is paid for. Its meters have names such as `Cool LRS Data Stored`.
+//! Classifies the rows of an Azure cost export by kind of charge and storage class. Azure's meters have names such as
+//! `Cool LRS Data Stored`.
 
 use crate::invoice::columns::{Field, Row};
 use crate::invoice::items::{Item, Measure, first_of, has};
@@ -31,7 +32,7 @@ const ADJUSTMENTS: [(&str, &str); 5] = [
     ("Tax", "tax"),
 ];
 
-/// None: it is not for blobs.
+/// Classifies a row. None: it is not for Blob Storage.
 pub fn item(row: &Row<'_>) -> Option<Item> {
     let (service, product) = (row.text(Field::Service), row.text(Field::Product));
     let meter = row.text(Field::Usage);
@@ -58,8 +59,8 @@ pub fn item(row: &Row<'_>) -> Option<Item> {
     })
 }
 
-/// How many gigabytes or requests one of the row's quantity is. None: the unit is one of a contract,
-/// such as `100 GB/Month`, in which exports do not agree.
+/// The gigabytes or requests per unit of the row's quantity. None: the unit depends on the contract, such as
+/// `100 GB/Month`, which exports use inconsistently.
 pub fn unit(row: &Row<'_>) -> Option<f64> {
     match row.text(Field::Unit) {
         "10K" => Some(10_000.0),
@@ -77,7 +78,7 @@ fn of_meter(meter: &str, class: &'static str) -> Option<Item> {
     } else if has(meter, "Monitor") {
         return Some(Item::classless(ChargeKind::Monitoring));
     } else if is_archive && (has(meter, "Retrieval") || has(meter, "Read Operations")) {
-        // The request that brings a blob back counts as retrieval, as it does in what is worked out.
+        // A rehydration request counts as retrieval, as it does in the computed costs.
         (ChargeKind::Retrieval, Measure::Other)
     } else if has(meter, "Retrieval") {
         (ChargeKind::Retrieval, Measure::GigabytesRead)

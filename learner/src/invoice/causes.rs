@@ -1,5 +1,5 @@
-//! Names the likely cause of a difference between a bill and what was worked out, and the next step.
-//! The bill's own quantities tell another price from another amount.
+//! Explains a difference between a provider's bill and the computed costs: its likely cause, and the next step. The
+//! quantities in the bill distinguish a different price from different usage.
 
 use vaultaire_proto::prices::{Book, Tier};
 
@@ -8,20 +8,20 @@ use crate::invoice::sums::Amount;
 use crate::pricing::ChargeKind;
 use crate::text::grouped;
 
-/// Amounts are equal if they differ by at most a cent, or by at most one part in so many.
+/// Amounts count as equal if they differ by at most a cent, or by at most a small fraction.
 const CENT_NANOUSD: i128 = 10_000_000;
 const EQUAL_PARTS: i128 = 50;
 
 const OTHER_PRICE: &str = "a discount, a free allowance or another region, so change --prices";
 
-/// Where the amounts beside the bill come from.
+/// The origin of the amounts that the bill is compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Basis {
     Simulated,
     Metered,
 }
 
-/// Both sides of one line.
+/// The billed and the computed side of one line.
 #[derive(Debug, Default)]
 pub struct Sides {
     pub billed: Amount,
@@ -50,7 +50,7 @@ impl Sides {
         }
     }
 
-    /// What the bill would be at the prices of the book, as far as it tells quantities.
+    /// The billed amount at the price book's prices, as far as the bill states quantities.
     fn repriced_nanousd(&self) -> i128 {
         self.billed.nanousd() - self.measured.nanousd() + self.listed_nanousd.round() as i128
     }
@@ -176,7 +176,7 @@ fn price(book: &Book, kind: ChargeKind, sides: &Sides) -> String {
     format!("the bill charges {billed} {unit} where {} has {listed}", book.name)
 }
 
-/// The beginning of a sentence, if the bill tells how much is stored.
+/// The beginning of a sentence, if the bill states how much is stored.
 fn quantities(kind: ChargeKind, sides: &Sides) -> String {
     if kind != ChargeKind::Storage || !sides.is_measured() {
         return String::new();

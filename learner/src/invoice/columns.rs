@@ -1,4 +1,4 @@
-//! What each provider calls the fields of a row of its bill, and how it writes times and numbers.
+//! Maps the columns of each provider's billing export to common fields, and parses its times and numbers.
 
 use std::ops::Range;
 
@@ -13,7 +13,7 @@ use crate::provider::Provider;
 /// No row is for more than a year.
 const ROW_DAYS_MAX: u64 = 366;
 
-/// Larger costs and quantities are damage, and would make sums overflow.
+/// Larger costs and quantities indicate a damaged file, and would make sums overflow.
 const NUMBER_MAX: f64 = 1e15;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub enum Field {
     Type,
     Account,
     Resource,
-    /// The month of the bill, which late rows are not of.
+    /// The billing month. Late rows are for usage in an earlier month.
     Period,
     Start,
     End,
@@ -108,7 +108,7 @@ pub const MARKS: [(&str, Provider); 8] = [
     ("sku.description", Provider::Google),
 ];
 
-/// The places of the fields in one table.
+/// The column index of each field in one table.
 pub struct Columns {
     pub provider: Provider,
     pub places: [Option<usize>; FIELDS],

@@ -1,4 +1,4 @@
-//! Puts the sums of a bill and those that were worked out side by side, over the days that both cover.
+//! Compares the daily sums of a provider's bill with the computed costs, over the days that both cover.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -62,7 +62,7 @@ pub fn period(first_day: u64, last_day: u64) -> String {
     format!("{} to {}", Date::of_day(first_day), Date::of_day(last_day))
 }
 
-/// One line for each kind of charge and class. What the bill does not tell apart is one on both sides.
+/// One line for each kind of charge and class. Charges that the bill combines are combined on both sides.
 fn priced_lines<'a>(
     provider: Provider,
     book: &Book,

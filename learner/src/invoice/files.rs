@@ -1,4 +1,4 @@
-//! Reads the rows of one file of a bill, one at a time: a table in CSV or Parquet, or JSON lines.
+//! Streams the rows of one file of a provider's billing export: a table in CSV or Parquet, or JSON lines.
 
 use std::borrow::Cow;
 use std::path::Path;
@@ -19,7 +19,7 @@ use crate::provider::Provider;
 /// The first bytes of a ZIP archive, as which AWS delivers reports on request.
 const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
 
-/// Returns whether the file is a bill. Manifests and the like lie beside those that are.
+/// Returns whether the file is a bill. An export's folder also contains manifests and other files.
 pub fn read(path: &Path, reports: &mut Reports<'_>) -> Result<bool, Error> {
     let input = FileOpener::new(|_| {}).open(path)?;
     let mut sums = reports.begin_file(path);
@@ -66,8 +66,7 @@ fn read_text(input: Input, sums: &mut FileSums<'_>) -> Result<Option<Provider>, 
     Ok(None)
 }
 
-/// A row that cannot be read ends it all, as a bill with rows missing would explain a difference
-/// wrongly.
+/// An unreadable row is an error, because a bill with missing rows would lead to a wrong explanation of a difference.
 fn read_rows(
     header: &Header,
     columns: &Columns,
@@ -92,7 +91,7 @@ fn read_rows(
     }
 }
 
-/// Only Google's export comes so.
+/// Only Google's export uses JSON lines.
 fn read_json_lines(input: Input, sums: &mut FileSums<'_>) -> Result<Option<Provider>, Error> {
     let first = input.first_text().trim_start().lines().next().unwrap_or_default();
     if !first.starts_with('{') || !first.contains("\"usage_start_time\"") {
@@ -108,7 +107,7 @@ fn read_json_lines(input: Input, sums: &mut FileSums<'_>) -> Result<Option<Provi
             Line::End => return Ok(Some(Provider::Google)),
             Line::TooLong => return Err(sums.refusal("it is too long")),
             Line::Text if line.trim().is_empty() => {}
-            // Most rows are of other services, and need not be taken apart.
+            // Most rows are for other services, and need not be parsed.
             Line::Text if line.trim_end().ends_with('}') && !line.contains(google::SERVICE) => {}
             Line::Text => match serde_json::from_str(&line) {
                 Ok(record) => add_record(&record, sums)?,

@@ -1,5 +1,5 @@
-//! What a row of Google's billing export is paid for. Its SKUs have names such as `Nearline Storage
-//! Iowa` and `Regional Coldline Class A Operations`.
+//! Classifies the rows of Google's billing export by kind of charge and storage class. Its SKUs have names such as
+//! `Nearline Storage Iowa` and `Regional Coldline Class A Operations`.
 
 use crate::invoice::columns::{Field, Row};
 use crate::invoice::items::{Item, Measure, first_of, has};
@@ -29,7 +29,7 @@ const SENDING: [&str; 3] = ["Download", "Data Transfer", "Egress"];
 
 pub const SERVICE: &str = "Cloud Storage";
 
-/// None: it is not for object storage.
+/// Classifies a row. None: it is not for object storage.
 pub fn item(row: &Row<'_>) -> Option<Item> {
     if row.text(Field::Service) != SERVICE {
         return None;
@@ -41,7 +41,7 @@ pub fn item(row: &Row<'_>) -> Option<Item> {
     Some(item.or_else(|| of_sku(sku)).unwrap_or_else(|| Item::unknown(sku)))
 }
 
-/// How many gigabytes or requests one of the row's quantity is. None: the unit is not known.
+/// The gigabytes or requests per unit of the row's quantity. None: the unit is unknown.
 pub fn unit(row: &Row<'_>) -> Option<f64> {
     matches!(row.text(Field::Unit), "gibibyte month" | "gibibyte" | "count").then_some(1.0)
 }

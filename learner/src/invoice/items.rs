@@ -1,4 +1,4 @@
-//! What a row of a bill is paid for, in the words that all providers share.
+//! The provider-independent categories (items) into which the rows of a real bill are classified.
 
 use std::borrow::Cow;
 
@@ -6,13 +6,13 @@ use crate::pricing::ChargeKind;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Item {
-    /// Something that is worked out too. The class has the name that price books give it, and is
-    /// None if the row does not tell it.
+    /// A charge that this crate also computes. The class has its name from the price books, and is None if the row
+    /// does not state it.
     Priced { kind: ChargeKind, class: Option<&'static str>, measure: Measure },
-    /// Something else that is used, under its own name.
+    /// Any other billed feature, under its own name.
     Feature(Cow<'static, str>),
-    /// Tax, a credit or a discount. Its time is often the whole month, and tells nothing of the days
-    /// that the bill covers.
+    /// Tax, a credit or a discount. Its period is often the whole month, so it does not show which days the bill
+    /// covers.
     Adjustment(Cow<'static, str>),
 }
 
@@ -40,7 +40,7 @@ impl Item {
         Self::Feature(Cow::Borrowed(name))
     }
 
-    /// For what only the provider has a name for.
+    /// An item that has only the provider's own name.
     pub fn unknown(name: &str) -> Self {
         Self::Feature(Cow::Owned(name.to_owned()))
     }
@@ -51,7 +51,7 @@ pub fn has(text: &str, words: &str) -> bool {
     text.as_bytes().windows(words.len()).any(|part| part.eq_ignore_ascii_case(words.as_bytes()))
 }
 
-/// What belongs to the first of some words that a text has.
+/// Returns the value of the first table entry whose words occur in the text.
 pub fn first_of<T: Copy>(text: &str, table: &[(&str, T)]) -> Option<T> {
     table.iter().find(|(words, _)| has(text, words)).map(|(_, value)| *value)
 }

@@ -1,4 +1,4 @@
-//! Compares a bill with the metered costs of a cluster. A difference has other causes here than in a
+//! Compares a provider's bill with the metered costs of a cluster. A difference has other causes here than in a
 //! simulation, because the quantities are measured.
 
 use std::ops::Range;

@@ -1,5 +1,5 @@
-//! Adds up the rows of a bill by day. Providers write the report of a month again every day, so that a
-//! folder has many versions of it: each day of an account is taken from the one that knows most of it.
+//! Adds up the rows of a provider's bill by day. Providers rewrite a month's report every day, so a folder can have
+//! many versions of it. Each day of an account is taken from the version that is most complete for that day.
 
 mod parts;
 
@@ -41,15 +41,15 @@ pub struct Amount {
 #[derive(Debug, Default)]
 pub struct Day {
     pub items: BTreeMap<Item, Amount>,
-    /// Whether something was used on it, in whatever bucket. If not, the bill does not cover it.
+    /// Whether the bill has any usage on this day, in any bucket. If not, the bill does not cover the day.
     pub is_covered: bool,
     /// Whether it has its share of a row for several days.
     pub is_spread: bool,
-    /// What rows cost that name no bucket, and were left out as they are for other buckets too.
+    /// The cost of rows that name no bucket. They were left out, because they also cover other buckets.
     pub shared: Amount,
 }
 
-/// Whose a row is.
+/// Whether a row names one of the wanted buckets, or names none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Owner {
     Wanted,
@@ -90,7 +90,7 @@ pub struct FileSums<'a> {
     buckets: &'a [String],
     report: Report,
     rows: u64,
-    /// Of all rows of storage, in any order. It tells copies of a file.
+    /// An order-independent hash of all storage rows, which identifies copies of a file.
     content_hash: u64,
 }
 
@@ -196,7 +196,7 @@ fn check_size(account_days: usize, path: &Path) -> Result<(), Error> {
 }
 
 impl Report {
-    /// Gives each day of a row its share. A row without an owner only tells that the day is covered.
+    /// Gives each day of a row its share. A row without an owner only marks the day as covered.
     fn spread(
         &mut self,
         row: &Row<'_>,

@@ -1,4 +1,4 @@
-//! A change to the lifecycle rules of some buckets, whatever file it is written to.
+//! A recommended change to the lifecycle rules of some buckets, independent of the output format (JSON or Terraform).
 
 use std::collections::BTreeSet;
 
@@ -8,11 +8,11 @@ use serde_json::Value;
 use crate::lifecycle::file::LifecycleFile;
 use crate::text::size;
 
-/// After this many days an unfinished upload is given up. Its parts are paid for, though no listing
+/// Incomplete multipart uploads are aborted after this many days. Their parts are billed, although no object listing
 /// shows them.
 pub const UPLOAD_DAYS: u32 = 7;
 
-/// The names of the rules that give up uploads and delete noncurrent versions.
+/// The names of the rules that abort uploads and delete noncurrent versions.
 pub const UPLOADS: &str = "unfinished uploads";
 pub const VERSIONS: &str = "former versions";
 
@@ -24,7 +24,7 @@ pub struct Change {
     pub buckets: Vec<String>,
     pub rules: Vec<NewRule>,
     pub present: LifecycleFile,
-    /// The places of the present rules that move objects no longer.
+    /// The indexes of the current rules whose transitions are removed.
     pub dropped: BTreeSet<usize>,
     /// Noncurrent versions are deleted after this many days. None: that stays as it is.
     pub versions_days: Option<u32>,
@@ -34,7 +34,7 @@ pub struct Change {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct NewRule {
     pub bucket: String,
-    /// What the keys begin with. Empty: all of the bucket.
+    /// The key prefix. Empty: the whole bucket.
     pub prefix: String,
     /// Objects up to this size stay. None: the provider's minimum holds.
     pub larger_than: Option<u64>,
@@ -70,7 +70,7 @@ impl Change {
         self.rules.iter().filter(move |rule| rule.bucket == bucket)
     }
 
-    /// What stays of the present rules of a bucket. A configuration replaces the one before.
+    /// The current rules of a bucket that must be written again, because a new configuration replaces the old one.
     pub fn kept(&self, bucket: &str) -> impl Iterator<Item = &Value> {
         self.present.configuration(bucket).filter_map(|(place, rule)| {
             match self.dropped.contains(&place) {

@@ -1,5 +1,5 @@
-//! The commands of each provider that fetch and set rules, and that switch on logs and inventories,
-//! ready to be pasted into a shell.
+//! Generates each provider's shell commands that get and set lifecycle rules, and that enable access logs and
+//! inventories. Reports show them ready to paste.
 
 use crate::provider::Provider;
 
@@ -40,7 +40,7 @@ impl Provider {
         }
     }
 
-    /// Has the requests to a bucket logged into the bucket LOGS.
+    /// The command that enables access logging into the bucket LOGS.
     pub fn log_command(self, bucket: &str) -> String {
         match self {
             Self::Amazon => format!(
@@ -55,7 +55,7 @@ impl Provider {
         }
     }
 
-    /// Has a list of all objects written into the bucket LISTS every day.
+    /// The command that enables a daily inventory into the bucket LISTS.
     pub fn inventory_command(self, bucket: &str) -> String {
         match self {
             Self::Amazon => format!(
@@ -73,7 +73,7 @@ impl Provider {
     }
 }
 
-/// A text as one word of a shell. Names come from logs, and may hold anything.
+/// Quotes a text as one shell word. Names come from logs, and may contain anything.
 pub fn quoted(text: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:@,=".contains(&byte);
     match !text.is_empty() && text.bytes().all(is_plain) {

@@ -1,5 +1,5 @@
-//! The lifecycle rules that buckets have, as each provider's command line prints them or as
-//! `simulate --rules` wrote them.
+//! Parses the current lifecycle rules of buckets, as each provider's command line prints them or as `simulate --rules`
+//! wrote them.
 
 mod amazon;
 mod azure;
@@ -22,7 +22,7 @@ use crate::provider::Provider;
 /// A thousand long rules for each of many buckets fit.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// The default is that of buckets whose rules nobody has named.
+/// A parsed rule file. The default value means that the user supplied no rules.
 #[derive(Clone, Debug, Default)]
 pub struct LifecycleFile {
     pub is_given: bool,
@@ -33,20 +33,20 @@ pub struct LifecycleFile {
     archiving_small: Vec<Option<String>>,
 }
 
-/// A rule of a file, and what of it can be priced.
+/// A rule of a file, with the parts of it that can be priced.
 #[derive(Clone, Debug, Default)]
 pub struct FileRule {
     pub name: String,
     /// The bucket in whose configuration it stands, if the file has several.
     pub configuration: Option<String>,
-    /// As it is written into a new file, and the same without its transitions if that does anything.
+    /// The rule as it is written into a new file, and the same without its transitions if any action remains.
     pub written: Value,
     pub without_transitions: Option<Value>,
     /// What it does, for each of its prefixes. At Azure these name a bucket.
     pub parts: Vec<(Option<String>, Rule)>,
-    /// What it does that is in no figure.
+    /// Its effects that no cost figure includes.
     pub unpriced: Vec<String>,
-    /// After how many days it deletes all noncurrent versions, and gives up all uploads.
+    /// After how many days it deletes all noncurrent versions, and aborts all incomplete uploads.
     pub versions_days: Option<u32>,
     pub uploads_days: Option<u32>,
 }
@@ -96,7 +96,7 @@ impl LifecycleFile {
         Ok(read)
     }
 
-    /// The rules that stand in the configuration of a bucket, with their places in the file.
+    /// The rules in the configuration of a bucket, with their indexes in the file.
     pub fn configuration(&self, bucket: &str) -> impl Iterator<Item = (usize, &FileRule)> {
         self.rules.iter().enumerate().filter(move |(_, rule)| is_meant(&rule.configuration, bucket))
     }
@@ -115,7 +115,7 @@ impl LifecycleFile {
         self.configuration(bucket).filter_map(|(_, rule)| rule.versions_days).min()
     }
 
-    /// After how many days a bucket's unfinished uploads are given up.
+    /// After how many days a bucket's incomplete uploads are aborted.
     pub fn uploads_days(&self, bucket: &str) -> Option<u32> {
         self.configuration(bucket).filter_map(|(_, rule)| rule.uploads_days).min()
     }

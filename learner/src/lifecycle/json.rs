@@ -28,7 +28,7 @@ pub fn configuration(provider: Provider, change: &Change) -> Option<String> {
     Some(format!("{value:#}\n"))
 }
 
-/// Whether the provider takes the configuration of a bucket.
+/// Whether a bucket's configuration is within the provider's limits.
 pub fn fits(provider: Provider, change: &Change, bucket: &str) -> bool {
     let rules = rules(provider, change, bucket);
     let prefixes = rules.iter().filter_map(|rule| rule["condition"]["matchesPrefix"].as_array());
@@ -36,7 +36,7 @@ pub fn fits(provider: Provider, change: &Change, bucket: &str) -> bool {
         && prefixes.map(Vec::len).sum::<usize>() <= GOOGLE_PREFIXES_MAX
 }
 
-/// The new rules, then those that stay, then those that clean up.
+/// The new transition rules, then the current rules that are kept, then the cleanup rules.
 fn rules(provider: Provider, change: &Change, bucket: &str) -> Vec<Value> {
     let (mut rules, cleaning) = match provider {
         Provider::Amazon => amazon(change, bucket),

@@ -1,5 +1,6 @@
-//! The rules by which a store moves what a plan has tagged, and the bucket's own rules beside them. A class that
-//! changes by a rule leaves ETag and date alone, fires no `ObjectCreated`, and takes no right to write.
+//! The lifecycle rules for tiering an adopted bucket in place: a plan tags an object, and a rule of the source bucket
+//! then moves it. Unlike a copy, such a transition keeps the ETag and date, fires no `ObjectCreated`, and needs no
+//! write permission. This file generates these rules, and checks the bucket's other rules for conflicts.
 
 use std::fmt::Write as _;
 
@@ -13,13 +14,13 @@ use crate::logs::times;
 use crate::pricing::is_colder;
 use crate::stock::StockedObject;
 
-/// Its value is the class that the object is to go to.
+/// The tag's key. Its value is the storage class to which the object should move.
 pub const TAG: &str = "vaultaire-class";
 
-/// Rules wait for this age, so that what is written over a tagged object stays where it is for a while.
+/// The rules wait for this age, so that a new object that overwrites a tagged one stays in its class for a while.
 pub const AGE_DAYS_MIN: u32 = 30;
 
-/// A plan looks so far ahead. What expires later lives long enough.
+/// The horizon of a plan. An expiration after it does not prevent a move.
 const HORIZON_S: u64 = 365 * DAY_S;
 
 const MINIMUM_SIZE: &str = "TransitionDefaultMinimumObjectSize";
@@ -29,7 +30,8 @@ const MINIMUM_SIZE: &str = "TransitionDefaultMinimumObjectSize";
 pub struct StoreRules {
     /// As `aws s3api get-bucket-lifecycle-configuration` prints it.
     configuration: Value,
-    /// Those that are enabled and ask for no tag. No plan touches an object that has other tags.
+    /// The enabled rules without a tag filter. Other rules do not matter, since no plan touches an object with other
+    /// tags.
     own: Vec<OwnRule>,
 }
 
@@ -60,7 +62,7 @@ impl StoreRules {
     }
 
     /// Whether the bucket's own rules will move an object, or will delete it within a year. Then a move of the
-    /// cluster might pay a minimum storage duration for nothing, and nobody could tell what it has saved.
+    /// cluster might pay a minimum storage duration for nothing, and its saving could not be determined.
     pub fn will_act(&self, book: &Book, object: &StockedObject, now_s: u64) -> bool {
         let tier = |class: &str| book.tier(class).map(|tier| &book.tiers[tier]);
         let is_ahead = |class: &String| {
@@ -156,7 +158,7 @@ fn filter(rule: &Value) -> &Value {
     rule["Filter"].get("And").unwrap_or(&rule["Filter"])
 }
 
-/// What a rule asks of key and size.
+/// The prefix and size conditions of a rule.
 fn conditions(rule: &Value) -> Rule {
     let filter = filter(rule);
     Rule {

@@ -1,4 +1,4 @@
-//! New lifecycle rules as Terraform, to be pasted beside the buckets.
+//! Writes recommended lifecycle rules as Terraform, to be pasted next to the bucket resources.
 
 use std::fmt::Write as _;
 

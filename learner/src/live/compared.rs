@@ -1,6 +1,6 @@
-//! What each policy without forecasts would have cost in the same time, and the optimum. Both are
-//! computed as in `simulate`, with the tiers that each bucket allows. Older objects start in the
-//! hot tier here.
+//! Computes, for comparison with a cluster's actual costs, the costs of the same period under each policy that needs
+//! no forecasts, and the optimum. Both are computed as in `simulate`, with the tiers that each bucket allows, except
+//! that objects from before the period start in the hot tier.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,5 +1,5 @@
-//! How many copies a bucket's objects had on past days. Without this record, a change of the
-//! replication factor would change the estimates for the past. Scans limit the savings independently of it.
+//! Records how many copies a bucket's objects had on past days. Without this record, a change of the replication
+//! factor would change the estimated savings of the past. Scans of the stored bytes limit the savings independently.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -66,7 +66,7 @@ pub fn in_tier(copies: &Copies, tier: &str) -> u32 {
     copies.get(tier).copied().unwrap_or(1)
 }
 
-/// The fewer copies in the hot tier, and the more in all others.
+/// The combination that saves least: the lower count in the hot tier, and the higher one in all others.
 fn least_saving(one: &Copies, other: &Copies, hot_tier: &str) -> Copies {
     let count = |tier: &String| {
         let counts = [in_tier(one, tier), in_tier(other, tier)];

@@ -1,4 +1,4 @@
-//! The input of a plan.
+//! The input of one day's tiering plan for a running cluster: the objects, the prices, and each bucket's settings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,30 +12,30 @@ use crate::model::network::Ensemble;
 use crate::objects::source::ObjectSource;
 use crate::policies::own_rule::RuleProgram;
 
-/// The settings for tiering a bucket, and what was risked in it.
+/// The tiering settings of a bucket, and the state of its risk budget.
 #[derive(Clone, Debug, Default)]
 pub struct BucketRules {
     /// Tiers of the book that objects may use, including the hot one.
     pub allowed: Vec<usize>,
     /// Planned moves are carried out. Otherwise the plan only shows what they would save.
     pub live: bool,
-    /// The most that moves may lose, and how much of it was risked so far, in nano-dollars.
+    /// The risk budget (the most that moves may lose), and how much of it moves have used, in nano-dollars.
     pub budget: i64,
     pub risked: i64,
     pub terms: Terms,
-    /// Empty: past days had the copies of the terms.
+    /// Empty: past days had the number of copies that `terms` states.
     pub past_copies: CopyHistory,
-    /// What moved before has moved by itself, whatever the terms say of packs.
+    /// Objects that moved before this time are priced as moved individually, even if `terms` specifies packs.
     pub packed_since_s: u64,
     /// None: all its objects are in one shard.
     pub sharding: Option<Sharding>,
-    /// None: the planner chooses the tiers.
+    /// The bucket's custom policy. None: the planner chooses the tiers.
     pub own_rule: Option<Arc<dyn RuleProgram>>,
-    /// None: workers move its objects. Otherwise it is adopted, and its store does.
+    /// None: workers move the objects. Otherwise the bucket is adopted, and its provider's lifecycle rules do.
     pub in_place: Option<WayUp>,
 }
 
-/// What assigns the objects of a bucket to shards. A pack holds objects of one shard.
+/// The parameters that assign the objects of a bucket to shards. A pack holds objects of one shard.
 #[derive(Clone, Copy, Debug)]
 pub struct Sharding {
     pub bucket: BucketId,
@@ -74,7 +74,7 @@ impl<'a> Day<'a> {
     }
 }
 
-/// Whether an object can get back into the hot class.
+/// Whether an adopted object may be copied back into the hot class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WayUp {
     Open,

@@ -1,5 +1,6 @@
-//! Moves within an adopted bucket, where the store's own rules change classes. Rules only lead down. The way up
-//! is a copy, and where that is not allowed, a wrong guess costs with every read until the object's end.
+//! Proposes moves within an adopted bucket, where the provider's lifecycle rules change the storage class. Rules only
+//! move objects to colder classes. Returning to the hot class takes a copy, and where that is not allowed, a wrong move
+//! costs retrieval fees on every read until the object is deleted.
 
 use vaultaire_proto::prices::calendar::{DAY_S, MONTH_TICKS};
 use vaultaire_proto::prices::card::ObjectPrices;
@@ -14,29 +15,29 @@ use crate::pricing::{Prices, is_colder};
 use crate::risk::{fee, retrieved, risk};
 use crate::stake::{Stake, rounded};
 
-/// One request copies no more.
+/// The largest object that one CopyObject request can copy.
 pub const COPY_BYTES_MAX: u64 = 5 << 30;
 
-/// No class below pays for what was read this lately, and a move cannot be taken back for free.
+/// Objects read more recently are not moved: no colder class pays for them, and undoing a move costs money.
 const IDLE_DAYS_MIN: u64 = 7;
 
-/// An object is clearly dead if it was not read for so many days, and is this unlikely to be in as many more.
+/// An object counts as dead if it was not read for this many days, and is this unlikely to be read in as many more.
 const DEAD_DAYS: u32 = 30;
 const DEAD_CHANCE_MAX: f64 = 0.1;
 
-/// Whether a move was wrong is judged by the reads of this time.
+/// The period whose reads decide whether a move was wrong.
 pub const RECENT_S: u64 = 30 * DAY_S;
 
-/// Without a way back, the budget must bear a read in each of so many months.
+/// If an object cannot be copied back, the risk of its move includes one read in each of this many months.
 const WRONG_MONTHS: i128 = 12;
 
-/// A tier that takes this many months of its own storage to enter is never entered.
+/// Keeps the planner from counting on a return to the current class, by adding this many months of storage to its fee.
 const NEVER_MONTHS: i128 = 120;
 
 /// None: the object stays in its class. `reads_there` has those of the last [`RECENT_S`] only.
 pub fn proposal(view: ObjectView<'_>, way_up: WayUp) -> Result<Option<Proposal>, Error> {
     let Some(mut proposal) = as_by_a_worker(view, way_up)? else { return Ok(None) };
-    // A worker would read the object, and a rule does not.
+    // The planner charges a read for each move, but a lifecycle transition does not read the object.
     if proposal.to != view.prices.book.hot {
         let unread = rounded(view.prices.book, retrieved(view.card(view.tier), view.size_bytes))?;
         (proposal.fee, proposal.saves) = (proposal.fee - unread, proposal.saves + unread);
@@ -61,7 +62,7 @@ fn as_by_a_worker(view: ObjectView<'_>, way_up: WayUp) -> Result<Option<Proposal
         return stake.map_or(Ok(None), |stake| Proposal::of(view, stake));
     }
     let mut below: Vec<usize> = below.collect();
-    // A class that tiers by itself charges nothing for reads, and brings objects up by itself.
+    // A class such as Intelligent-Tiering has no retrieval fee, and returns objects to its hot level by itself.
     let is_automatic = |tier: &usize| book.tiers[*tier].native.is_some();
     if below.iter().any(is_automatic) && !is_clearly_dead(view) {
         below.retain(is_automatic);
@@ -90,8 +91,8 @@ fn is_clearly_dead(view: ObjectView<'_>) -> bool {
     view.idle_s >= u64::from(DEAD_DAYS) * DAY_S && 1.0 - unread < DEAD_CHANCE_MAX
 }
 
-/// Programs notice a copy, so no forecast is reason enough for one. An object goes up once a month of its reads
-/// has cost more than its storage saves in that time and the copy costs.
+/// Proposes a copy back to the hot class once a month of the object's reads has cost more than the month's storage
+/// saving plus the copy. Applications notice a copy, so a forecast alone never justifies one.
 fn regret(view: ObjectView<'_>) -> Result<Option<Stake>, Error> {
     let (book, reads) = (view.prices.book, view.reads_there);
     let month = |card: &ObjectPrices| {

@@ -1,6 +1,6 @@
-//! What the recorded moves of an object mean: which version each of them moved, in which tier the
-//! last version is now, and what all of that has cost. Versions start in the hot tier, unless
-//! they have another home.
+//! Applies the recorded moves of an object key to its versions: which version each move belongs to, which tier the last
+//! version is in now, and the resulting charges. Versions start in the hot tier, except those of adopted buckets that
+//! were written to another class.
 
 use std::ops::Range;
 

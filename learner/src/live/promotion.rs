@@ -1,5 +1,5 @@
-//! When the reads of an object in a colder tier have cost more than its return to the hot tier. This needs
-//! no forecast: the reads until then cost about as much as the return, however many follow.
+//! Computes the threshold for promotion: an object in a colder tier returns to the hot tier once its reads have cost
+//! more than that move. This needs no forecast, and limits the retrieval fees to about the cost of the move.
 
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;

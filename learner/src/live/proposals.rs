@@ -1,5 +1,5 @@
-//! Proposed moves: those that the policy `learned` plans and that the budgets of their buckets
-//! cover.
+//! Collects the moves that the planner proposes, ranks them by saving per risk (worst-case loss), and keeps those that
+//! the risk budgets of their buckets cover.
 
 mod packs;
 mod stored;
@@ -25,7 +25,7 @@ use crate::spill::sorter::Sorter;
 use crate::spill::spool::Spool;
 use crate::stake::{Stake, rounded};
 
-/// Of the moves in buckets that are only watched, so many are kept. Totals include all of them.
+/// The maximum number of moves that are kept for buckets in shadow mode. Totals include all of them.
 pub const WATCHED_MAX: usize = 10_000;
 
 /// Some 30 MiB.
@@ -43,11 +43,11 @@ pub struct Proposal {
     /// Tiers of the book.
     pub from: usize,
     pub to: usize,
-    /// What the move saves within a year after all fees, in nano-dollars.
+    /// The move's expected saving within a year after all fees, in nano-dollars.
     pub saves: i64,
-    /// What the move can lose, in nano-dollars.
+    /// The most that the move can lose, in nano-dollars.
     pub risk: i64,
-    /// What the move itself costs, in nano-dollars.
+    /// The fees of the move itself, in nano-dollars.
     pub fee: i64,
     /// How much less its storage costs in a month, if nobody reads it.
     pub month: i64,
@@ -106,7 +106,7 @@ impl Proposal {
             forecast: &self.forecast,
             renews: self.renews,
         };
-        // A move in place has weighed more than the book says.
+        // Keep the proposed tier, because a move in an adopted bucket was chosen with costs that are not in the book.
         Record::new(subject, book, &situation, &Plan { tier: self.to, ..plan(&situation) })
     }
 
@@ -121,7 +121,7 @@ impl Proposal {
 pub struct Proposals {
     sorter: Sorter<Proposal>,
     watched: Vec<Proposal>,
-    /// Of those in watched buckets that were not kept.
+    /// The totals of the shadow-mode proposals that were not kept.
     dropped: Planned,
 }
 
@@ -153,9 +153,9 @@ impl Proposals {
         worst.for_each(|proposal| self.dropped.add(proposal.totals()));
     }
 
-    /// Sorts them by savings for their risk, best first, and sums them up. A live bucket keeps only those that its
-    /// budget covers. One that risks too much leaves the room to later ones. Members of packs come last, and
-    /// only if their pack pays. `books` has the prices for the terms of each bucket.
+    /// Sorts the proposals by saving per risk, best first, and sums them. A live bucket keeps only those that its
+    /// budget covers: one that risks too much is skipped, and later ones are tried. Members of packs come last, and
+    /// only if their pack saves money. `books` has the prices for the terms of each bucket.
     pub fn affordable(
         mut self,
         buckets: &BTreeMap<String, BucketRules>,

@@ -1,4 +1,4 @@
-//! What one object would cost in a tier, for people who ask. Plans use the same prices.
+//! Quotes the cost of one object in each tier, for an operator's query. Plans use the same prices.
 
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, MONTH_TICKS};

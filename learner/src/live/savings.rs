@@ -1,5 +1,5 @@
-//! What tiering has saved a cluster, as it is stored and shown. Money is in nano-dollars, times in
-//! seconds since 1970.
+//! The savings report of a cluster (the ledger), as it is stored and shown: the actual costs, and the costs had every
+//! object stayed in the hot tier. Money is in nano-dollars, and times are in seconds since 1970.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ const CENT: i64 = 10_000_000;
 pub const UNCONFIRMED: &str = "of the savings is an estimate for days whose stored bytes were not counted, \
                                and does not add to the risk budget";
 
-/// The ledger of a cluster, as the learner wrote it last.
+/// The ledger of a cluster, as the latest plan wrote it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Savings {
@@ -34,28 +34,28 @@ pub struct Savings {
     pub days: Vec<Day>,
     /// The same by bucket.
     pub buckets: BTreeMap<String, OfBucket>,
-    /// The fees for deleting everything now, not paid yet: the rest of all minimum storage duration.
+    /// The early deletion fees that would be due if everything were deleted now.
     pub owed: i64,
-    /// What each simple policy and the optimum would have cost until the midnight `compared`, without
-    /// such fees. Empty: no comparison was asked for yet.
+    /// The costs of each simple policy and of the optimum until the midnight `compared`, without early deletion fees
+    /// still owed. Empty: no comparison was requested yet.
     pub compared: u64,
     pub rules: BTreeMap<String, i64>,
     pub least: Option<i64>,
     /// The objects in each tier now.
     pub tiers: Vec<OfTier>,
-    /// What the latest plan moves, or would move in watched buckets: best savings for their risk
+    /// The moves of the latest plan, including those only proposed in shadow mode, with the highest saving per risk
     /// first.
     pub moves: Vec<Move>,
     /// Totals of all planned moves.
     pub planned: Planned,
     /// The moves made until now, latest first. The caller that carries out plans adds them.
     pub moved: Vec<Move>,
-    /// Objects that were sent to a tier without a price. They are charged as where they were before.
+    /// Objects that were sent to a tier without a price. They are charged at the price of their previous tier.
     pub unpriced_objects: u64,
-    /// Why the placement rule of a bucket has failed. Objects that it did not answer for stay where they are.
+    /// Why the custom policy of a bucket has failed. Objects for which it gave no answer stay where they are.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub rule_failures: BTreeMap<String, String>,
-    /// None: time and traffic are real. The caller that carries out plans adds it.
+    /// Set in the demo. None: time and traffic are real. The caller that carries out plans adds it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub demonstration: Option<Demonstration>,
     /// The first midnight from which the costs of cloud backends are metered. None: all are estimates.
@@ -69,19 +69,19 @@ pub struct Savings {
 /// By bucket, tier and day since 1970.
 pub type Estimates = BTreeMap<(String, String, u64), Estimate>;
 
-/// What the access log says that a bucket has cost in a tier on one day.
+/// The cost of a bucket in one tier on one day, as estimated from the access log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Estimate {
     /// The charges that are metered in cloud backends.
     pub total: i64,
     /// The storage of all copies.
     pub storage: i64,
-    /// What one copy of the bytes that the log places there would have cost in the hot tier.
+    /// The cost that one copy of the same bytes would have had in the hot tier.
     pub avoided: i64,
     pub is_of_disks: bool,
 }
 
-/// How far a demonstration has come, whose time and traffic are made up.
+/// The progress of the demo, whose time and traffic are simulated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Demonstration {
@@ -91,8 +91,7 @@ pub struct Demonstration {
 }
 
 impl Demonstration {
-    /// Its objects fit on any disk and cost fractions of a cent, which tell nobody anything. So they
-    /// are shown this many times as large.
+    /// The demo's objects are tiny and cost fractions of a cent, so sizes and amounts are shown multiplied by this.
     pub const SCALE: u32 = 1_000_000;
 }
 
@@ -103,12 +102,12 @@ impl fmt::Display for Demonstration {
 }
 
 impl Savings {
-    /// How much less than everything hot was paid.
+    /// The saving, compared with keeping everything in the hot tier.
     pub fn saved(&self) -> i64 {
         self.buckets.values().map(OfBucket::saved).sum()
     }
 
-    /// Adds to a bucket's bill what only the cluster has caused on some day since 1970, such as a listing.
+    /// Adds a cost that only the cluster has caused, such as a listing, to a bucket's bill on a day since 1970.
     pub fn charge(&mut self, bucket: &str, day: u64, amount: i64) {
         self.adjust(bucket, day, 0, amount);
     }
@@ -121,7 +120,7 @@ impl Savings {
         self.add_day(Day { day: Date::of_day(day).to_string(), all_hot, paid });
     }
 
-    /// A loss is not added, so that it still reduces the risk budget.
+    /// Adds savings that no scan has confirmed. A loss is not added, so that it still reduces the risk budget.
     pub fn add_unconfirmed(&mut self, bucket: &str, amount: i64) {
         if let Some(own) = self.buckets.get_mut(bucket) {
             own.unconfirmed = own.unconfirmed.saturating_add(amount.max(0));
@@ -228,12 +227,12 @@ pub struct OfBucket {
     pub paid: i64,
     /// Planned moves are carried out. Otherwise the plan only shows what they would save.
     pub live: bool,
-    /// The most that moves may lose, and how much of it was risked so far.
+    /// The risk budget (the most that moves may lose), and how much of it moves have used.
     pub budget: i64,
     pub risked: i64,
     /// The storage savings, before fees, of the days whose bytes no scan has counted.
     pub unconfirmed: i64,
-    /// The part of those that an earlier release has already put at risk. None: the savings were not
+    /// The part of `unconfirmed` that an earlier release has already used as risk budget. None: the savings were not
     /// checked against scans, as in an adopted bucket or by an earlier release.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub carried: Option<i64>,
@@ -304,9 +303,9 @@ pub struct Move {
     pub size_bytes: u64,
     /// What the move is expected to save in a year, after all fees.
     pub saves: i64,
-    /// What the move can lose if the object is read again on another day.
+    /// The most that the move can lose if the object is read again on another day.
     pub risk: i64,
-    /// What the move itself costs. None: an older release planned it.
+    /// The fees of the move itself. None: an older release planned it.
     pub fee: Option<i64>,
 }
 

@@ -1,5 +1,5 @@
-//! What makes a tier cost more for one bucket than for another: how many copies its objects have
-//! there, how fast they are restored, and whether its bytes pay for leaving it. A price book has the
+//! The *terms* of a bucket are the settings that make a tier cost more for it than for another bucket: the number of
+//! copies, the restore speed, and whether reads pay egress. This file applies them to a price book, which has the
 //! prices of one copy.
 
 use std::collections::BTreeSet;
@@ -11,23 +11,23 @@ use vaultaire_proto::prices::{Book, Tier};
 
 use crate::live::copies::{self, Copies};
 
-/// What is said wherever sizes and amounts of a cluster are shown.
+/// The notice that accompanies the sizes and amounts of a cluster wherever they are shown.
 pub const COPIES_COUNTED: &str =
     "Every copy counts: an object with two copies in a tier is stored and paid for twice there.";
 
-/// The destinations in a book's egress that a cluster's plans know. No book that comes along has them:
-/// only the operator knows where nodes and clients are.
+/// The egress destinations that a cluster's plans look up in a price book. No built-in book has them, because only the
+/// operator knows where nodes and clients are.
 pub const TO_NODES: &str = "nodes";
 pub const TO_CLIENTS: &str = "clients";
 
-/// The default is what a book says: one copy, restored at the book's speed.
+/// The default terms are those of the price book: one copy, restored at the book's speed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Terms {
     pub copies: Copies,
-    /// As S3 calls it. An archive that lacks this speed restores at that of the book.
+    /// The restore speed, by its S3 name. An archive that lacks this speed restores at that of the book.
     pub speed: Option<String>,
-    /// The tiers that are no disks of nodes. Each read and each move sends their bytes to a node.
+    /// The tiers that are not disks of nodes. Each read and each move transfers their bytes to a node.
     pub stores: BTreeSet<String>,
     /// The tiers that its small objects go to in packs.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]

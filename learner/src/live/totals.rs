@@ -1,4 +1,5 @@
-//! Sums up what objects have cost and where they are, and makes a ledger of it.
+//! Sums the charges and the stored bytes of all objects in a cluster's plan, and builds the savings report (the
+//! ledger).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -26,7 +27,7 @@ pub struct Totals<'a> {
     pub paid: Ledger<'a>,
     /// The charges of versions that never moved, which belong to both ledgers above.
     pub unmoved: Ledger<'a>,
-    /// For each tier, what one copy of its moved versions would have cost in the hot tier.
+    /// For each tier, the cost that one copy of its moved versions would have had in the hot tier.
     pub avoided: Ledger<'a>,
     /// The fees for deleting everything now.
     pub owed: ExactAmount,
@@ -69,7 +70,7 @@ impl<'a> Totals<'a> {
         self.unpriced_objects += other.unpriced_objects;
     }
 
-    /// The ledger, without what is planned.
+    /// Builds the savings report, without the planned moves.
     pub fn savings(mut self, day: &Day<'_>, window: Window) -> Result<Savings, Error> {
         let names = &Names { buckets: day.objects.buckets().to_vec(), objects: Vec::new() };
         self.all_hot.merge(self.unmoved.clone());

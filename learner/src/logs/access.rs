@@ -1,4 +1,5 @@
-//! One access of a log.
+//! One access of a log (a read, write or deletion of an object), in a compact form that is the same for all log
+//! formats.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LoggedOperation {

@@ -1,5 +1,5 @@
-//! All accesses of a log, by object and then by time. Few are kept in memory, many in an unnamed
-//! temporary file. Each thread needs memory only for the accesses of one object.
+//! Stores all accesses of a log, sorted by object and then by time: in memory if there are few, or else in an unnamed
+//! temporary file. Threads read separate ranges (shares), and need memory only for the accesses of one object.
 
 use std::io::{self, Read};
 use std::ops::Range;

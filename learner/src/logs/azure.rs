@@ -2,7 +2,7 @@
 //! data reference"): a JSON object for each request, of the categories `StorageRead`, `StorageWrite`
 //! and `StorageDelete`. A container counts as a bucket.
 //!
-//! - A read tells what was sent and a write what was received, but none the size of a blob. Other
+//! - A read records the bytes sent and a write the bytes received, but no record has the size of a blob. Other
 //!   sizes come from an inventory or from reads.
 
 use std::net::SocketAddr;

@@ -1,4 +1,5 @@
-//! Builds a log from the accesses that the readers of each format find.
+//! Collects the accesses that the readers of all log formats parse, and the objects of inventories, into one `Log`. It
+//! sorts them by object, removes duplicates, fills in missing sizes, and counts the lines that were skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -50,7 +51,7 @@ pub struct LogBuilder {
     accesses: Sorter<IdentifiedAccess>,
     requests: RequestSorter,
     request_sums: OtherRequests,
-    /// The first reason why something could not be kept. `check_room` reports it.
+    /// The first error that prevented something from being stored. `check_room` reports it.
     unkept: Option<Error>,
     /// The earliest and the latest time of an access so far, and of another request that is paid for.
     times_s: Option<(u64, u64)>,
@@ -132,8 +133,8 @@ impl LogBuilder {
         Ok(())
     }
 
-    /// None: nothing more is kept, as there is no room for this bucket or was none for something before.
-    /// `check_room` reports that later, as a parser may be in the middle of a document.
+    /// None: there are too many buckets, or an earlier item could not be stored, so nothing more is kept. `check_room`
+    /// reports that later, as a parser may be in the middle of a document.
     fn bucket_number(&mut self, bucket: &str) -> Option<u32> {
         if self.unkept.is_some() {
             return None;
@@ -146,7 +147,7 @@ impl LogBuilder {
         Some(number)
     }
 
-    /// Fails if something could not be kept. Readers ask after each line or document.
+    /// Fails if something could not be stored. Readers call it after each line or document.
     pub fn check_room(&mut self) -> Result<(), Error> {
         self.unkept.take().map_or(Ok(()), Err)
     }
@@ -168,7 +169,7 @@ impl LogBuilder {
         self.stats.ignored += 1;
     }
 
-    /// Adds what a request costs apart from any access. Its line is counted by itself.
+    /// Adds a billed request apart from any access that it makes. Its line is counted separately.
     pub fn add_request(&mut self, request: ParsedRequest<'_>) {
         let is_named = request.upload.is_none_or(|upload| !upload.bucket.is_empty());
         if request.at_s >= self.bounds.until_s.min(TIME_MAX_S) || !is_named || self.unkept.is_some()
@@ -247,7 +248,7 @@ impl LogBuilder {
         let Self { dialect, accesses, bounds, listed, sources, logged_buckets, .. } = self;
         let (names, mut classes, mut stats) = (self.index.names, self.classes, self.stats);
 
-        // These are the accesses to objects of certain sizes, so the rest would give a wrong bill.
+        // Ambiguous numbers affect objects of certain sizes, so the remaining lines would give a wrong bill.
         let ambiguous_lines = stats.garbage_reasons.skipped_for(AMBIGUOUS);
         if ambiguous_lines > 0 {
             return Err(Error::AmbiguousNumbers { path, lines: ambiguous_lines });
@@ -389,7 +390,7 @@ fn spanning(one: Option<(u64, u64)>, (first_s, last_s): (u64, u64)) -> (u64, u64
     one.map_or((first_s, last_s), |one| (one.0.min(first_s), one.1.max(last_s)))
 }
 
-/// Whether so much was skipped that the rest tells nothing: more than two of three.
+/// Whether so much was skipped, more than two thirds, that the rest is not representative.
 pub fn is_most(skipped: u64, all: u64) -> bool {
     skipped * 3 > all * 2
 }

@@ -1,5 +1,5 @@
-//! The storage classes that objects of a log are in, and when they changed. Classes keep the names
-//! that their provider gives them: which tier of a price book one is, the reader of the book decides.
+//! Records the storage class of each object of a log, and when it changed. Classes keep their provider's names; the
+//! code that uses a price book maps them to tiers.
 
 use std::num::NonZeroU8;
 
@@ -22,8 +22,8 @@ const AWS_NAMES: [&str; 12] = [
     "SNOW",
 ];
 
-/// The place of a class among the names, counted from one. None: nothing tells the class. It takes
-/// one byte, as there is one for each object.
+/// The index of a class among the names, counted from one. None: the class is unknown. It takes one byte, as there is
+/// one for each object.
 pub type ClassNumber = Option<NonZeroU8>;
 
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ pub struct StorageClasses {
     names: Vec<ClassName>,
     /// As an inventory lists them, by object. It is empty if none was read.
     of_objects: Vec<ClassNumber>,
-    /// Changes that the log tells, before all objects are known.
+    /// Class changes from the log, collected before all objects are known.
     told: Vec<ToldStep>,
     /// By object and then by time.
     steps: Vec<ClassStep>,
@@ -41,8 +41,8 @@ pub struct StorageClasses {
     pub written_last_s: u64,
 }
 
-/// A change of an object's class. The object goes by the hash of its name, as most objects that move
-/// by a rule appear nowhere else in the log and need no name.
+/// A change of an object's class. The object is identified by the hash of its name, because most objects that a rule
+/// moves appear nowhere else in the log and need no stored name.
 #[derive(Clone, Copy, Debug)]
 struct ToldStep {
     name: u64,
@@ -70,7 +70,7 @@ impl StorageClasses {
         self.name(self.of_objects.get(object as usize).copied().flatten())
     }
 
-    /// The changes of an object's class that the log or an inventory tells, with their times.
+    /// The changes of an object's class that the log or an inventory shows, with their times.
     pub fn moves(&self, object: u32) -> impl Iterator<Item = (u64, &str)> {
         let begin = self.steps.partition_point(|step| step.object < object);
         let steps = self.steps[begin..].iter().take_while(move |step| step.object == object);
@@ -93,7 +93,7 @@ impl StorageClasses {
         &from[..from.partition_point(|step| step.name == name)]
     }
 
-    /// Adds a change that the log tells.
+    /// Adds a class change from the log.
     pub(super) fn add_step(&mut self, at_s: u64, (bucket, key): (&str, &str), name: &str) {
         let class = self.number(name);
         let at_s = u32::try_from(at_s).unwrap_or(u32::MAX);
@@ -105,7 +105,7 @@ impl StorageClasses {
         self.told.sort_by_key(|step| (step.name, step.at_s));
     }
 
-    /// Finds the changes of the next object among those that were told.
+    /// Assigns the logged class changes of the next object to its number.
     pub(super) fn add_object(&mut self, object: u32, name: (&str, &str)) {
         let step = |told: &ToldStep| ClassStep { object, at_s: told.at_s, class: told.class };
         let steps: Vec<ClassStep> = self.told(name).iter().map(step).collect();

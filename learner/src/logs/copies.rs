@@ -1,5 +1,5 @@
-//! Finds tables that are in a folder twice, as after a second download. They have no ids of requests by
-//! which `duplicates` could find their lines.
+//! Detects log files (tables) that are in a folder twice, as after a second download. Their lines have no request IDs
+//! by which `duplicates` could find them.
 
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};

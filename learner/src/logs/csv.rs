@@ -44,8 +44,8 @@ pub fn join_tables(files: &[u8]) -> io::Result<Vec<u8>> {
     encoder.finish()
 }
 
-/// The lines of such a table for which `select` names a bucket, given their time and their own. None: there
-/// is no such line.
+/// Returns the lines of such a table that `select` keeps. It receives each line's time and bucket, and returns the
+/// bucket name to write. None: no line was kept.
 pub fn select_lines(
     table: &[u8],
     select: &dyn Fn(u64, &str) -> Option<String>,
@@ -69,7 +69,7 @@ pub fn select_lines(
     (!kept.is_empty()).then(|| compress_table(kept.as_bytes())).transpose()
 }
 
-/// The places of the columns.
+/// The indexes of the columns.
 #[derive(Clone, Copy, Debug)]
 struct Columns {
     at: usize,

@@ -1,5 +1,5 @@
-//! Finds requests that a log tells more than once: its files were copied or delivered twice, or it
-//! has CloudTrail's events beside the server access log of the same bucket.
+//! Removes requests that a log contains more than once: its files were copied or delivered twice, or it has both
+//! CloudTrail events and the server access log of the same bucket.
 
 use std::collections::HashMap;
 use std::io::{self, Read};
@@ -10,8 +10,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::logs::access::{Access, LoggedOperation};
 use crate::spill::{Record, read_array};
 
-/// The shortest text that can tell a request from millions of others. AWS has 16 characters; what is
-/// shorter was put in by a tool that hides the true ones.
+/// The shortest request ID that can be unique among millions. AWS uses 16 characters; a shorter ID is a placeholder
+/// from an anonymizing tool.
 const ID_CHARS_MIN: usize = 8;
 
 /// How far apart the times of one request may be: one log has its beginning, another one its end.
@@ -68,8 +68,8 @@ pub struct CopyFinder {
     pub copies: u64,
 }
 
-/// Where each request is among the accesses. A copy of an object onto itself makes two accesses with
-/// one id, so that the operation belongs to it.
+/// The index of each request among the accesses. The operation is part of the key, because a copy of an object onto
+/// itself makes two accesses with one ID.
 type Places = HashMap<(u64, LoggedOperation), usize>;
 
 impl CopyFinder {

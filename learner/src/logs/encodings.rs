@@ -1,5 +1,5 @@
-//! Makes UTF-8 with line feeds of what Windows, spreadsheets and old programs write: byte order
-//! marks, UTF-16, and lines that end with a carriage return alone.
+//! Converts input files to UTF-8 with line feeds. Windows, spreadsheets and old programs write byte order marks,
+//! UTF-16, and lines that end with a carriage return alone.
 
 use std::io::{self, BufRead, BufReader, Chain, Cursor, Read};
 

@@ -39,7 +39,8 @@ pub fn read_within(
 pub struct Sources<'a> {
     pub log: &'a Path,
     pub inventories: &'a [PathBuf],
-    /// People have gathered the files, so two equal tables are one. Two nodes may well log the same.
+    /// Identical files count once. Set it for files that a user gathered, but not for those of nodes, which may be
+    /// equal.
     pub may_have_copies: bool,
 }
 

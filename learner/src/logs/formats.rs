@@ -1,5 +1,5 @@
-//! Recognizes the format of a log by its content. Names of files tell little: AWS gives them no
-//! ending, and people rename them.
+//! Recognizes the format of a log by its content. File names are unreliable: AWS gives them no extension, and users
+//! rename them.
 
 use crate::error::Error;
 use crate::logs::azure::ResourceRecord;

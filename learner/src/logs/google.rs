@@ -1,7 +1,7 @@
 //! Reads the usage logs of Google Cloud Storage (Cloud Storage documentation, "Usage logs and storage
 //! logs"): tables with a header, which may get more columns.
 //!
-//! - A read tells what was sent and a write what was received, but none the size of an object. Other
+//! - A read records the bytes sent and a write the bytes received, but no line has the size of an object. Other
 //!   sizes come from an inventory or from reads.
 //! - What a request does follows from its method and its address, as the column for it may be empty.
 
@@ -29,7 +29,7 @@ pub const COLUMNS_NEEDED: [&str; 8] = [
     "cs_object",
 ];
 
-/// The agent of a bucket's own rules. They delete objects, or change no more than their class.
+/// The user agent of a bucket's lifecycle rules, which delete objects or only change their class.
 const RULES_AGENT: &str = "GCS Lifecycle Management";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,8 +114,8 @@ fn take_row(
     })
 }
 
-/// What a request for an object does. The JSON API has `/storage/v1/` in its addresses, where objects
-/// themselves are read with `alt=media` and written below `/upload/`; all else is of their metadata.
+/// The effect of a request on an object. The JSON API has `/storage/v1/` in its URIs. There, object data is read with
+/// `alt=media` and written below `/upload/`, and all other requests concern metadata.
 fn effect(method: &str, uri: &str) -> RequestEffect {
     let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
     let has = |name: &str| {
@@ -144,8 +144,8 @@ fn effect(method: &str, uri: &str) -> RequestEffect {
     }
 }
 
-/// What a request that is no access is paid for as. The JSON API lists at `/b/BUCKET/o`, the XML API
-/// at the bucket itself.
+/// The billing category of a request that is not an access. The JSON API lists at `/b/BUCKET/o`, the XML API at the
+/// bucket itself.
 fn other_kind(method: &str, uri: &str, object: &str) -> Option<RequestKind> {
     let path = uri.split('?').next().unwrap_or_default();
     let lists = object.is_empty() && (path.ends_with("/o") || !path.contains("/storage/v1/"));

@@ -1,5 +1,5 @@
-//! Reads what a bucket holds, row by row: an S3 Inventory, Azure's blob inventory, an inventory
-//! report of Google's Storage Insights, a table of one's own, or a listing by the AWS CLI.
+//! Reads the list of a bucket's objects, row by row: an S3 Inventory, Azure's blob inventory, an inventory report of
+//! Google's Storage Insights, a user's own table, or a listing by the AWS CLI.
 //!
 //! ```text
 //! manifest       which tables make an inventory, and of which day it is
@@ -30,7 +30,7 @@ use crate::logs::inventory::table::Context;
 use crate::logs::listings::{Listings, UNNAMED_BUCKET};
 use crate::logs::parquet::{ParquetRows, is_parquet};
 
-/// What a file is, by its first bytes.
+/// The kind of a file, as its first bytes show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Format {
     Parquet,
@@ -104,7 +104,7 @@ fn read_folder(path: &Path, bucket: Option<&str>, log: &mut dyn Listings) -> Res
     manifests.iter().try_for_each(|manifest| read_manifest(manifest, log))
 }
 
-/// Reads the files that say themselves what they are, and returns their number.
+/// Reads the files that need no manifest, and returns their number.
 fn read_loose_files(
     files: &[PathBuf],
     bucket: Option<&str>,
@@ -138,7 +138,7 @@ fn read_manifest(manifest: &Manifest, log: &mut dyn Listings) -> Result<(), Erro
     let tables = manifest.tables()?;
     log.stats().set_provider(manifest.provider);
     if tables.is_empty() {
-        // That of an empty bucket names no file, and is an inventory all the same.
+        // The manifest of an empty bucket names no file, but is still an inventory.
         log.begin_table(context.listed_s);
     }
     for file in tables {

@@ -1,4 +1,4 @@
-//! Counts what an inventory lists that is in no figure, and turns it into warnings.
+//! Counts the inventory rows that were skipped or are not simulated, and turns these counts into warnings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use crate::text::size;
 pub struct InventoryStats {
     /// Files that were read. Without any, there is nothing to warn of.
     pub tables: u64,
-    /// As price books name it. None: the format does not betray it.
+    /// The provider, as price books name it. None: the format does not identify it.
     pub provider: Option<String>,
     pub rows: u64,
     /// Rows that could not be read and were skipped.
@@ -23,7 +23,7 @@ pub struct InventoryStats {
     /// Files in the folder of the inventory that are no tables of it.
     pub foreign_files: u64,
     pub first_foreign_file: Option<String>,
-    /// What the format leaves in doubt, each told once.
+    /// Caveats of the format, each listed once.
     pub notes: Vec<&'static str>,
     /// Azure's append and page blobs, which no rule moves.
     pub untiered: u64,
@@ -34,7 +34,7 @@ pub struct InventoryStats {
     #[serde(rename = "former_bytes")]
     pub noncurrent_bytes: u64,
     /// The same bytes by storage class, with the name that its provider gives it. The name is empty
-    /// if the inventory does not tell it.
+    /// if the inventory does not state it.
     #[serde(rename = "former_classes")]
     pub noncurrent_classes: BTreeMap<String, u64>,
     /// Objects written after the end of the log.
@@ -48,7 +48,7 @@ pub struct InventoryStats {
 }
 
 impl InventoryStats {
-    /// Of several inventories, the first one that tells it counts.
+    /// Of several inventories, the first one that identifies a provider counts.
     pub(super) fn set_provider(&mut self, provider: Provider) {
         self.provider.get_or_insert_with(|| provider.name().to_owned());
     }

@@ -21,12 +21,12 @@ use crate::logs::builder::LogBuilder;
 use crate::logs::input::{Input, PROGRESS_LINES};
 use crate::logs::lines::{self, Line};
 
-/// A record of a log, which tells of one request.
+/// A record of a JSON log, which describes one request.
 pub trait LogRecord: DeserializeOwned {
     /// The name of the format in messages.
     const KIND: &'static str;
 
-    /// Adds what it tells to the log, or says why it is invalid. `line` is its number in the file.
+    /// Adds the request to the log, or says why it is invalid. `line` is its number in the file.
     fn add_to(&self, log: &mut LogBuilder, line: u64) -> Result<(), &'static str>;
 
     /// A short description for messages.

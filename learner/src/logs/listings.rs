@@ -1,12 +1,12 @@
-//! The rows of an inventory, whatever its format, and what takes them.
+//! The format-independent row of an inventory, and the trait through which inventory readers deliver such rows.
 
 use crate::error::Error;
 use crate::logs::inventory_stats::InventoryStats;
 
-/// The bucket of a listing that names none, unless its reader is told one.
+/// The bucket name for a listing that has none, unless the caller supplies one.
 pub const UNNAMED_BUCKET: &str = "BUCKET";
 
-/// Ten times what an account of Amazon may have unless it asks for more.
+/// Ten times the default bucket quota of an AWS account.
 pub const BUCKETS_MAX: usize = 100_000;
 
 /// A version of an object as an inventory lists it.
@@ -18,17 +18,17 @@ pub struct Listing<'a> {
     pub written_s: Option<u64>,
     /// The name of its storage class.
     pub class: Option<&'a str>,
-    /// When it came into that class. Azure and Google tell it.
+    /// When it moved into that class. Azure and Google report it.
     pub moved_s: Option<u64>,
 }
 
 /// Takes the rows one by one, so that no reader has to hold them.
 pub trait Listings {
     fn stats(&mut self) -> &mut InventoryStats;
-    /// Comes before the rows of each file. `listed_s` is when they were listed, if that is told.
+    /// Called before the rows of each file. `listed_s` is when they were listed, if that is known.
     fn begin_table(&mut self, listed_s: Option<u64>);
     fn add_current(&mut self, listing: Listing<'_>);
     fn add_noncurrent(&mut self, listing: Listing<'_>);
-    /// Fails if there was no room for a row. Readers ask after each, as the rest would be read in vain.
+    /// Fails if a row could not be stored. Readers call it after each row, so that they stop early.
     fn check_room(&mut self) -> Result<(), Error>;
 }

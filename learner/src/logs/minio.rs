@@ -1,7 +1,7 @@
 //! Reads the audit log of MinIO (MinIO documentation, "Publish Server or Audit Logs to an External
 //! Service"): a JSON object for each request.
 //!
-//! - A read tells what was sent and a write what was received, but none the size of an object. Other
+//! - A read records the bytes sent and a write the bytes received, but no record has the size of an object. Other
 //!   sizes come from an inventory or from reads.
 //! - An upload in chunks is received with a signature for each of them. Its own size is in a header.
 
@@ -37,7 +37,7 @@ struct ApiCall {
     bucket: Option<String>,
     #[serde(deserialize_with = "text")]
     object: Option<String>,
-    /// What a request for many objects deletes.
+    /// The objects that a multi-object DELETE removes.
     #[serde(deserialize_with = "or_nothing")]
     objects: Vec<NamedObject>,
     #[serde(rename = "statusCode")]

@@ -1,5 +1,5 @@
-//! Reads a Parquet file as a table of text, so that one reader serves it and its twin in CSV. Only
-//! the wanted columns are decoded, a batch of rows at a time. Lists and maps are not read.
+//! Reads a Parquet file as a table of text, so that the same code can interpret Parquet and CSV. Only the wanted
+//! columns are decoded, a batch of rows at a time. Lists and maps are not read.
 
 mod cells;
 

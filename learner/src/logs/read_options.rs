@@ -1,4 +1,4 @@
-//! How a log is read: by which rules, and how much of it.
+//! Options for reading an access log: how its lines are interpreted, and limits on what is read.
 
 use crate::logs::accesses::IN_MEMORY_MAX;
 use crate::logs::listings::BUCKETS_MAX;

@@ -1,4 +1,4 @@
-//! Counts what was skipped or looked wrong while reading a log, and turns it into warnings.
+//! Counts the lines that were skipped or implausible while reading an access log, and turns the counts into warnings.
 
 use serde::Serialize;
 
@@ -13,28 +13,28 @@ pub struct ReadStats {
     pub garbage: u64,
     pub first_garbage: Option<String>,
     pub garbage_reasons: SkipReasons,
-    /// Files in the folder of the log that are none, such as a README.
+    /// Files in the log's folder that are not logs, such as a README.
     pub foreign_files: u64,
     pub first_foreign_file: Option<String>,
-    /// Requests that were told more than once and are counted once.
+    /// Requests that were logged more than once and are counted once.
     pub copies: u64,
     /// Tables that are there twice and were read once.
     pub copied_files: u64,
     pub first_copied_file: Option<String>,
-    /// All reads, and those of objects with bytes that sent none.
+    /// All reads, and the reads of non-empty objects that sent no bytes.
     pub reads: u64,
     pub empty_reads: u64,
     /// Lines with an earlier time than the line before, in formats where that should not happen.
     pub backwards: u64,
-    /// Whether all times are on the first day of 1970, where the day numbers of spreadsheets lead.
+    /// Whether all times are on the first day of 1970, as happens if they are a spreadsheet's day numbers.
     pub is_of_1970: bool,
     /// Requests that failed, or that neither read, write nor delete an object.
     pub ignored: u64,
     /// Requests of unknown kinds, which were skipped.
     pub unknown: u64,
     pub first_unknown: Option<String>,
-    /// Moves by the provider's own lifecycle rules. They belong to what is paid today; policies move
-    /// the objects in their own way.
+    /// Moves by the provider's lifecycle rules. They count towards the current bill; simulated policies make their
+    /// own moves.
     pub transitions: u64,
     /// Requests that delete objects without naming them.
     pub keyless: u64,

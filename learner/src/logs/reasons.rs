@@ -1,4 +1,4 @@
-//! Why lines of a log or rows of an inventory were skipped.
+//! Counts the reasons why lines of a log or rows of an inventory were skipped, for warnings.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,7 +8,7 @@ use serde::Serialize;
 /// How many reasons a message names. There are rarely more.
 const SHOWN_MAX: usize = 3;
 
-/// How many were skipped for each reason. A reason reads on after "because".
+/// The number skipped for each reason. A reason is a phrase that follows "because".
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct SkipReasons(BTreeMap<&'static str, u64>);
 

@@ -1,5 +1,5 @@
-//! Requests that are paid for though they access no object's data, and the parts of uploads that were
-//! never completed. No choice of a tier changes what they cost.
+//! Counts the billed requests of a log that access no object data, such as LIST and HEAD, and the parts of multipart
+//! uploads that were never completed. The choice of tier does not change their cost.
 
 use std::collections::{BTreeMap, HashSet};
 use std::io::{self, Read};
@@ -25,9 +25,9 @@ const OPEN_MAX: usize = 256;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RequestKind {
     List,
-    /// Is priced as a read: a HEAD, a question for tags, a GET that sent nothing.
+    /// Priced as a read: a HEAD, a request for tags, or a GET that sent nothing.
     Look,
-    /// Is priced as a write: the beginning of an upload, new tags.
+    /// Priced as a write: starting a multipart upload, or setting tags.
     Change,
     Part,
     /// Ends an upload. The request itself is the PUT of its object.
@@ -49,7 +49,7 @@ pub struct ParsedRequest<'a> {
     pub at_s: u64,
     pub kind: RequestKind,
     pub id: RequestId,
-    /// None: it belongs to no upload in parts, or the log does not tell to which.
+    /// None: it belongs to no multipart upload, or the log does not show to which.
     pub upload: Option<ParsedUpload<'a>>,
 }
 
@@ -57,7 +57,7 @@ pub struct ParsedRequest<'a> {
 pub struct ParsedUpload<'a> {
     pub bucket: &'a str,
     pub key: &'a str,
-    /// Empty where a lifecycle rule gives an upload up.
+    /// Empty if a lifecycle rule aborted the upload.
     pub id: &'a [u8],
     pub part_bytes: u64,
 }
@@ -78,9 +78,9 @@ pub struct OtherRequests {
     /// By day since 1970.
     pub counts: BTreeMap<(u64, RequestKind), u64>,
     pub loose_bytes: BTreeMap<LooseParts, u64>,
-    /// How many uploads were neither completed nor given up, by bucket and the midnight after they began.
+    /// How many uploads were neither completed nor aborted, by bucket and the midnight after they began.
     pub open_uploads: BTreeMap<(u32, u64), u64>,
-    /// What reads sent where the log tells to whom, and how much of it stayed in private networks.
+    /// The bytes sent by reads with a logged client address, and the part that stayed in private networks.
     pub sent_bytes: u128,
     pub sent_inside_bytes: u128,
 }
@@ -221,14 +221,15 @@ impl Record for Request {
 }
 
 impl ParsedRequest<'static> {
-    /// A request of a log in JSON that tells nothing of uploads. None: it is free, or has no time.
+    /// Builds a request from a JSON log, without any upload information. None: it is free, or has no time.
     pub fn named(name: &str, time: Option<&str>, id: Option<&str>) -> Option<Self> {
         let (kind, at_s) = (kind_by_name(name)?, times::of_iso_8601(time?)?);
         Some(Self { at_s, kind, id: id.map(RequestId::of).unwrap_or_default(), upload: None })
     }
 }
 
-/// What a request costs that is no access, by its name in CloudTrail, MinIO or Azure. None: nothing.
+/// The billing category of a request that is not an access, by its name in CloudTrail, MinIO or Azure. None: it is
+/// free.
 pub fn kind_by_name(name: &str) -> Option<RequestKind> {
     let begins = |words: &[&str]| words.iter().any(|word| name.starts_with(word));
     match name {

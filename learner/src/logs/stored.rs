@@ -1,5 +1,5 @@
-//! Adds what only an inventory knows: sizes, and objects that nobody used while the log was kept.
-//! Most of the possible savings are in these objects.
+//! Adds the information that only an inventory has to an access log: object sizes, and objects that were never accessed
+//! during the log. Most of the possible savings are in these objects.
 
 use crate::logs::Names;
 use crate::logs::access::{Access, LoggedOperation};

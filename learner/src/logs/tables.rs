@@ -1,5 +1,5 @@
-//! Tables of text as databases and spreadsheets write them: separated by commas, semicolons, tabs or
-//! bars, with the columns in any order, and perhaps a title above the header.
+//! Reads text tables as databases and spreadsheets write them: separated by commas, semicolons, tabs or bars, with the
+//! columns in any order, and perhaps a title above the header.
 
 use std::cell::Cell;
 use std::io::{self, Read};
@@ -205,7 +205,7 @@ pub fn read_rows(
             RowKind::Garbage => log.count_garbage(NO_TEXT, NO_TEXT),
             RowKind::Text if !is_below => {
                 is_below = header.is(&row);
-                // A title has fewer columns. What has as many may be an access.
+                // A title has fewer columns than the header. A row with as many may be an access.
                 if !is_below && header.fits(&row) && !is_blank(&row) {
                     log.count_garbage(&shown(&row), "it is above the header");
                 }

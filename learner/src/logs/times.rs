@@ -23,7 +23,7 @@ impl TimeColumn {
     /// Seconds since 1970, or why the text is no time.
     pub fn read(&mut self, text: &str) -> Result<u64, &'static str> {
         let text = text.trim();
-        // Dates come first: they are told from numbers at a glance, and inventories have millions.
+        // Dates are tried first: they are quickly distinguished from numbers, and inventories have millions.
         if let Some(at_s) = of_iso_8601(text) {
             return Ok(at_s);
         }
@@ -64,8 +64,8 @@ fn of_http(text: &[u8]) -> Option<u64> {
 }
 
 /// Parses a date, perhaps with a time and a zone, into seconds since 1970: `2019-02-01`,
-/// `2019-02-01T03:18:19.123Z`, `2019/02/01 03:18 UTC`, `2019-02-01 04:18:19+01:00`. What tells no
-/// zone is in UTC, as databases write it.
+/// `2019-02-01T03:18:19.123Z`, `2019/02/01 03:18 UTC`, `2019-02-01 04:18:19+01:00`. A time without a zone is in UTC, as
+/// databases write it.
 pub fn of_iso_8601(text: &str) -> Option<u64> {
     let (date, rest) = text.as_bytes().split_at_checked(10)?;
     if !matches!([date[4], date[7]], [b'-', b'-'] | [b'/', b'/']) {

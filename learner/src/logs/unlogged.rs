@@ -1,5 +1,5 @@
-//! Objects that an inventory lists and the log never names. Often these are nearly all. Rules are chosen
-//! by sums, so such objects need no number and no memory: they wait in a temporary file.
+//! Stores the objects that an inventory lists but the access log never names, which are often nearly all. Lifecycle
+//! rules are chosen from sums, so these objects are kept in a temporary file, without an object number or memory.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -17,7 +17,7 @@ use crate::spill::{Record, read_array};
 /// How many are sorted in memory: some 40 MB, and 300 with the longest keys.
 const IN_MEMORY_MAX: usize = 1 << 18;
 
-/// A share of the objects may begin after each so many.
+/// The file can be divided among threads at every multiple of this many objects.
 const MARK_OBJECTS: u64 = 1 << 12;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

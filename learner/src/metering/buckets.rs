@@ -1,5 +1,5 @@
-//! Replaces the estimates in the ledger of each bucket with what was metered. This is for cloud
-//! backends; `confirmation` checks the estimates for disks.
+//! Replaces the estimated costs in each bucket's savings report (the ledger) with metered costs. This is for cloud
+//! backends (stores); `confirmation` checks the estimates for disks.
 //!
 //! A bucket pays for its own blobs. Shared charges, such as listings, garbage and early deletion, go
 //! first to the buckets whose estimates exceed their own charges, because their logged moves and
@@ -29,7 +29,7 @@ pub struct TieredBucket {
 }
 
 impl TieredBucket {
-    /// What the bytes of an estimate would have cost in the hot tier, with all their copies.
+    /// The cost that the bytes of an estimate would have had in the hot tier, with all their copies.
     pub fn avoided(&self, estimate: Estimate, day: u64) -> i64 {
         estimate.avoided.saturating_mul(self.copies.on(day, &self.hot_tier).into())
     }
@@ -62,7 +62,7 @@ pub fn apply(
             let paid = if store.is_complete { difference } else { difference.max(0) };
 
             let (all_hot, paid) = if store.tier == bucket.hot_tier {
-                // What the hot tier has cost beyond its estimate is no effect of tiering.
+                // A hot tier cost beyond the estimate is not caused by tiering, so it counts on both sides.
                 (paid, paid)
             } else {
                 let unlogged = unlogged_storage(prices, store, bucket, estimate)?;
@@ -71,7 +71,7 @@ pub fn apply(
                 let is_metered = prices.book.tiers[store.class].native.is_none();
                 let surplus = if is_metered { unlogged.max(0) } else { 0 };
 
-                // Missing bytes, as after a drain without a note, are charged as hot.
+                // Bytes that the scan did not find, as after an unrecorded drain, are charged at the hot tier's price.
                 let missing = if store.is_scanned { unlogged.min(0).saturating_neg() } else { 0 };
 
                 if !store.is_confirmed {
@@ -120,7 +120,7 @@ fn shares(store: &StoreDay, estimates: &BTreeMap<u64, Estimate>) -> BTreeMap<u64
     shares
 }
 
-/// Adds to each share in proportion to its weight. Without weights, nobody gets anything.
+/// Divides an amount among the shares in proportion to their weights. Without weights, nothing is added.
 fn divide(amount: i64, weights: &[(u64, u128)], shares: &mut BTreeMap<u64, i64>) {
     let mut amount_left = u128::try_from(amount).unwrap_or(0);
     let mut weight_left: u128 = weights.iter().map(|(_, weight)| weight).sum();
@@ -135,8 +135,8 @@ fn divide(amount: i64, weights: &[(u64, u128)], shares: &mut BTreeMap<u64, i64>)
     }
 }
 
-/// By how much the hot price of the bytes that a store held exceeds that of the bytes that the access
-/// log places there. Savings thus follow the metered bytes, whatever the log has missed.
+/// The hot-tier price of the bytes that a store held, minus that of the bytes that the access log places there.
+/// Savings thus follow the metered bytes, even if the log has missed something.
 fn unlogged_storage(
     prices: &StorePrices,
     store: &StoreDay,

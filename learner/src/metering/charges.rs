@@ -1,4 +1,4 @@
-//! Prices measured quantities. Money is in nano-dollars.
+//! Prices the measured requests and stored bytes of each cloud backend (store), day by day. Money is in nano-dollars.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,7 +15,7 @@ use crate::metering::quantities::{Records, Stored, Usage};
 use crate::provider::Provider;
 use crate::stake::rounded;
 
-/// The cluster's price book with the provider's names, and what its stores are in that book.
+/// The cluster's price book with the provider's class names, and the class of each store in that book.
 #[derive(Clone, Debug)]
 pub struct StorePrices {
     pub book: Book,
@@ -42,7 +42,7 @@ pub struct Charge {
     pub amount: i64,
 }
 
-/// What one store has cost on one day.
+/// The cost of one store on one day.
 #[derive(Clone, Debug)]
 pub struct StoreDay {
     pub day: u64,
@@ -62,7 +62,7 @@ pub struct StoreDay {
 pub struct Account {
     pub charges: Vec<Charge>,
     pub billed_byte_seconds: u128,
-    /// Of the bytes that the hot tier would hold instead.
+    /// The byte-seconds that the hot tier would hold if these objects had not moved.
     pub displaced_byte_seconds: u128,
 }
 
@@ -136,8 +136,8 @@ impl StorePrices {
         ])
     }
 
-    /// The cost of storing something for one tick. None: the class moves blobs between prices by
-    /// itself, so that only the provider knows.
+    /// The cost of storing these quantities for one tick, the time unit of storage prices. None: the class tiers
+    /// automatically, so only the provider knows the price.
     pub fn storage(&self, class: usize, stored: &Stored) -> Option<ExactAmount> {
         let own = &self.book.tiers[class];
         let overhead_bytes = stored.blobs * u128::from(own.overhead_hot_bytes);
@@ -174,7 +174,7 @@ impl StorePrices {
         Ok(accounts)
     }
 
-    /// Amazon S3 bills requests that are about no object as STANDARD, whatever the objects' class.
+    /// Amazon S3 bills requests that concern no object, such as LIST, as STANDARD, whatever the objects' class.
     fn default_class(&self, class: usize) -> usize {
         let is_amazon = self.book.provider == Provider::Amazon.name();
         self.book.tier("STANDARD").filter(|_| is_amazon).unwrap_or(class)

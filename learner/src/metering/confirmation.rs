@@ -1,6 +1,6 @@
-//! Checks the savings that the access log claims against scans of the stored bytes. The log can miss a
-//! move, and does not know the number of copies. So cold disks save at most what their scans found, and
-//! the savings of days without scans are marked as unconfirmed.
+//! Checks the savings that are estimated from the access log against scans of the stored bytes. The log can miss a
+//! move, and does not record the number of copies. So cold disks are credited with at most the savings on the bytes
+//! that scans found, and the savings of days without scans are marked as unconfirmed.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! The quantities that nodes measure, as they are stored. Times are in seconds since 1970, and days
-//! are counted from 1970.
+//! The metered quantities of backends (requests, transfers and stored bytes), in the form in which nodes store them.
+//! Times are in seconds since 1970, and days are counted from 1970.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use vaultaire_proto::prices::Tier;
 use vaultaire_proto::prices::calendar::DAY_S;
 
-/// In place of a bucket's ID, for what belongs to no known bucket.
+/// Replaces a bucket's ID for usage that belongs to no known bucket.
 pub const SHARED: u64 = u64::MAX;
 
 /// By the name of a tier, and then by the ID of a bucket.
@@ -22,7 +22,7 @@ pub struct Usage {
     pub parts: u64,
     pub gets: u64,
     pub lists: u64,
-    /// Reads that are about no blob, and so have no storage class.
+    /// Read requests that concern no blob, and so have no storage class.
     pub bucket_gets: u64,
     pub read_bytes: u64,
     /// Of responses other than blobs. They pay egress, but no retrieval.
@@ -43,7 +43,7 @@ pub struct Restores {
     pub size_bytes: u64,
 }
 
-/// What a store holds at one time, or the sum of that over some seconds.
+/// The content of a backend at one time, or its sum over some seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Stored {
@@ -55,7 +55,7 @@ pub struct Stored {
     pub billed_bytes: u128,
     /// Of versions and parts that still exist.
     pub live_bytes: u128,
-    /// What the hot tier would hold instead, with the bucket's number of copies there. A blob counts
+    /// The bytes that the hot tier would hold without tiering, with the bucket's number of copies there. A blob counts
     /// only if all of its copies are in this tier.
     pub displaced_bytes: u128,
 }
@@ -154,7 +154,7 @@ impl StoredDay {
 }
 
 impl Records {
-    /// Whether a scan before a day tells the stored bytes from its beginning on.
+    /// Whether a scan before a day gives the stored bytes from its beginning on.
     pub fn is_scanned(&self, day: u64) -> bool {
         self.first_day.is_some_and(|first_day| day > first_day) && !self.damaged_days.contains(&day)
     }

@@ -1,4 +1,4 @@
-//! The metered costs of all stores, as the admin API returns them. Money is in nano-dollars, and times
+//! The metered costs of all cloud backends (stores), as the admin API returns them. Money is in nano-dollars, and times
 //! are in seconds since 1970.
 
 use std::collections::BTreeMap;

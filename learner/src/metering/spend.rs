@@ -1,5 +1,5 @@
-//! Decides whether spending is unusual: the charges of the last hour, storage aside, exceed the whole
-//! cost of an average day. Nightly moves fit into one hour, so a lower threshold would report them.
+//! Decides whether spending at cloud backends is unusual: the charges of the last hour, storage aside, exceed the whole
+//! cost of an average day. A night's moves can fall into one hour, so a lower threshold would report them.
 
 use std::collections::BTreeMap;
 

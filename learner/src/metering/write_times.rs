@@ -1,6 +1,6 @@
-//! When a blob was written, which its early deletion fee depends on. No row has that time, and asking
-//! the store can cost more than the fee. But a blob's key contains a position in the log of its shard,
-//! so a table of log positions by time gives the time to within `INTERVAL_S`.
+//! Estimates when a blob was written, which determines its early deletion fee. The catalog does not record that time,
+//! and asking the provider can cost more than the fee. But a blob's key contains a position in its shard's Raft log, so
+//! a table of log positions by time gives the time to within `INTERVAL_S`.
 
 use serde::{Deserialize, Serialize};
 use vaultaire_proto::BlobKey;
@@ -42,8 +42,8 @@ impl WriteTimes {
         self.checkpoints.push(checkpoint);
     }
 
-    /// What remains of a blob's minimum storage duration. None: the blob is older than the table,
-    /// which is too short to rule out a fee.
+    /// The remainder of a blob's minimum storage duration. None: the blob is older than the table, which is too short
+    /// to rule out a fee.
     pub fn remaining_s(&self, class: &Tier, blob: BlobKey, now_s: u64) -> Option<u64> {
         let minimum_s = u64::from(class.min_duration_days) * DAY_S;
         if let Some(written_s) = self.written_s(blob, now_s) {

@@ -1,5 +1,6 @@
-//! How many objects each group has on each day, and how many of them are read. Thousands of groups have
-//! hundreds of days each, so a day takes few bytes.
+//! Daily statistics of each group of similar keys, as inputs for read forecasts: how many objects it has, and how many
+//! are read. Thousands of groups have hundreds of days each, so a day takes few bytes. A *burst* is a day on which one
+//! object is read unusually often. A group is *crawled* on a day on which a large share of its objects is read.
 
 use vaultaire_proto::prices::calendar::DAY_S;
 
@@ -26,7 +27,7 @@ fn day_of(at_s: u64) -> u32 {
     u32::try_from(at_s / DAY_S).unwrap_or(u32::MAX)
 }
 
-/// What changed in a group on one day.
+/// The changes in a group on one day.
 #[derive(Clone, Copy, Debug, Default)]
 struct Change {
     born: u32,
@@ -105,7 +106,7 @@ struct Until {
 /// Counts what changes in each group, day by day.
 #[derive(Debug)]
 pub struct Counter {
-    /// What was sent is needed for forecasts only, so all days before the first of them are one.
+    /// Sent bytes are needed only for forecasts, so all days before the first forecast are summed as one.
     sent_day_min: u32,
     groups: ByGroup<Counted>,
 }
@@ -132,7 +133,7 @@ impl Counter {
         day[habit(days_before)] = day[habit(days_before)].and(sent);
     }
 
-    /// That day was a burst, with this much more than a usual day has at most.
+    /// Records that day as a burst, which exceeded the maximum of a usual day by `excess`.
     pub fn burst(&mut self, group: u32, at_s: u64, days_before: u64, excess: Sent) {
         let day = day_of(at_s).max(self.sent_day_min);
         let burst = Burst { day, habit: habit(days_before), excess };
@@ -168,7 +169,7 @@ struct Summed {
     bursts: Bursts,
 }
 
-/// What is known of a group at a midnight.
+/// The statistics of a group at a midnight.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Glance {
     pub live: f32,
@@ -197,7 +198,7 @@ impl Sent {
         }
     }
 
-    /// Each quantity ends at zero.
+    /// Subtracts another total. Each quantity saturates at zero.
     pub fn without(self, other: Self) -> Self {
         Self {
             days: self.days.saturating_sub(other.days),
@@ -207,8 +208,8 @@ impl Sent {
     }
 }
 
-/// Objects that are seldom read are also read less on each day with reads, so these days are
-/// counted separately by how many the object had before.
+/// The number of habits: classes of objects by their number of earlier days with reads. They are counted separately,
+/// because objects that are seldom read are also read less on each day with reads.
 pub const HABITS: usize = 4;
 
 /// The habit of an object by its earlier days with reads: none, one, two or three, and more.
@@ -243,7 +244,7 @@ impl Days {
         born as f32 / to.live.max(1) as f32
     }
 
-    /// What was known at the last midnight up to this time.
+    /// The statistics at the last midnight up to this time.
     pub fn at(&self, group: u32, at_s: u64) -> Glance {
         let (today, known) = (day_of(at_s), self.before(group, at_s));
         let Some(last) = known.last() else { return Glance::default() };

@@ -1,4 +1,4 @@
-//! What a network knows of an object when a decision is made: numbers of about one.
+//! Computes the input features of the read-forecasting network for one object at one decision, scaled to about one.
 
 use std::f32::consts::TAU;
 
@@ -20,7 +20,7 @@ const SINGLE: &str = "\
     around-idle around-crawled bucket-read-1 bucket-read-7 bucket-read-30 bucket-read-90 \
     bucket-idle bucket-crawled weekday-sine weekday-cosine month-day month-rest";
 
-/// For each span, chances from the statistics of the object's group, as logits.
+/// For each span (interval of days ahead), these probabilities from the statistics of the object's group, as logits.
 const CHANCES: [&str; 4] = ["read-by-idle", "end-by-age", "read-after-read", "read-by-age"];
 
 pub const COUNT: usize = CHANCES_AT + CHANCES.len() * SPANS;
@@ -47,7 +47,7 @@ pub struct Scene<'a> {
     pub prefix: u32,
 }
 
-/// What the chances of an object depend on, besides the rates of its group.
+/// The ages of an object on which its probabilities depend, besides the rates of its group.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Ages {
     age_s: u64,

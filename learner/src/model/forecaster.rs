@@ -1,5 +1,5 @@
-//! Trains networks over a whole log: one when charging begins and then every thirty days, on what
-//! happened before.
+//! Produces the read forecasts for a whole access log. It trains one network when the billed period begins and another
+//! every thirty days, each only on earlier events, and evaluates them in batches.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
@@ -29,7 +29,7 @@ use crate::shares;
 
 /// Statistics and networks of a log.
 pub struct Learnt<M = Ensemble> {
-    /// There are no forecasts before.
+    /// The time before which there are no forecasts.
     from_s: u64,
     statistics: Statistics,
     rates: Rates,
@@ -154,7 +154,7 @@ fn on_one_thread<R: Send>(work: impl FnOnce() -> R + Send) -> R {
     })
 }
 
-/// A batch of forecasts to make: the features, and what does not come from a network.
+/// A batch of forecasts to make: the features, and the parts that do not come from a network.
 #[derive(Default)]
 struct Asked {
     seen: Vec<f32>,
@@ -235,7 +235,7 @@ impl Asked {
             let seen: Vec<f32> = seen.copied().collect();
             let chances = mixed(&network.voices(&seen)?, &seen);
             for (place, chances) in places.into_iter().zip(chances.chunks_exact(OUTPUTS)) {
-                // An invalid chance, or one that is no number, gives no forecast.
+                // An invalid probability, including NaN, gives no forecast.
                 answers[place] = self.asked[place].forecast(chances);
             }
         }

@@ -1,5 +1,6 @@
-//! Divides a log into steps. In each one, statistics contain what happened before it. A network is
-//! trained every third step. One of these steps begins when charging does.
+//! Divides the period of an access log into steps of ten days, so that forecasts never use future data. The statistics
+//! of a step contain only earlier events. A network is trained every third step, starting when the billed period
+//! begins.
 
 use vaultaire_proto::prices::calendar::DAY_S;
 

@@ -1,11 +1,11 @@
-//! The history of one object in counts and times: integers, so that it is the same on every
-//! machine.
+//! Summarizes the access history of one object in counts and times, as input for its read forecast. All values are
+//! integers, so that they are the same on every machine.
 
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::objects::history::{Life, Read};
 
-/// The half-lives of the fading counters.
+/// The half-lives of the exponentially decaying counters.
 pub const HALF_LIVES_DAYS: [usize; 4] = [1, 7, 30, 90];
 
 /// The share that is left after one day, in 1/2^32: 2^(-1/days).
@@ -14,7 +14,7 @@ const LEFT_Q32: [u64; 4] = [2_147_483_648, 3_890_053_517, 4_196_870_107, 4_262_0
 /// After this many half-lives nothing is left.
 const HALVINGS_MAX: u64 = 32;
 
-/// What is known of the past of an object.
+/// The access history of an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Memory {
     /// The number of earlier versions, and how long the last of them existed.
@@ -80,7 +80,7 @@ impl Memory {
         self.last_was_read = true;
     }
 
-    /// Lets the counters fade until this day.
+    /// Decays the counters up to this day.
     pub fn fade(&mut self, day: u64) {
         let days = day.saturating_sub(self.faded_day);
         self.faded_day = self.faded_day.max(day);

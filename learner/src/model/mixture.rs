@@ -1,19 +1,18 @@
-//! Combines several forecasts into one: the chance of each course of events is the mean of the
-//! chances that they give it (a mixture, as deep ensembles are; Lakshminarayanan et al., "Simple
-//! and scalable predictive uncertainty estimation using deep ensembles", 2017).
+//! Combines the forecasts of several networks into one: the probability of each sequence of events is the mean of the
+//! probabilities that they give it (a mixture, as deep ensembles are; Lakshminarayanan et al., "Simple and scalable
+//! predictive uncertainty estimation using deep ensembles", 2017).
 //!
-//! **Why not the mean of logits.** A plan chooses the tier that looks cheapest, and so it favours
-//! forecasts that are too low. Where networks disagree, the truth is uncertain, and the mean of
-//! chances is nearer to the largest: a read that one of three finds likely is not treated as
-//! impossible. **Why courses, and not spans.** A network that wrongly predicted an early read knows
-//! less about what follows. So each forecast is weighted in each span by the chance that it gave to
-//! nothing happening before.
+//! **Why not the mean of logits.** A plan chooses the tier that looks cheapest, and so it favours forecasts that are
+//! too low. Where networks disagree, the truth is uncertain, and the mean of probabilities is nearer to the largest: a
+//! read that one of three finds likely is not treated as impossible. **Why sequences, and not single spans** (intervals
+//! of days ahead). A network that wrongly predicted an early read knows less about what follows. So each forecast is
+//! weighted in each span by the probability that it gave to nothing happening before.
 
 use crate::model::features::{CHANCES_AT, COUNT};
 use crate::model::samples::{HEADS, OUTPUTS};
 use crate::objects::hazards::SPANS;
 
-/// For each head, the index in `CHANCES` of the group's chances that it starts from.
+/// For each head (predicted kind of event), the index in `CHANCES` of the group's probabilities that it starts from.
 pub const CHANCES_OF_HEADS: [usize; HEADS] = [0, 1, 2, 1];
 
 /// The weight of the group's own forecast. Each network weighs 1: in a group of few objects none

@@ -1,6 +1,6 @@
-//! The neural network. Two hidden layers turn the features of an object into a logit for every
-//! span. The logits of the object's group are added to the output, so an untrained network predicts
-//! what the group's rates say.
+//! The neural network that forecasts reads. Two hidden layers turn the features of an object into a logit for every
+//! span (interval of days ahead). The logits from the statistics of the object's group of similar keys are added to the
+//! output, so an untrained network predicts the group's rates.
 
 use candle_core::{DType, Device, Tensor, Var};
 use candle_nn::ops::sigmoid;

@@ -1,12 +1,11 @@
-//! How often events happen to objects of a group, by how long they have not happened: for each
-//! duration, the events divided by the time in which they could have happened (a piecewise
-//! exponential hazard; Friedman, "Piecewise exponential models for survival data with covariates",
-//! 1982). A gap that has not ended counts for as long as it is known to have lasted.
+//! Estimates the read and deletion rates of each group of similar keys, as a function of the time that an object has
+//! gone without the event: for each duration, the events divided by the time in which they could have happened (a
+//! piecewise exponential hazard; Friedman, "Piecewise exponential models for survival data with covariates", 1982). A
+//! gap that has not ended counts for as long as it is known to have lasted.
 //!
-//! The rates in a step come from what happened before it, and older data weighs less. With little
-//! data, the rates of a group are close to those of the next larger one, up to the bucket and all
-//! buckets together. A group in which less happened than around it is expected to stay so, also
-//! for durations that none of its objects has reached.
+//! The rates in a ten-day step come from earlier events, and older data weighs less. With little data, the rates of a
+//! group are close to those of the next larger one, up to the bucket and all buckets together. A group that was less
+//! active than its parent is expected to stay so, also for durations that none of its objects has reached.
 
 pub mod counter;
 
@@ -28,8 +27,8 @@ const FADES: f64 = 0.9;
 /// than three are read together, however busy the rest of the bucket is.)
 const DOUBT_DAYS: f64 = 20.0;
 
-/// Before its level is known, a group counts as an average one for this many events, times the
-/// number of objects to which they happen together. (Chosen on generated logs, seeds 101 and 102.)
+/// The prior for a group's activity relative to its parent: it counts as average for this many events, times the number
+/// of objects to which they happen together. (Chosen on generated logs, seeds 101 and 102.)
 const LEVEL_DOUBT: f64 = 0.5;
 
 /// Without data, the rate of a duration is that of the one before it, times this.
@@ -175,7 +174,7 @@ impl Sums {
     }
 }
 
-/// How often something happens in a group.
+/// The event rates of a group.
 #[derive(Clone, Debug)]
 struct Often {
     /// Events per day and object, for each duration.
@@ -197,7 +196,7 @@ fn in_general(sums: &Sums) -> Often {
     Often { rates, together }
 }
 
-/// The rates of a group within a larger one.
+/// The rates of a group, smoothed towards those of its parent.
 fn doubted(around: &Often, sums: &Sums) -> Often {
     let together = together(around.together, sums);
     let levels: [f64; KINDS] = std::array::from_fn(|kind| {
@@ -211,7 +210,7 @@ fn doubted(around: &Often, sums: &Sums) -> Often {
     Often { rates, together }
 }
 
-/// The events of a group, divided by those that the rates of the larger one let expect.
+/// The events of a group, divided by the number that its parent's rates predict.
 fn level(around: &[f64; LENGTHS], sums: &[(f64, f64); LENGTHS], doubt: f64) -> f64 {
     let events: f64 = sums.iter().map(|(events, _)| events).sum();
     let expected: f64 = sums.iter().zip(around).map(|((_, days), rate)| days * rate).sum();

@@ -1,4 +1,5 @@
-//! Training samples: past decisions, the features known then, and what happened afterwards.
+//! Draws training samples for the read-forecasting network from the access log: past decision points, the features
+//! known then, and the reads and deletions that followed.
 
 use std::collections::HashMap;
 
@@ -17,10 +18,10 @@ use crate::objects::history::{Life, Window};
 use crate::objects::points::{self, end_of_day};
 use crate::objects::source::{self, KnownObject, ObjectSource};
 
-/// The next read, the object's end, and both again after that read.
+/// The predicted events: the next read, the object's deletion or replacement, and both again after that read.
 pub const HEADS: usize = 4;
 
-/// One output for each head and span.
+/// One output for each head and span (interval of days ahead).
 pub const OUTPUTS: usize = HEADS * SPANS;
 
 /// A network is trained on about this many samples at most.
@@ -29,7 +30,7 @@ pub const SAMPLES_MAX: u64 = 150_000;
 /// A past decision, and what happened afterwards.
 #[derive(Clone, Debug)]
 pub struct Sample {
-    /// Random, but independent of what else is in the log. Samples are selected and ordered by it.
+    /// A pseudorandom number that does not depend on the rest of the log. Samples are selected and ordered by it.
     pub lot: u64,
     /// The same for all samples of one object.
     pub object_lot: u64,
@@ -171,7 +172,7 @@ impl<'a> Sampler<'a> {
         Self { source, window, statistics, seed, lots }
     }
 
-    /// All samples that any network needs, ordered by lot. They lack their chances: see [`completing`].
+    /// All samples that any network needs, ordered by lot. They lack their group's probabilities: see [`completing`].
     pub fn take(&self) -> Result<Vec<Sample>, Error> {
         let mut samples: Vec<Sample> = source::map_shares(self.source, |share| self.share(share))?
             .into_iter()
@@ -242,7 +243,7 @@ impl<'a> Sampler<'a> {
     }
 }
 
-/// Returns what gives the samples of a group their chances. `None` stands for all groups that are left.
+/// Returns a callback that adds a group's probabilities to its samples. `None` stands for all remaining groups.
 pub fn completing(
     samples: &mut [Sample],
     grid: Grid,
@@ -279,7 +280,7 @@ fn next_day(days: &[ReadDay], life: &Life, reads: usize) -> usize {
     }
 }
 
-/// Adds a whole life to the memory, and calls `at` at each moment.
+/// Adds all accesses of a version to the object's history, and calls `at` at each moment that needs a forecast.
 pub fn remember(
     memory: &mut Memory,
     life: &Life,

@@ -1,4 +1,5 @@
-//! Statistics of all groups at every time, from one pass over the objects of a log.
+//! Collects the statistics that read forecasts use, for every group of similar keys and every time, in one pass over
+//! the objects of an access log.
 
 use vaultaire_proto::prices::calendar::DAY_S;
 

@@ -1,4 +1,4 @@
-//! Trains networks, from a seed, on one thread and in a fixed order.
+//! Trains the read-forecasting networks. Training is reproducible: from a seed, on one thread and in a fixed order.
 
 use candle_core::{Device, Tensor};
 use candle_nn::{AdamW, Optimizer, ParamsAdamW};
@@ -180,7 +180,7 @@ fn seen(batch: &[&Example<'_>]) -> Vec<f32> {
     seen
 }
 
-/// The mean of each feature, and the inverse of its standard pending write-back.
+/// The mean of each feature, and the inverse of its standard deviation.
 fn standard(examples: &[Example<'_>]) -> (Vec<f32>, Vec<f32>) {
     let count = examples.len().max(1) as f64;
     let mut sums = [(0.0_f64, 0.0_f64); COUNT];
@@ -193,7 +193,7 @@ fn standard(examples: &[Example<'_>]) -> (Vec<f32>, Vec<f32>) {
     let mean = sums.map(|(sum, _)| (sum / count) as f32);
     let scale = sums.map(|(sum, squares)| {
         let variance = squares / count - (sum / count).powi(2);
-        // A feature that never changes tells nothing, and may have too much influence when it does.
+        // A constant feature carries no information, and could have too much influence if it changes later.
         if variance < 1e-6 { 0.0 } else { (1.0 / variance.sqrt()) as f32 }
     });
     (mean.to_vec(), scale.to_vec())

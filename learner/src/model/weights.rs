@@ -1,5 +1,5 @@
-//! Stores networks as safetensors, sorted by name, so that equal weights have equal hashes. A hash
-//! of what inputs and outputs mean is included, as weights for others would predict nonsense.
+//! Stores the read-forecasting networks as safetensors, sorted by name, so that equal weights have equal hashes. A hash
+//! of the input and output definitions is included, because weights for other definitions would predict nonsense.
 
 use std::collections::HashMap;
 use std::path::Path;

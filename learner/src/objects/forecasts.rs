@@ -1,5 +1,5 @@
-//! Forecasts of reads. They do not depend on the tier of an object, so all policies share one
-//! forecast for each decision point.
+//! The interface of a read forecaster. Forecasts do not depend on the tier of an object, so all policies share one
+//! forecast for each decision point, a time at which a policy may move the object.
 
 use crate::error::Error;
 use crate::logs::ObjectName;
@@ -16,7 +16,7 @@ pub struct Object {
     pub key: String,
     /// All of its versions in the log.
     pub lives: Vec<Life>,
-    /// Those within the window.
+    /// Its versions within the billed period.
     pub subjects: Vec<Subject>,
 }
 
@@ -25,9 +25,9 @@ pub struct Object {
 pub struct Subject {
     /// Its index in the object's `lives`.
     pub place: usize,
-    /// Other objects are found through this one.
+    /// The object is an index through which applications find other objects, so it must not be archived.
     pub is_index: bool,
-    /// The part of its life within the window.
+    /// The part of its life within the billed period.
     pub life: Life,
     pub points: Vec<Point>,
 }

@@ -1,6 +1,6 @@
-//! How long objects of a group are left alone: the gaps between an access and the next one by
-//! length, as known at the beginning of each period. A gap that has not ended by then counts with
-//! its length so far.
+//! Collects, for the adaptive TTL policy, how long the objects of each prefix and size stay idle: the gaps between an
+//! access and the next one, by length, as known at the beginning of each 30-day period. A gap that has not ended by
+//! then counts with its length so far.
 
 use std::collections::HashMap;
 

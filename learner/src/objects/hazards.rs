@@ -1,6 +1,7 @@
-//! Forecasts of when an object is read next and when it ends. For each span of days from now on,
-//! they give the chance that this happens in it if it has not happened before (a discrete hazard).
-//! Chances are rounded to 16 bits, so that every machine makes the same plan from them.
+//! The forecast of when an object is next read, and when it ends (is deleted or replaced). The next year is divided
+//! into *spans* of days. For each span, a forecast gives the probability that the event happens in it if it has not
+//! happened before (a discrete hazard). Probabilities are rounded to 16 bits, so that every machine makes the same plan
+//! from them.
 
 pub const SPANS: usize = 9;
 
@@ -31,7 +32,7 @@ pub struct Forecast {
 }
 
 impl Hazards {
-    /// Rounds chances from floating point. None: one of the numbers is no chance.
+    /// Rounds probabilities from floating point. None: one of the numbers is not between 0 and 1.
     pub fn quantised(chances: &[f32; SPANS]) -> Option<Self> {
         let mut hazards = Self::default();
         for (quantised, chance) in hazards.0.iter_mut().zip(chances) {

@@ -1,4 +1,5 @@
-//! From accesses to lives: a version of an object from its PUT to the DELETE or PUT that ends it.
+//! Converts the accesses of an object key into *lives*. A life is one version, from its PUT to the DELETE or PUT that
+//! ends it, with its reads. A *window* is the period that is billed.
 
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Ticks};
@@ -79,21 +80,21 @@ pub struct Life {
     pub size_bytes: u64,
     /// When it was PUT, or when the log or window began if it existed before.
     pub from_s: u64,
-    /// When it was PUT, as far as anybody knows. Lifecycle rules count from then on.
+    /// When it was PUT, as far as is known. Lifecycle rules count from then on.
     pub created_s: u64,
     /// When the log first shows it. It may have existed before.
     pub seen_s: u64,
     /// Before this time it was only in another region: it has cost nothing, and nobody could read it.
     pub arrived_s: u64,
     pub is_new: bool,
-    /// The tier that it is in today, whatever policies would do with it. An object from before starts
-    /// there. None: the hot one, or nothing tells it.
+    /// The tier that it is actually in, regardless of simulated policies. An object from before the window starts
+    /// there. None: the hot tier, or unknown.
     pub present: Option<usize>,
     /// The last read or write before the first of `reads`.
     pub idle_since_s: u64,
     /// When it ended, or the window did.
     pub until_s: u64,
-    /// It was deleted or replaced at `until_s`. Otherwise it goes on, as far as anybody knows.
+    /// It was deleted or replaced at `until_s`. Otherwise it still exists, as far as is known.
     pub has_ended: bool,
     /// In time order.
     pub reads: Vec<Read>,
@@ -130,8 +131,8 @@ impl Life {
         Window { from_s: window.from_s.max(self.arrived_s), ..window }
     }
 
-    /// It keeps its age, and is known from its arrival on. That counts from the second before, so that its
-    /// step into a tier is charged.
+    /// Marks the version as replicated from another region at `at_s`. It keeps its age. The arrival is dated one second
+    /// earlier, so that its step into a tier is charged.
     fn arrive(&mut self, at_s: u64) {
         let known_s = self.reads.first().map_or(self.until_s, |read| read.at_s);
         let arrived_s = at_s.min(known_s).saturating_sub(1);

@@ -1,6 +1,6 @@
-//! When policies decide about an object: at its creation, and later at midnights (UTC) that are the
-//! same for every policy. These are the ends of the day on which the window begins and of each day
-//! with a read, and the first midnight after the object has reached an idle age.
+//! Computes decision points: the times at which a tiering policy may move an object. They are its creation, and later
+//! midnights (UTC) that are the same for every policy: the end of the first billed day and of each day with a read, and
+//! the first midnight after the object has been idle for one of `IDLE_DAYS`.
 //!
 //! Objects that are older than the log have passed most idle ages when it begins, and nothing was
 //! known of their neighbours then. So their ages are also counted from the beginning of the log.

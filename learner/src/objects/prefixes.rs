@@ -1,6 +1,6 @@
-//! Groups of objects that are likely to be used alike: by bucket, file extension and the first two
-//! folders of the key. Groups are nested: `jpg` in a bucket, `jpg` below `a/`, `jpg` below `a/b/`.
-//! Where a small group has too little data, the next larger one can be used.
+//! Groups objects that are likely to have similar access patterns, for read forecasts: by bucket, file extension and
+//! the first two folders of the key. Groups are nested: `jpg` in a bucket, `jpg` below `a/`, `jpg` below `a/b/`. Where
+//! a small group has too little data, the next larger one can be used.
 
 use std::borrow::Cow;
 use std::collections::HashMap;

@@ -1,5 +1,5 @@
-//! The objects that are learnt from and planned for, one after the other. Whoever reads them holds one at a
-//! time, so a source may have more than fit into memory. It is a whole log here, and a digest on a cluster.
+//! The stream of objects for training and planning. Readers hold one object at a time, so a source may have more than
+//! fit into memory. This file implements it for a parsed log; a cluster uses its digest (the log sorted by object).
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::objects::history::{self, Life, TierStep};
 use crate::objects::prefixes::PrefixGroups;
 use crate::shares;
 
-/// What a caller needs to find the very version again that was planned for. It means nothing here.
+/// An opaque value by which the caller identifies the exact version that was planned for.
 pub type Handle = [u64; 4];
 
 /// All that is known of one object.
@@ -33,7 +33,7 @@ pub struct KnownObject<'a> {
 pub enum Standing {
     #[default]
     Free,
-    /// It was sent to this tier, and has not arrived.
+    /// A move to this tier is in progress.
     Underway(usize),
     /// It was sent to a tier without a price, and is left alone.
     Unpriced,

@@ -1,4 +1,5 @@
-//! The first part of a report: what to do and what it brings, then the figures behind that.
+//! Renders the first part of the HTML report of a simulation: the recommended actions, their savings, and the figures
+//! behind them.
 
 use maud::{Markup, html};
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
@@ -59,7 +60,7 @@ fn header(advice: &Advice) -> Markup {
     }
 }
 
-/// The commands of the first are shown at once.
+/// Renders an action. Only the first action shows its commands expanded.
 fn action(advice: &Advice, action: &Action, place: usize) -> Markup {
     html! {
         li {

@@ -1,4 +1,4 @@
-//! Stacked bars, one for each row. Each is drawn relative to the longest bar with the same unit.
+//! Draws stacked bar charts for HTML reports. Each bar is scaled relative to the longest bar with the same unit.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,4 @@
-//! The part of a report that compares the places where the data could be stored.
+//! Renders the part of a simulation's HTML report that compares hosting options, such as other providers or own disks.
 
 use maud::{Markup, PreEscaped, html};
 

@@ -1,4 +1,4 @@
-//! The part of a report that compares all policies over the time of the log.
+//! Renders the part of a simulation's HTML report that compares all tiering policies over the period of the log.
 
 use std::fmt::Write as _;
 
@@ -77,7 +77,7 @@ const COLOURS: [&str; 11] = [
 
 /// All lines of the plots in display order: name, colour and bill.
 fn bills(report: &Report) -> Vec<(&str, usize, &Bill)> {
-    // The present rules are what is paid today.
+    // The current rules already appear as the line for today's bill.
     let policies = policies::reported().filter(|name| *name != "stay");
     let policies = policies.filter_map(|name| Some((name, report.policies.get(name)?)));
     let all_hot = (report.all_hot.total_nanousd != report.today.total_nanousd)

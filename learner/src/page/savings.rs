@@ -1,4 +1,4 @@
-//! The page that shows what tiers have saved a cluster. The caller supplies the figures.
+//! Renders the HTML page that shows how much tiering has saved a cluster. The caller supplies the figures.
 //!
 //! ```text
 //! mod       savings over time, by bucket       stored    what is stored in each tier
@@ -171,7 +171,7 @@ pub fn earlier_net_cost(of_month: i128, total: i128) -> Markup {
     }
 }
 
-/// How much less than everything hot some days cost.
+/// The saving of some days, compared with keeping everything in the hot tier.
 fn saved<'a>(days: impl IntoIterator<Item = &'a Day>) -> i128 {
     days.into_iter().map(|day| i128::from(day.all_hot) - i128::from(day.paid)).sum()
 }

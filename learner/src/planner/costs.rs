@@ -1,6 +1,5 @@
-//! The costs of one object in each tier, as small integers. Their unit is chosen so that a plan
-//! over a year fits into 64 bits. A month is a twelfth of 365.25 days here: a plan is an estimate,
-//! a bill is not.
+//! Converts the prices of one object in each tier to small integers for the planner. Their unit is chosen so that a
+//! plan over a year fits into 64 bits. A month is a twelfth of 365.25 days here, since a plan is only an estimate.
 
 use vaultaire_proto::prices::calendar::{DAY_S, MONTH_TICKS};
 use vaultaire_proto::prices::card::ObjectPrices;
@@ -17,9 +16,9 @@ const HALF_DAY_TICKS: i128 = MONTH_TICKS as i128 * 24 / 1_461;
 /// The most bits of a single amount in a plan.
 const AMOUNT_BITS: u32 = 38;
 
-/// An object in an archive cannot be had back for nothing, and a forecast may be wrong. So moving
-/// there also has to save this part of what leaving again at once would cost. (Chosen on generated
-/// logs, seeds 101 to 103, and on those of the other generator, seeds 1 to 3.)
+/// Retrieving an object from an archive is expensive, and a forecast may be wrong. So a move there must also save the
+/// cost of leaving again at once, divided by this number. (Chosen on generated logs, seeds 101 to 103, and on those of
+/// the other generator, seeds 1 to 3.)
 const WAY_BACK_PART: i64 = 10;
 
 /// A year and the longest minimum storage duration. The unit is chosen so that storage for this time fits.
@@ -41,7 +40,7 @@ pub struct Costs {
     pub tier: usize,
     /// To put a new object there.
     pub put: i64,
-    /// To move it there, with what an archive has to save in addition.
+    /// To move it there, plus the additional saving that is required of an archive.
     pub entry: i64,
     /// The request of that move alone.
     pub fee: i64,
@@ -91,7 +90,7 @@ pub fn of(
     (costs.collect(), dropped)
 }
 
-/// What happens on a day on which an object is read.
+/// The traffic of a day on which an object is read.
 #[derive(Clone, Copy)]
 struct Day<'a> {
     size_bytes: u64,

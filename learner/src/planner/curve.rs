@@ -1,5 +1,5 @@
-//! The chances, in 1/2^20, that an object still exists unread when a span begins, and that it is
-//! read or ends within the span.
+//! Converts a read forecast into a survival curve for the planner: the probabilities, in 1/2^20, that an object still
+//! exists unread when each span (interval of days ahead) begins, and that it is read or deleted within the span.
 
 use crate::objects::hazards::{BOUNDS_DAYS, Hazards, SPANS};
 

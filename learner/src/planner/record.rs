@@ -1,5 +1,5 @@
-//! The record of a decision with all of its input. With the same price book, any machine can repeat
-//! the decision bit for bit.
+//! The record of one tiering decision with all of its input. With the same price book, any machine can repeat the
+//! decision bit for bit.
 
 use std::ops::RangeInclusive;
 

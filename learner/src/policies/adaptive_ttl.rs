@@ -1,5 +1,5 @@
-//! A time to live in the hot tier for each prefix and size: the one that would have been cheapest
-//! so far, computed again every 30 days. The rule also says whether a read brings an object back.
+//! The adaptive TTL policy: each prefix and size class gets the time to live in the hot tier that would have been
+//! cheapest so far, computed again every 30 days. The rule also says whether a read brings an object back.
 //! The idea is from Liu et al., "SkyStore: Cost-Optimized Object Storage Across Regions and
 //! Clouds", 2025, where it applies to copies in several regions.
 

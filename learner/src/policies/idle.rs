@@ -1,7 +1,6 @@
-//! After 30 idle days an object moves to a cheaper tier, after 90 to the cheapest, and it never
-//! returns. A lifecycle rule with these ages counts from the PUT instead, however often the object
-//! is read: that one is in `lifecycle`. This one also leaves objects alone that a minimum billed
-//! size would make more expensive.
+//! A simple tiering policy: after 30 idle days an object moves to a cheaper tier, after 90 to the cheapest, and it
+//! never returns. A lifecycle rule with these ages, modeled in `lifecycle`, counts from the PUT instead, however often
+//! the object is read. This policy also skips objects that a minimum billable size would make more expensive.
 
 use vaultaire_proto::prices::calendar::DAY_S;
 

@@ -1,5 +1,5 @@
-//! Puts every object that is large enough into the tier that moves its objects by itself. The provider
-//! moves those that are elsewhere today, by a lifecycle rule.
+//! The policy that puts every sufficiently large object into the provider's automatic tier, such as S3
+//! Intelligent-Tiering. Existing objects in other tiers get there by a lifecycle rule.
 
 use crate::policies::policy::{ObjectView, Policy};
 use crate::pricing::{Mover, is_colder};

@@ -1,4 +1,5 @@
-//! Puts each object into the tier that the planner finds cheapest for the network's forecast.
+//! The policy `learned`: puts each object into the tier that the planner finds cheapest for the network's read
+//! forecast.
 
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::card::Phase;

@@ -1,6 +1,6 @@
-//! A rule that its owner has written, as a program: it reads a line of JSON for each decision, and writes the
-//! name of a tier for each, or an empty line. It is not told where an object is. So no answer depends on an
-//! earlier one, and thousands of decisions take one run.
+//! Runs a user's custom tiering policy. It is a program that reads a line of JSON for each decision, and writes a tier
+//! name or an empty line for each. Its input omits the object's current tier, so no answer depends on an earlier one,
+//! and one run can make thousands of decisions.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Debug;
@@ -16,7 +16,7 @@ use crate::policies::policy::{ObjectView, Policy};
 
 pub const NAME: &str = "own-rule";
 
-/// Of a wrong answer, in a message.
+/// How much of an invalid answer an error message quotes.
 const SHOWN_CHARS_MAX: usize = 60;
 
 pub trait RuleProgram: Debug + Send + Sync {
@@ -24,15 +24,15 @@ pub trait RuleProgram: Debug + Send + Sync {
     fn run(&self, input: &[u8]) -> Result<Vec<u8>, String>;
 }
 
-/// Programs without a JSON library rely on this order.
+/// The input line for one decision. Programs without a JSON library rely on the order of the fields.
 #[derive(Serialize)]
 struct Question<'a> {
     size_bytes: u64,
     age_days: u64,
     idle_days: u64,
-    /// In each tier that it may use.
+    /// The object's monthly cost in each tier that it may use.
     month_nano_usd: &'a BTreeMap<&'a str, i128>,
-    /// The one for new objects.
+    /// The tier for new objects.
     hot_tier: &'a str,
     bucket: &'a str,
     key: &'a str,
@@ -105,7 +105,7 @@ fn months<'a>(book: &'a Book, allowed: &[usize], size_bytes: u64) -> BTreeMap<&'
         .collect()
 }
 
-/// With a line too many or too few, answers would be taken for those about other objects.
+/// Parses the answers. Their number must be exact, or they would be applied to the wrong objects.
 fn tiers(
     output: &[u8],
     asked: usize,

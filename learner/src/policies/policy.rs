@@ -1,4 +1,4 @@
-//! What a policy is, and what it knows of an object.
+//! The trait that tiering policies implement, and the view of an object from which they decide.
 
 use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
@@ -9,7 +9,7 @@ use crate::objects::history::{Read, TierStep};
 use crate::planner::record::Record;
 use crate::pricing::{Mover, Prices};
 
-/// What a policy knows about an object.
+/// The state of an object at a decision.
 #[derive(Clone, Copy, Debug)]
 pub struct ObjectView<'a> {
     pub prices: Prices<'a>,
@@ -17,7 +17,7 @@ pub struct ObjectView<'a> {
     pub allowed: &'a [usize],
     pub object: ObjectName<'a>,
     pub size_bytes: u64,
-    /// Other objects are found through this one.
+    /// The object is an index through which applications find other objects, so it must not be archived.
     pub is_index: bool,
     pub at_s: u64,
     /// The object is being created.
@@ -73,7 +73,7 @@ pub trait Policy: Sync {
     }
     /// The tier that an existing object should be in from now on.
     fn decide(&self, view: ObjectView<'_>) -> usize;
-    /// What keeps the restored copy of an object that stays in its archive. None: it may expire.
+    /// Whether to extend the restored copy of an object that stays in its archive. None: it may expire.
     fn renewal(&self, _view: ObjectView<'_>) -> Option<Renewal> {
         None
     }

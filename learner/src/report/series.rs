@@ -1,4 +1,4 @@
-//! Money over time, day by day.
+//! A cumulative daily series of costs or savings, for plots and for payback times.
 
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 

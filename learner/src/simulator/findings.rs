@@ -1,4 +1,4 @@
-//! All results of a simulation.
+//! The combined output of `vaultaire simulate`: the cost advice, the policy comparison and the hosting comparison.
 
 use serde::Serialize;
 

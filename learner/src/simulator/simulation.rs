@@ -1,4 +1,4 @@
-//! The work of a simulation: every object of a log under every policy, divided among threads.
+//! Prices every object of an access log under every tiering policy, divided among threads.
 
 use std::sync::atomic::Ordering;
 
@@ -193,7 +193,7 @@ impl<'a> Simulation<'a> {
         let egress_byte = self.book.for_bytes(self.egress, 1);
         let prices = Prices { book: self.book, ticks: self.ticks, cards: &cards, egress_byte };
         let bucket = self.log.names.bucket_of(life.object);
-        // What the provider does may cost less than anything that a worker could do.
+        // A provider's lifecycle transitions may cost less than any move by a worker.
         let mut provided = Vec::new();
         for (index, policy) in tried.iter().copied().enumerate() {
             let mut decided = |view: ObjectView<'_>, step: TierStep| {
@@ -231,8 +231,8 @@ impl<'a> Simulation<'a> {
         self.simulate_references(prices, life, &provided, (result, batch));
     }
 
-    /// Prices one version as it is today, with everything known beforehand, and in the hot tier.
-    /// `provided` is what the provider could do with it; the last of it is what it does today.
+    /// Prices one version under the current rules, under the optimum, and in the hot tier. `provided` has the
+    /// itineraries that lifecycle rules could give it; the last one is the current one.
     fn simulate_references(
         &self,
         prices: Prices<'_>,

@@ -50,7 +50,7 @@ pub fn write_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
-/// The length is trusted, since frames are read only if their tag is right.
+/// The length is trusted, since a frame is read only if its authentication tag is valid.
 pub fn read_bytes(from: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; read_number(from)?];
     from.read_exact(&mut bytes)?;

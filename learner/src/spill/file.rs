@@ -1,7 +1,8 @@
-//! A file of records. It is written once and then read by several threads at once.
+//! An encrypted file of records that do not fit into memory. It is written once and then read by several threads at
+//! once.
 //!
-//! Records name objects, so every file is encrypted, in frames that can be read by themselves. Their tags also
-//! tell damage. The key of a temporary file is in memory only.
+//! Records contain object names, so every file is encrypted, in frames that can be read independently. Their
+//! authentication tags also detect damage. The key of a temporary file is in memory only.
 
 use std::fs::File;
 use std::io::{self, Read};

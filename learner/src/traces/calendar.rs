@@ -1,4 +1,5 @@
-//! Weekdays, months, office hours and evenings. Times are in seconds since the log's start.
+//! The calendar of synthetic access logs: weekdays, months, office hours and evenings. Times are in seconds since the
+//! log's start.
 
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 

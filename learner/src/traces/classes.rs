@@ -1,4 +1,4 @@
-//! The kinds of workload, one file each. Each file names the studies that it follows.
+//! The kinds of workload in synthetic access logs, one file each. Each file names the studies that it follows.
 
 pub mod backup;
 pub mod datasets;

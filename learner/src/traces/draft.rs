@@ -1,5 +1,5 @@
-//! The log of one prefix while it is generated: object versions and their reads. Impossible reads
-//! are ignored: before the version's PUT, after its end, or outside the log.
+//! A *draft* is the synthetic access log of one prefix while it is generated: object versions and their reads.
+//! Impossible reads are ignored: before the version's PUT, after its end, or outside the log.
 
 use std::num::NonZeroU64;
 

@@ -1,4 +1,4 @@
-//! Sorts the events of all prefixes in memory and writes them as a log.
+//! Sorts the generated events of all prefixes by time, in memory, and writes them as a synthetic access log.
 
 use std::io::Write;
 use std::num::NonZeroU64;

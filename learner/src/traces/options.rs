@@ -1,4 +1,4 @@
-//! What to generate: how much of which kinds of workload, and what changes on the way.
+//! The options of a synthetic access log: its size, its kinds of workload, and the scenario that disturbs them.
 
 use vaultaire_proto::prices::calendar::DAY_S;
 

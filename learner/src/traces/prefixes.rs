@@ -1,5 +1,5 @@
-//! Divides a log into prefixes: how large each one is, and which ones are held out. No prefix
-//! depends on the presence of another.
+//! Divides a synthetic access log into key prefixes: how large each one is, and which ones are held out from tuning for
+//! evaluation. No prefix depends on the presence of another.
 
 use vaultaire_proto::prices::calendar::DAY_S;
 

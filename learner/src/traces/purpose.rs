@@ -1,4 +1,5 @@
-//! Each prefix has a stream of random numbers per purpose, so that none affects another.
+//! The IDs of the random number streams of a synthetic access log. Each prefix has one stream per purpose, so that the
+//! draws for one purpose do not affect another.
 
 /// The size relative to other prefixes of the class.
 pub const WEIGHT: u64 = 1;

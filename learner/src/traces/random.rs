@@ -76,7 +76,7 @@ impl RandomStream {
         -mean * ln(1.0 - self.unit())
     }
 
-    /// With mean 0 and pending write-back 1, by Marsaglia's polar method.
+    /// With mean 0 and standard deviation 1, by Marsaglia's polar method.
     pub fn normal(&mut self) -> f64 {
         for _ in 0..CIRCLE_TRIES_MAX {
             let (x, y) = (self.between(-1.0, 1.0), self.between(-1.0, 1.0));

@@ -1,5 +1,5 @@
-//! Changes that a workload did not go through before. Each prefix is changed independently, so that
-//! held-out prefixes do not affect the others.
+//! Scenarios disturb a synthetic access log with changes that its past does not predict, such as a crawler, to test
+//! tiering policies. Each prefix is changed independently, so that held-out prefixes do not affect the others.
 
 pub mod adversary;
 pub mod shuffle;

@@ -1,4 +1,5 @@
-//! The steps of the options that need a cluster. None of them deletes anything at the source.
+//! Generates the setup instructions for hosting options that need a Vaultaire cluster. No step deletes anything in the
+//! existing buckets.
 
 use serde_json::json;
 

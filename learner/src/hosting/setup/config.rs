@@ -1,4 +1,4 @@
-//! The configuration file of a node, as in the manual's production cluster.
+//! Generates a node's configuration file for a recommended hosting option, modeled on the manual's production cluster.
 
 use serde_json::Value;
 

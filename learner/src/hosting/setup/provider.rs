@@ -1,4 +1,4 @@
-//! The steps of the options that need no cluster.
+//! Generates the setup instructions for hosting options that need no cluster: lifecycle rules, or another provider.
 
 use std::slice;
 

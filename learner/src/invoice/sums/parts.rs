@@ -1,12 +1,12 @@
-//! Tells the parts of one report, which add up, from its versions, which do not. Parts lie in one
-//! folder and differ in a number at the end of their names; versions have a folder or an id each.
+//! Distinguishes the parts of one billing report, which must be added up, from its versions, which must not. Parts are
+//! in one folder and differ in a number at the end of their names; each version has its own folder or ID.
 
 use std::path::{Path, PathBuf};
 
-/// Numbers that are filled up with zeros have at least so many digits, and bare ones fewer.
+/// Zero-padded part numbers have at least this many digits, and unpadded ones fewer.
 const PADDED_DIGITS_MIN: usize = 4;
 
-/// What the paths of all parts of a report have in common.
+/// Returns the portion of a path that all parts of the same report share.
 pub fn report_of(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let (stem, endings) = name.split_once('.').unwrap_or((&name, ""));

@@ -1,4 +1,4 @@
-//! A rule as `aws s3api get-bucket-lifecycle-configuration` prints it.
+//! Parses an S3 lifecycle rule, as `aws s3api get-bucket-lifecycle-configuration` prints it.
 
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -92,7 +92,7 @@ fn with_filter(mut rule: Map<String, Value>) -> Map<String, Value> {
     rule
 }
 
-/// None: it would do nothing. It may still expire objects or noncurrent versions, or give up uploads.
+/// Removes a rule's transitions. None: no other action remains, such as an expiration or the abort of uploads.
 fn without_transitions(mut rule: Map<String, Value>) -> Option<Value> {
     rule.remove("Transitions");
     let acts = rule.keys().any(|key| !["ID", "Status", "Filter"].contains(&key.as_str()));

@@ -1,4 +1,4 @@
-//! A rule as `az storage account management-policy show` prints it.
+//! Parses an Azure lifecycle rule, as `az storage account management-policy show` prints it.
 
 use std::collections::BTreeMap;
 
@@ -82,7 +82,7 @@ fn without_nulls(value: &Value) -> Value {
     fields.map(|(name, value)| (name.clone(), without_nulls(value))).collect()
 }
 
-/// None: it would do nothing.
+/// Removes a rule's transitions. None: no other action remains.
 fn without_transitions(mut rule: Value) -> Option<Value> {
     let actions = rule.pointer_mut("/definition/actions")?.as_object_mut()?;
     if let Some(base) = actions.get_mut("baseBlob").and_then(Value::as_object_mut) {

@@ -1,4 +1,5 @@
-//! A rule as `gcloud storage buckets describe` and `gsutil lifecycle get` print it.
+//! Parses a Google Cloud Storage lifecycle rule, as `gcloud storage buckets describe` and `gsutil lifecycle get` print
+//! it.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,7 @@ struct Condition {
     is_live: Option<bool>,
     days_since_noncurrent_time: Option<u32>,
     num_newer_versions: Option<u32>,
-    /// People name the classes that an object passes anyway.
+    /// Users typically list the classes that an object passes through anyway.
     matches_storage_class: Vec<String>,
     #[serde(flatten)]
     others: BTreeMap<String, Value>,

@@ -1,6 +1,6 @@
-//! Checks the packs that a plan would make. Each small object was priced with its share of a full pack, but
-//! a pack with few members pays the same transition fee and minimum billable size. Members of a pack that
-//! does not pay stay where they are, until a later plan finds more of them.
+//! Checks whether the packs (cloud objects that combine many small objects) of a plan save money. Each small object
+//! was priced with its share of a full pack, but a pack with few members pays the same transition fee and minimum
+//! billable size. The members of an unprofitable pack are not moved until a later plan finds more of them.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -136,7 +136,7 @@ struct Pack<'book> {
     priced_storage: ExactAmount,
 }
 
-/// What each member of a pack costs beyond its share of a full one, in nano-dollars.
+/// The cost of each member of a pack beyond its share of a full one, in nano-dollars.
 struct Surcharge {
     fee: i64,
     month: i64,

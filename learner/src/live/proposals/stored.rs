@@ -1,4 +1,4 @@
-//! Proposals in a temporary file, and their order there.
+//! The encoding and sort order of proposed moves in a temporary file, since a plan may have more than fit into memory.
 
 use std::cmp::Ordering;
 use std::io::{self, Read};
@@ -12,7 +12,7 @@ use crate::spill::fields::{
 };
 use crate::stake::Stake;
 
-/// The place of a proposal among the others.
+/// The sort key of a proposal.
 #[derive(Debug)]
 pub struct Merit(Stake, u32);
 

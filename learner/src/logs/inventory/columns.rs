@@ -1,6 +1,6 @@
-//! What the columns of each provider's inventory are called, and what a row of them means. The names
-//! are those of "Amazon S3 Inventory list", "Azure Storage blob inventory" and "Storage Insights
-//! inventory reports" in the providers' manuals.
+//! Maps the columns of each provider's inventory to common fields, and converts a row to an object version. The names
+//! are those of "Amazon S3 Inventory list", "Azure Storage blob inventory" and "Storage Insights inventory reports" in
+//! the providers' manuals.
 
 use std::borrow::Cow;
 
@@ -35,7 +35,7 @@ pub enum Keys {
     Plain,
 }
 
-/// What a column tells.
+/// The meaning of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Field {
     Bucket,
@@ -99,17 +99,17 @@ const GOOGLE: &[(Field, &str)] = &[
     (Field::Deleted, "timeDeleted"),
 ];
 
-/// The places of the columns of one table.
+/// The column index of each field in one table.
 #[derive(Debug)]
 pub struct Columns<'a> {
     pub header: Header,
-    /// None: anybody may have written such a table.
+    /// None: the columns do not identify a provider.
     pub provider: Option<Provider>,
-    /// Whose names the columns have.
+    /// The provider whose column names the table uses.
     wording: Provider,
     places: [Option<usize>; FIELDS],
     keys: Keys,
-    /// For a table without a column for it.
+    /// The bucket to assume if the table has no bucket column.
     bucket: &'a str,
     written: TimeColumn,
     moved: TimeColumn,
@@ -180,7 +180,7 @@ impl<'a> Columns<'a> {
         self.places.into_iter().flatten()
     }
 
-    /// Hands on the version of a row, or says why the row is invalid.
+    /// Passes the version in a row to `log`, or says why the row is invalid.
     pub fn take(&mut self, row: &StringRecord, log: &mut dyn Listings) -> Result<(), &'static str> {
         if !self.header.fits(row) {
             return Err("its column count is wrong");

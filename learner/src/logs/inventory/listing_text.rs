@@ -1,5 +1,5 @@
-//! Reads the output of `aws s3 ls --recursive`: a time, a size and a key on each line. The times are
-//! in the zone of whoever listed, which nothing tells; they are taken for UTC, half a day off at most.
+//! Reads the output of `aws s3 ls --recursive`: a time, a size and a key on each line. The times are in the unknown
+//! local zone of the machine that listed. They are read as UTC, and so are half a day off at most.
 
 use crate::error::Error;
 use crate::logs::input::Input;

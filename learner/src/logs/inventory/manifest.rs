@@ -1,5 +1,5 @@
-//! The manifest of an inventory, which names its tables and tells its day. Each provider writes
-//! another; `written` has their forms.
+//! Finds and reads the manifest of an inventory, which names its data files (tables) and its date. Each provider has
+//! its own manifest format, defined in `written`.
 
 mod written;
 
@@ -61,7 +61,7 @@ impl Manifest {
         self.format.eq_ignore_ascii_case("parquet")
     }
 
-    /// What it tells of its tables, or why they cannot be read.
+    /// The information needed to read its tables, or why they cannot be read.
     pub fn context(&self) -> Result<Context<'static>, Error> {
         let path = self.shown();
         match &self.state {
@@ -125,7 +125,7 @@ pub fn newest(files: &[PathBuf]) -> Result<Vec<Manifest>, Error> {
             _ => _ = newest.insert(subject, manifest),
         }
     }
-    // Lists of containers are passed over, unless there is nothing else to tell the user of.
+    // Inventories of containers are ignored, unless there is no other kind, so that the error can name them.
     if newest.values().any(|manifest| manifest.state != State::OfContainers) {
         newest.retain(|_, manifest| manifest.state != State::OfContainers);
     }

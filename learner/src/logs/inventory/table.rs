@@ -1,4 +1,4 @@
-//! Reads the rows of one table of an inventory, in CSV or Parquet. What they mean is in `columns`.
+//! Reads the rows of one data file (table) of an inventory, in CSV or Parquet. `columns` interprets them.
 
 use std::path::Path;
 
@@ -27,7 +27,7 @@ pub struct Context<'a> {
 
 pub fn read_text(input: Input, context: &Context<'_>, log: &mut dyn Listings) -> Result<(), Error> {
     let text = input.first_text();
-    // Beside a manifest a header has to be whole, as an object may well be named `key`.
+    // If a manifest names the columns, only a complete header counts, since an object may be named `key`.
     let found = columns::header(text);
     let found = found.filter(|header| context.schema.is_none() || columns::is_whole(header));
     let mut is_below = found.is_none();

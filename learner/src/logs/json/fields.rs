@@ -1,4 +1,4 @@
-//! Fields of JSON records as logs have them: a missing or malformed one counts as unknown.
+//! Lenient deserializers for the fields of JSON logs: a missing or malformed field counts as unknown.
 
 use serde::Deserialize;
 use serde::de::{Deserializer, Error as _};

@@ -1,5 +1,5 @@
-//! What each operation of Ceph's gateway does to an object (Ceph documentation, "Bucket Logging"). Its
-//! lines have the fields of AWS and operations such as `REST.GET.get_obj`.
+//! Maps the operations in the log of Ceph's S3 gateway to their effect on an object (Ceph documentation, "Bucket
+//! Logging"). Its lines have the fields of AWS, and operations such as `REST.GET.get_obj`.
 
 use crate::logs::s3::operations::RequestEffect;
 

@@ -1,4 +1,4 @@
-//! What each operation of an S3 server access log does to an object.
+//! Maps the operations in an S3 server access log to their effect on an object, and to their billing category.
 //!
 //! The names are those of the Amazon S3 User Guide ("Amazon S3 server access log format", "How S3
 //! Lifecycle interacts with other bucket configurations"): `REST.method.resource`,
@@ -15,7 +15,7 @@ pub enum RequestEffect {
     ReadAll,
     /// Copies a part of an object. Its length is unknown.
     ReadPart,
-    /// Reads as much of an object as was sent, which the line may not tell.
+    /// Reads as much of an object as was sent, which the line may not state.
     ReadUntold,
     /// Writes an object. Its size is on the line, unless it is empty.
     Write,
@@ -65,7 +65,7 @@ pub fn effect(operation: &str, is_select: bool) -> RequestEffect {
     }
 }
 
-/// What a successful request is paid for as, apart from any access. None: nothing.
+/// The billing category of a successful request, apart from any access. None: there is no such charge.
 pub fn kind(operation: &str, effect: RequestEffect) -> Option<RequestKind> {
     let method = operation.split('.').nth(1).unwrap_or_default();
     match operation {

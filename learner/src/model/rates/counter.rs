@@ -1,5 +1,6 @@
-//! Counts events, and the time in which they could have happened, for each group and step. Thousands of
-//! groups over a long log do not fit into memory, so those that an ordered source has passed go to a file.
+//! Counts reads and deletions, and the time in which they could have happened, for each group of similar keys and each
+//! ten-day step. `rates` turns the counts into hazard rates. Thousands of groups over a long log do not fit into
+//! memory, so if objects arrive in key order, the counts of finished groups are written to a temporary file.
 
 use std::collections::HashMap;
 use std::io::{self, Read};
@@ -25,7 +26,8 @@ pub(super) const LENGTHS: usize = 26;
 /// Counts of so many steps and groups are kept in memory, which is 40 MiB.
 const CELLS_MAX: usize = if cfg!(test) { 256 } else { 32 << 10 };
 
-/// If groups come back again and again, the file would grow with the objects. Then counts stay in memory.
+/// The maximum number of spills. Afterwards counts stay in memory, since recurring groups would make the file grow with
+/// the objects.
 const SHELVINGS_MAX: usize = 32;
 
 /// An event, and what its duration is measured from.
@@ -63,7 +65,7 @@ pub struct Counter {
     pub(super) grid: Grid,
     groups: ByGroup<Steps>,
     cells: usize,
-    /// Further counts of each group, which have those of the groups within it.
+    /// The spilled counts of each group, which include those of its subgroups.
     shelved: HashMap<u32, Vec<Spool<Shelved>>>,
     shelvings: usize,
 }

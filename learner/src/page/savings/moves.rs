@@ -1,4 +1,4 @@
-//! Tables of planned and recent moves, and the progress of present ones.
+//! Renders the savings page's tables of planned and recent moves between tiers, and the moves in progress.
 
 use maud::{Markup, html};
 use vaultaire_proto::prices::calendar::{DAY_S, Date};

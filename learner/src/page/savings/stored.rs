@@ -1,4 +1,4 @@
-//! What is stored in each tier and what it costs, in total and by bucket.
+//! Renders the savings page's section on the bytes in each tier and their cost, in total and by bucket.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

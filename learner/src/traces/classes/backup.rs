@@ -1,5 +1,5 @@
-//! Backups of machines: a full set each week and a small one on other days, deleted by a retention
-//! rule. Data is read only for restores, a small index and a list of snapshots on every run.
+//! A synthetic workload of machine backups: a full set each week and a small one on other days, deleted by a retention
+//! rule. Data is read only for restores, but a small index and a list of snapshots are read on every run.
 //!
 //! Wallace et al. found on over 10,000 systems that backups change fast (half of the files are
 //! younger than about three weeks) and consist of fewer and larger files than primary storage

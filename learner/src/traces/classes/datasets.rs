@@ -1,4 +1,4 @@
-//! Data sets for machine learning. Training reads a whole set several times, weeks apart.
+//! A synthetic workload of machine learning data sets. Training reads a whole set several times, weeks apart.
 //!
 //! Training reads the set once in each epoch, in random order (Mohan et al., "Analyzing and
 //! mitigating data stalls in DNN training", VLDB 2021). Shards have equal sizes, as tar-based

@@ -1,4 +1,4 @@
-//! Documents of teams, read in bursts soon after they were written and rarely later.
+//! A synthetic workload of team documents, read in bursts soon after they were written and rarely later.
 //!
 //! The number of reads per file and the file sizes that go with it are those of CERN's EOS (`eos`).
 //! Its data does not contain times, so these are assumptions: bursts at ages spread evenly over the

@@ -1,4 +1,5 @@
-//! Reads and sizes of files in a real store: CERN's EOS over eleven months of 2016 and 2017.
+//! Read counts and file sizes for the synthetic `documents` workload, from a real store: CERN's EOS over eleven months
+//! of 2016 and 2017.
 //!
 //! Counted from `readmany.csv` in the data set "cheops-cern-trace-data", published with Purandare,
 //! Bittman and Miller, "Analysis and workload characterization of the CERN EOS storage system",

@@ -1,4 +1,4 @@
-//! Data from devices: many small objects, read within minutes and rarely later.
+//! A synthetic workload of device data: many small objects, read within minutes and rarely later.
 //!
 //! Pelkonen et al. found that almost all queries of Facebook's measurements concern the last day
 //! ("Gorilla: a fast, scalable, in-memory time series database", VLDB 2015). Sending rates, object

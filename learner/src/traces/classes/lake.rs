@@ -1,7 +1,6 @@
-//! Tables of a data lake with a partition for each day. Dashboards read the last days on every
-//! workday, weekly to quarterly reports read more, and analysts read any range, mostly a recent
-//! one. Small files of a day are soon compacted into large ones. Every query reads the table's
-//! metadata, and every commit rewrites it.
+//! A synthetic workload of data lake tables with a partition for each day. Dashboards read the last days on every
+//! workday, weekly to quarterly reports read more, and analysts read any range, mostly a recent one. Small files of a
+//! day are soon compacted into large ones. Every query reads the table's metadata, and every commit rewrites it.
 //!
 //! Chen, Alspaugh and Katz ("Interactive analytical processing in big data systems: a
 //! cross-industry study of MapReduce workloads", VLDB 2012) found that few files get most accesses,

@@ -1,4 +1,4 @@
-//! Photos and videos, which are requested less and less as they age.
+//! A synthetic workload of photos and videos, which are requested less and less as they age.
 //!
 //! Requests fall roughly as a power of the age from the first hour on, and some objects are far
 //! more popular than others: Huang et al., "An analysis of Facebook photo caching", SOSP 2013;

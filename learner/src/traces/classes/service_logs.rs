@@ -1,4 +1,4 @@
-//! Log files of services, written hourly or daily by each machine. An indexer reads them within a
+//! A synthetic workload of service log files, written hourly or daily by each machine. An indexer reads them within a
 //! day or two. Later only incidents, which need a range of days, and monthly reports read them.
 //!
 //! Archived logs are often kept for years and searched so rarely that slow searches are acceptable

@@ -1,4 +1,4 @@
-//! Files of web sites. A few are requested all the time, most of them rarely.
+//! A synthetic workload of web site files. A few are requested all the time, most of them rarely.
 //!
 //! Requests fall as a power of the rank, with an exponent from 0.6 to 1.0. Breslau et al. found
 //! 0.64 to 0.83 in six proxy logs, and hardly any correlation of popularity and size ("Web caching

@@ -1,5 +1,5 @@
-//! Reads at the worst time: just after the midnight at which policies move an idle object. The idle
-//! ages change every two months between short and long ones, which misleads policies that learn.
+//! The adversarial scenario for synthetic logs: reads come just after the midnight at which policies move an idle
+//! object. The idle ages change every two months between short and long ones, which misleads policies that learn.
 
 use crate::traces::calendar::{DAY, HOUR};
 use crate::traces::draft::Draft;

@@ -1,4 +1,4 @@
-//! Reads without memory: each read keeps its time but goes to a random object that exists then. The
+//! The shuffled scenario for synthetic logs: each read keeps its time but goes to a random object that exists then. The
 //! prefix as a whole is read as before, but the past of an object says nothing about its future.
 
 use std::cmp::Reverse;

@@ -1,6 +1,6 @@
-//! Tiering by capacity: while a tier is above its watermark, its least-read objects are sent to the tier
-//! that the watermark names. The mover carries that out like any other move. The control group's leader
-//! decides, and keeps nothing that a new leader would need.
+//! Tiering by capacity: while a tier is fuller than its watermark, its least-read objects are moved to the tier that
+//! the watermark names. The mover worker carries out these moves like any other. The control group's leader decides,
+//! and keeps no state that a new leader would need.
 //!
 //! One `round` measures the tier (`fill`), reads its versions (`scan`), and orders them by their reads
 //! (`ranking`). A tier below its watermark costs one comparison.
@@ -31,10 +31,10 @@ use self::round::{Round, RoundOutcome};
 
 pub const PAUSE: Duration = Duration::from_secs(5);
 
-/// The least pause after a round that queued nothing.
+/// The minimum pause after a round that queued no move.
 const REST_MIN: Duration = Duration::from_secs(30);
 
-/// A round reads all versions, so the pause after it is so many times as long as that took.
+/// A round reads all versions, so the pause after it is this multiple of the time that reading took.
 const REST_FACTOR: u32 = 10;
 
 /// The access log, by which objects are ranked.
@@ -43,7 +43,7 @@ pub struct ReadHistory {
     pub objects: InternalBucket,
     pub digests: Digests,
     pub clock: LogClock,
-    /// The planner holds it while the log changes.
+    /// The planner holds this lock while it changes the access log.
     pub lock: Arc<Mutex<()>>,
 }
 

@@ -1,17 +1,15 @@
-//! Learning from the cluster's own access log. Once a day a plan works out what tiers have saved
-//! and where objects should be. In buckets whose tiering is live it also sends them there, as far
-//! as the state machine finds room in the budget. The learner's `live` does the computing; this
-//! module gathers its input and carries out the result.
+//! The nightly tiering plan. Once a day, the planner computes from the access log how much tiering has saved and which
+//! tier each object should be in. In a live bucket it also moves the objects, within the bucket's risk budget, which
+//! limits how much wrong moves can lose. In shadow mode it only reports. The `live` module of the learner crate does
+//! the computation; this module gathers its input and carries out the result.
 //!
-//! In reading order: `budgets` (what moves may lose), `stock` (objects and their tiers), `models`
-//! (networks that plans keep), `planner` (all plans of a night), `nightly` (the one for the cluster's
-//! own buckets), `baseline` (its hot tier), `copy_records` (the copies of past days), `sends` (carries it
-//! out), `headroom` (room below watermarks), `records` (why objects were moved), `renewals` (keeps
-//! restored copies), `schedule` (when to plan), `log_files` (all that `simulate --cluster` needs),
-//! `adopted` (plans for adopted buckets).
+//! In reading order: `budgets` (risk budgets), `stock` (current objects and their tiers), `models` (trained networks),
+//! `planner` (shared state), `plans` (runs all plans of a night), `nightly` (the plan for the cluster's own buckets),
+//! `baseline` (its hot tier), `copy_records` (past replication factors), `sends` (queues the moves), `headroom` (space
+//! below watermarks), `records` (why objects were moved), `renewals` (extends restored copies), `schedule` (when to
+//! plan), `log_files` (the input of `simulate --cluster`), `adopted` (plans for adopted buckets).
 //!
-//! This file answers operators: how buckets use tiers,
-//! what that has saved, and why an object is where it is.
+//! This file handles the admin calls: a bucket's tiering settings, the savings, and why an object is in its tier.
 
 pub mod budgets;
 pub mod stock;
@@ -59,12 +57,12 @@ use crate::learning::planner::{PlanOptions, Planner};
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// The default loss budget: what a bucket costs in three months. With one month, a bucket whose
-/// objects may all move waits so long for its first savings that it pays a fifth more in the first
-/// eight months than without any limit.
+/// The default risk budget: three months of the bucket's hot storage cost. With one month, a bucket whose objects
+/// could all move waits so long for its first savings that it pays a fifth more in the first eight months than
+/// without a limit.
 const RISK_MILLIMONTHS: u32 = 3000;
 
-/// What the calls about tiering plans need.
+/// The dependencies of the admin calls about tiering plans.
 #[derive(Debug)]
 pub struct PlanningContext {
     pub proposer: Proposer,
@@ -126,7 +124,7 @@ async fn get_tiering(
     Ok(admin::GetTieringResponse { tiering: Some(to_proto(ctx, &bucket).await?) })
 }
 
-/// Returns once every shard knows the change: nothing more leaves a bucket that is only watched.
+/// Returns once every shard has applied the change, so no further planned move starts in a bucket in shadow mode.
 async fn set_tiering(
     ctx: &PlanningContext,
     request: admin::SetTieringRequest,
@@ -136,7 +134,7 @@ async fn set_tiering(
 
     ctx.control.propose(&format!("bucket {}", bucket.name), Operation::SetTiering(set)).await?;
     let now = tiering(ctx, &bucket).await?;
-    // Shards keep what they have risked so far. The next plans distribute the rest.
+    // Each shard keeps the part of the budget that it has used. Later plans distribute the rest.
     let mut shares = ctx.planner.shares(bucket.id).await?;
     shares.values_mut().for_each(|share| share.allowed = share.risked);
     ctx.planner.configure(bucket.id, &now, &shares).await?;
@@ -192,8 +190,7 @@ async fn validated(
     Ok(SetTiering { bucket: bucket.id, live, tiers, budget_nano_usd })
 }
 
-/// Lifecycle rules that send objects to tiers would undo what the planner does, and the other way
-/// round.
+/// Fails if the bucket has lifecycle transitions, because they and the planner would undo each other's moves.
 async fn refuse_transitions(ctx: &PlanningContext, bucket: &Bucket) -> Result<(), Error> {
     let extras = queries::bucket_extras(ctx.proposer.catalog(), FRESH, bucket.id).await?;
     match extras.lifecycle.iter().any(|rule| rule.all_transitions().next().is_some()) {
@@ -205,8 +202,8 @@ async fn refuse_transitions(ctx: &PlanningContext, bucket: &Bucket) -> Result<()
     }
 }
 
-/// The requested tiers, or those that the bucket has, or all with a price that are no archives. Each
-/// must exist, have a price, and have room for as many copies as new objects get.
+/// The requested tiers, or else the bucket's current ones, or else all priced tiers except archives. Each must
+/// exist, have a price, and have room for as many copies as new objects get.
 fn wanted_tiers(
     ctx: &PlanningContext,
     bucket: &Bucket,
@@ -228,7 +225,7 @@ fn wanted_tiers(
     };
     let hot = &book.hot_tier().name;
     if !wanted.contains(hot) {
-        // New objects go there in any case.
+        // The hot tier is always included, because new objects are written to it.
         wanted.insert(0, hot.clone());
     }
     let copies = bucket.copies.unwrap_or_default();
@@ -250,7 +247,7 @@ fn wanted_tiers(
     }
 }
 
-/// The most that moving may lose: an amount, or months of the bucket's cost in the hot tier.
+/// The risk budget of a request: an amount, or months of the bucket's cost in the hot tier.
 pub fn budget(
     request: &admin::SetTieringRequest,
     former: &Tiering,
@@ -294,8 +291,8 @@ async fn run(
 ) -> Result<admin::RunLearnerResponse, Error> {
     let wanted = PlanOptions { compare: request.compare, all: true, until_s: None };
     let (planner, now) = (Arc::clone(&ctx.planner), ctx.proposer.clock().now());
-    // A task of its own, so that a caller who leaves neither interrupts the plan nor starts a
-    // second one beside it.
+    // A separate task, so that a caller that disconnects neither interrupts the plan nor lets a second one start
+    // concurrently.
     let planned = tokio::spawn(async move { planner.run(now, wanted).await }).await;
     let savings = planned.map_err(|error| Error::engine("the tiering planner", error))??;
     Ok(admin::RunLearnerResponse { savings_json: to_text(&json(&savings)?) })
@@ -362,8 +359,8 @@ async fn explain(
 
     let since = sent.map_or(version.modified, |sent| sent.since);
     let in_log = |time| ctx.planner.notes.clock.of(time).0 / 1000;
-    // Of an object on its way it is not known when it came to where it is. It was there no
-    // earlier than it was written.
+    // For an object that is being moved, the time at which it entered its current tier is unknown. Its write time
+    // is the earliest possibility.
     let at_s = in_log(if moves_to.is_none() { since } else { version.modified });
     let book = gather::bucket_book(&ctx.planner.objects, &bucket).await.ok();
     let costs = book.map(|book| {

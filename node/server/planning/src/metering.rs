@@ -1,7 +1,7 @@
-//! Meters cloud backends: the requests that reach them, and the bytes that they hold. The learner's
-//! `metering` prices these quantities; this module measures and stores them. Metering begins once the
-//! cluster has a price book and a cloud backend, and every node's release supports it. The bytes in cold
-//! tiers of disks are counted too, as a limit for their estimated savings.
+//! Meters cloud backends (stores): the requests that reach them, and the bytes that they hold. This module measures and
+//! stores the quantities, and `metering` in the learner crate prices them. Metering begins once the cluster has a price
+//! book and a cloud backend, and every node's release supports it. The bytes in cold tiers of disks are counted too, as
+//! a limit for their estimated savings.
 //!
 //! In reading order: `stores` (what is metered), `records` (objects in the internal bucket), `usage`
 //! (every node attributes its own requests), `unsaved` and `recorder` (store them), `alert` (unusual
@@ -61,7 +61,7 @@ pub struct StoreMeter {
     is_active: AtomicBool,
     recorder: Mutex<Recorder>,
     alert: Mutex<SpendAlert>,
-    /// Ends every wait for a quorum that holds `recorder`, which `close` needs.
+    /// Cancels any wait for a quorum while `recorder` is locked, because `close` needs that lock.
     closing: CancellationToken,
 }
 
@@ -130,8 +130,8 @@ impl StoreMeter {
         recorder.close(&self.objects).await
     }
 
-    /// Replaces the ledger's estimates for cloud backends with what was metered, and checks those for
-    /// disks. `book` and `rules` are those of the plan. After an error, `savings` is unchanged.
+    /// Replaces the estimated costs of cloud backends in a plan's `savings` with metered ones, and checks the estimates
+    /// for disks. `book` and `rules` are those of the plan. After an error, `savings` is unchanged.
     pub async fn apply_to(
         &self,
         savings: &mut Savings,
@@ -210,7 +210,7 @@ async fn get_store_costs(
 ) -> Result<admin::GetStoreCostsResponse, Error> {
     let stores = Arc::new(Stores::require(&meter.objects).await?);
 
-    // A task of its own, so that a caller who leaves does not drop usage that is being attributed.
+    // A separate task, so that a caller that disconnects does not drop usage that is being attributed.
     let flush = {
         let meter = Arc::clone(meter);
         let stores = Arc::clone(&stores);

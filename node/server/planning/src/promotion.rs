@@ -1,9 +1,9 @@
-//! Promotion: an object whose reads have cost more than its return is sent to the hot tier at once, without
-//! a plan. Each node counts the reads that it serves, in memory, so a restart loses only counts.
+//! Promotion: an object in a colder tier returns to the hot tier immediately, without a plan, once its reads have cost
+//! more than that move. Each node counts the reads that it serves in memory, so a restart loses only counts.
 //!
-//! A read finds its version's `account` here, if the `rules` apply to it. An account that exceeds its
-//! threshold queues itself for the `promoter`, which proposes the move. GETs of the version wait briefly
-//! for that move, since each of them would pay the retrieval fee again.
+//! If the `rules` apply to a version, its reads are counted in an `account`. An account that exceeds its threshold is
+//! queued for the `promoter`, which proposes the move. GETs of the version wait briefly for that move, since each of
+//! them would pay the retrieval fee again.
 
 mod rules;
 mod account;
@@ -31,7 +31,7 @@ use self::rules::Rules;
 /// The most versions whose reads a node counts. Those that were read only once are dropped first.
 const ACCOUNTS_MAX: usize = 50_000;
 
-/// The accounts of one node.
+/// The read counts of one node.
 pub struct ReadAccounts {
     clock: Arc<dyn Clock>,
     /// Prices follow the time of the access log, which runs faster in the demo.
@@ -83,7 +83,7 @@ impl Promotions for ReadAccounts {
         let size_bytes = version.billed_bytes();
         let sent = version.tiered.as_ref();
 
-        // The version's row says that it is returning, so every node knows it.
+        // The version's row shows that it is moving to the hot tier, so every node can see that.
         if let Some(sent) = sent.filter(|sent| sent.tier == rules.book.hot_tier().name) {
             let waited = Duration::from_millis(now.since_ms(sent.since));
             let left = promotion::WAIT_MAX.checked_sub(waited)?;

@@ -1,4 +1,4 @@
-//! Manifests as the providers write them. Fields that are not needed are left out.
+//! The JSON formats of the inventory manifests of Amazon, Azure and Google. Fields that are not needed are left out.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,5 @@
-//! How full a tier will be once its garbage is collected. The sources of finished moves are garbage, and
-//! would otherwise make one round after the other send more objects away.
+//! Measures how full a tier will be once its garbage is collected. The old copies of moved objects stay on disk as
+//! garbage for a while. If they counted, each capacity round would move more objects out than necessary.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::row::watermark::Watermark;
 use vaultaire_proto::{BackendId, Consistency, TimeMs};
 
-/// Disks that take longer are left out.
+/// Disks that take longer to report their space are left out.
 const MEASURED_WITHIN: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -30,7 +30,7 @@ impl Fill {
         let rows = queries::backends(context.proposer.catalog(), Consistency::Stale).await?;
         let own: Vec<&BackendRow> = rows.iter().filter(|row| row.tier() == tier).collect();
 
-        // Garbage first: what is collected in between then counts twice, which only delays moves.
+        // Garbage is read first. Garbage collected between the two readings then counts twice, which only delays moves.
         let mut garbage = BTreeMap::new();
         for row in own.iter().filter(|row| !row.state.is_gone()) {
             garbage.insert(row.id, garbage_on(context, row.id, TimeMs(u64::MAX)).await?);
@@ -49,8 +49,8 @@ impl Fill {
         Ok(Self { usage, garbage_bytes })
     }
 
-    /// Whether the tier stays above its watermark once all garbage is gone that is not overdue. Overdue garbage is
-    /// what backups retain.
+    /// Whether the tier would stay above its watermark after collecting all garbage that is not overdue. Overdue
+    /// garbage is retained for backups.
     pub async fn is_held_by_backups(
         &self,
         context: &DataContext,
@@ -67,7 +67,7 @@ impl Fill {
         Ok(retained_bytes > 0 && staying_bytes > self.usage.bytes_at(watermark.percent))
     }
 
-    /// How many bytes must leave the tier besides those that are `leaving`.
+    /// How many bytes must leave the tier in addition to `leaving_bytes`, whose moves are already queued.
     pub fn excess_bytes(&self, watermark: &Watermark, leaving_bytes: u64) -> u64 {
         let Some(garbage_bytes) = self.garbage_bytes else { return 0 };
         let staying_bytes = self

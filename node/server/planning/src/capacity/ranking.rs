@@ -1,4 +1,5 @@
-//! Orders the versions of a full tier by how much they are used, and keeps the least-used ones.
+//! Selects the object versions to move out of a tier that is above its watermark: the least-read ones, according to the
+//! digest (the access log sorted by object). The candidates come from the stock, a list of versions sorted likewise.
 
 use std::collections::BinaryHeap;
 
@@ -14,7 +15,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 /// Older reads do not count.
 const WINDOW_S: u64 = 30 * DAY_S;
 
-/// The most versions that one round sends.
+/// The maximum number of versions that one round moves.
 pub const VERSIONS_MAX: usize = 100_000;
 
 /// The order of the fields is the order in which versions leave.
@@ -29,8 +30,8 @@ pub struct RankedVersion {
     pub size_bytes: u64,
 }
 
-/// The least-used versions that together have `wanted_bytes`, the least-used first. `buckets` has
-/// the name for each number in the stock. Blocks.
+/// Returns the least-used versions that together have `wanted_bytes`, the least-used first. `buckets` maps the
+/// bucket numbers in the stock to names. This function blocks.
 pub fn least_used(
     stock: &Stock,
     digest: &Digest,
@@ -48,7 +49,7 @@ pub fn least_used(
         while let Some(object) = stock.next_if(|object| object.bucket == number)? {
             while entries.next_if(|entry| *entry.key < *object.key)?.is_some() {}
 
-            // The log knows only keys, so their reads are those of the newest version.
+            // The access log has no version IDs, so a key's reads are attributed to its newest version.
             let is_newest =
                 stock.peek().is_none_or(|next| next.bucket != number || next.key != object.key);
             let entry = entries.next_if(|entry| is_newest && *entry.key == *object.key)?;

@@ -1,4 +1,5 @@
-//! One attempt to bring a tier below its watermark.
+//! One round of tiering by capacity: measures a tier that is above its watermark, selects its least-read versions, and
+//! queues their moves to the watermark's destination tier. If nothing can move, the round reports why.
 
 use std::time::Duration;
 
@@ -26,8 +27,8 @@ use crate::learning::stock::PlannedVersion;
 
 const SENDS_IN_FLIGHT: usize = 32;
 
-/// So many failing moves, with twice the bytes that must leave, are no fault of single objects. Sending
-/// others in their place would queue the whole tier.
+/// If this many moves are failing, with twice the bytes that must leave, the cause is not in single objects. Queuing
+/// other objects in their place would eventually queue the whole tier.
 const STUCK_OBJECTS_MAX: u64 = 10;
 
 pub struct Round<'step> {
@@ -35,13 +36,13 @@ pub struct Round<'step> {
     pub history: &'step ReadHistory,
     pub limits: &'step MoveLimits,
     pub watermark: &'step Watermark,
-    /// How long it has read rows and the access log.
+    /// The time that the round has spent reading the catalog and the access log.
     pub reading: Duration,
 }
 
 pub enum RoundOutcome {
     Queued,
-    /// The round has sent as many versions as one may, so more must follow.
+    /// The round has queued its maximum number of versions, so another round must follow.
     QueuedPart,
     /// Earlier moves and garbage collection will free enough.
     Underway,
@@ -115,7 +116,7 @@ impl Round<'_> {
         Ok(Ok((buckets, versions)))
     }
 
-    /// What keeps every object from moving.
+    /// Returns the reason why no object can move at all, if there is one.
     async fn obstacle(&self, status: &ClusterStatus) -> Result<Option<String>, Error> {
         if status.transitions_paused_at.is_some() {
             return Ok(Some("moves are paused; run `vaultaire tier resume`".to_owned()));
@@ -187,7 +188,7 @@ impl Round<'_> {
     }
 }
 
-/// For a tier that only its garbage keeps above the watermark. More moves would free nothing sooner.
+/// The outcome for a tier that is above its watermark only because of garbage. More moves would free nothing sooner.
 async fn awaiting_garbage(
     context: &DataContext,
     status: &ClusterStatus,
@@ -206,7 +207,7 @@ async fn awaiting_garbage(
     Ok(RoundOutcome::Blocked(why.to_owned()))
 }
 
-/// Why no further version is sent.
+/// Explains to the operator why no further version can be moved.
 fn explain(findings: Findings, to: &str) -> String {
     if let Some(reason) = findings.stuck_reason {
         return format!(

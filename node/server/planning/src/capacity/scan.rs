@@ -1,5 +1,5 @@
-//! Reads all versions, and sorts those with bytes in a full tier into the ones that can move, the ones
-//! that are leaving, and the ones whose moves are stuck.
+//! Scans the catalog for object versions with data in a tier that is above its watermark. Versions that can move go
+//! into the stock, the sorted list of candidates. Versions whose moves are queued or stuck are only counted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,25 +24,25 @@ pub struct Scanner<'round> {
     pub watermark: &'round Watermark,
     /// The disks whose space counts.
     pub backends: &'round BTreeSet<BackendId>,
-    /// Their places are their numbers in the stock.
+    /// A bucket's index here is its number in the stock.
     pub buckets: &'round [Bucket],
     pub clock: LogClock,
 }
 
-/// What does not go into the stock. Bytes are those of the copies in the full tier.
+/// Totals of the versions that are not candidates. Bytes are those of the copies in the full tier.
 #[derive(Debug, Default)]
 pub struct Findings {
     pub leaving_bytes: u64,
     pub stuck_objects: u64,
     pub stuck_bytes: u64,
-    /// Why the last of these failed.
+    /// Why the last stuck move failed.
     pub stuck_reason: Option<String>,
     /// Why the destination refuses some version.
     pub refusal: Option<String>,
 }
 
 impl Scanner<'_> {
-    /// The size of a stocked object is the space that its move frees.
+    /// Returns the candidates and the findings. A candidate's size is the space that its move frees.
     pub async fn run(&self) -> Result<(Stock, Findings), Error> {
         let catalog = self.context.proposer.catalog();
         let numbers: BTreeMap<BucketId, u32> =
@@ -51,7 +51,7 @@ impl Scanner<'_> {
         let mut findings = Findings::default();
 
         for shard in self.context.proposer.shards() {
-            // The first page waits until this node has applied the moves of the round before.
+            // The first page waits until this node has applied the moves of the previous round.
             let mut consistency = Consistency::Linearizable;
             let mut after = None;
 
@@ -83,7 +83,7 @@ impl Scanner<'_> {
         position: &ScanPosition,
         entry: VersionEntry,
     ) -> Result<Option<Version>, Error> {
-        // The current object of a versioned bucket comes again among the versions.
+        // The current object of a versioned bucket appears again among the version rows.
         let version = entry.object().filter(|version| position.version.is_some() || version.null);
         let Some(version) = version else { return Ok(None) };
         if !matches!(version.body, Body::Manifest { .. }) {
@@ -97,7 +97,7 @@ impl Scanner<'_> {
         Ok(whole.await?.and_then(VersionEntry::object))
     }
 
-    /// Returns the version if it can be sent, and otherwise adds it to the findings where it belongs there.
+    /// Returns the version if it can be moved. Otherwise counts it in the findings, if one of them applies.
     async fn judge(
         &self,
         shard: GroupId,
@@ -113,7 +113,7 @@ impl Scanner<'_> {
         };
         let used_s = self.recent_return_s(&version).unwrap_or(planned.written_s);
 
-        // A member frees no space by leaving its pack, and an archived version cannot be read.
+        // Moving an object out of a pack frees no space, and an archived version cannot be read.
         if version.pack().is_some() || version.archived.is_some() {
             return Ok(None);
         }
@@ -142,8 +142,8 @@ impl Scanner<'_> {
         }))
     }
 
-    /// When the version was sent to the hot tier, if that was lately. It then ranks like a new one, because the
-    /// reads that caused a promotion may not be in the access log.
+    /// When the version was sent to the hot tier, if that was recently. It then ranks like a new version, because the
+    /// reads that caused its promotion may not be in the access log.
     fn recent_return_s(&self, version: &Version) -> Option<u64> {
         let sent = version.tiered.as_ref()?;
         let since_s = self.clock.of(sent.since).0 / 1000;
@@ -158,7 +158,7 @@ impl Scanner<'_> {
         blob.size_bytes.saturating_mul(copies.count() as u64)
     }
 
-    /// Fails if the destination has no room, or would keep fewer copies apart. The mover checks again.
+    /// Fails if the destination has no room, or would keep fewer separate copies. The mover checks again.
     fn check_destination(&self, bucket: &Bucket, blobs: &[Blob]) -> Result<(), String> {
         let DataContext { targets, registry, .. } = self.context;
 

@@ -1,10 +1,10 @@
-//! Tiering plans for adopted buckets, whose objects stay in their source bucket. A plan moves an object
-//! by setting a tag that a lifecycle rule of the source bucket matches.
+//! Tiering plans for adopted buckets, whose objects stay in a source bucket at another provider (the store). A plan
+//! changes an object's storage class by setting a tag that a lifecycle rule of the source bucket matches.
 //!
-//! In reading order: `files` (for `simulate --adopted`), `store` (prices and rules), `inventory`
-//! (objects), `store_log` (the store's own access log), `journal` (every tag), `review` (the effect of
-//! tags), `tags` (sets and removes them), `ledger` (what plans have found), `night` (one plan),
-//! `tiering` and `status` (admin calls).
+//! In reading order: `files` (input for `simulate --adopted`), `store` (prices and rules), `inventory` (current
+//! objects), `store_log` (the provider's access log), `journal` (a record of every tag), `review` (checks the effect of
+//! tags), `tags` (sets and removes them), `ledger` (stored results), `night` (one plan), `tiering` and `status` (admin
+//! calls).
 
 pub mod files;
 pub mod store;

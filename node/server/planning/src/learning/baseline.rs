@@ -1,5 +1,5 @@
-//! The tier that a plan takes as hot. It comes from `write_to`, which nodes may set differently. A plan
-//! with another hot tier compares the costs with another baseline, and can show a loss as a saving.
+//! The baseline of a tiering plan: the hot tier, against which savings are computed. It comes from the setting
+//! `write_to`, which may differ between nodes. A plan with a different hot tier could report a loss as a saving.
 
 use serde::{Deserialize, Serialize};
 use vaultaire_cluster::error::Error;

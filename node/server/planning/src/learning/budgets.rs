@@ -1,18 +1,18 @@
-//! Distributes a bucket's loss budget to its shards as moves need it. Each shard decides alone
-//! within its share, and all shares together never exceed the budget.
+//! Distributes a bucket's risk budget, the limit on what its planned moves may lose, to the shards as their moves need
+//! it. Each shard enforces its own share, and the shares together never exceed the budget.
 
 use std::collections::BTreeMap;
 
 use vaultaire_proto::GroupId;
 
-/// A shard's share of a budget, in billionths of a dollar.
+/// A shard's share of a budget, in nano-dollars.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Share {
     pub risked: u64,
     pub allowed: u64,
 }
 
-/// The budget of a bucket: what is not distributed yet, and the shares.
+/// The budget of a bucket: the undistributed remainder, and the shares.
 #[derive(Debug)]
 pub struct Budget {
     left: u64,

@@ -1,4 +1,5 @@
-//! Stores how many copies the objects of each tiered bucket had on past days.
+//! Stores, in the internal bucket, how many copies the objects of each tiered bucket had on past days. Plans price past
+//! days with these numbers, so that a change of the replication factor does not alter past savings.
 
 use std::collections::BTreeMap;
 

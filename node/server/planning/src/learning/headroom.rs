@@ -1,5 +1,5 @@
-//! How much a plan may move into tiers that have a watermark. It fills none beyond the level to which
-//! the watermark relieves it, so it does not bring back what the watermark would send away again.
+//! Limits how many bytes a plan moves into a tier with a capacity watermark. A plan fills the tier no further than the
+//! level to which the watermark empties it, so it does not bring back objects that the watermark would move out again.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use vaultaire_proto::row::CopyPolicy;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// By tier. Others have no limit.
+/// The remaining space by tier. Tiers without a watermark have no limit.
 #[derive(Debug, Default)]
 pub struct Headroom(BTreeMap<String, Room>);
 
@@ -51,7 +51,7 @@ impl Headroom {
         Ok(headroom)
     }
 
-    /// Takes the room for an object, if there is any.
+    /// Reserves space for an object. Returns false if there is not enough.
     pub fn take(&mut self, tier: &str, size_bytes: u64, copies: CopyPolicy) -> bool {
         let Some(room) = self.0.get_mut(tier) else { return true };
         let left = room.bytes.checked_sub(room.needed_bytes(size_bytes, copies));
@@ -60,7 +60,7 @@ impl Headroom {
         left.is_some()
     }
 
-    /// Moves of earlier plans may not have arrived yet.
+    /// Subtracts the space for moves of earlier plans that have not finished yet.
     async fn subtract_pending(&mut self, objects: &InternalBucket) -> Result<(), Error> {
         let catalog = objects.proposer.catalog();
 

@@ -1,5 +1,5 @@
-//! `ReadAccessLog`: all that `vaultaire simulate --cluster` needs, as a stream of files. These are the
-//! parts of the access log, the moves, the prices, and at last an inventory of all its own buckets.
+//! The admin call `ReadAccessLog`, which streams the input files of `vaultaire simulate --cluster`: the parts of the
+//! access log, the recorded moves, the prices, and finally an inventory of all buckets that are not adopted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,11 +31,11 @@ const FRESH: Consistency = Consistency::Linearizable;
 const CHUNK_BYTES: usize = 256 << 10;
 pub const CHUNKS_MAX: usize = 8;
 
-/// So many objects of the stock are in memory at once.
+/// The number of inventory objects that are in memory at once.
 const BATCH: usize = 10_000;
 
-/// Commands of older releases take every file but the inventory for a part of the log, unless its
-/// name begins with a dot. Nodes of older releases send no such files.
+/// The command line of older releases treats every file except the inventory as a part of the log, unless its name
+/// begins with a dot. Nodes of older releases send no such files.
 pub const MOVES: &str = ".moves.jsonl";
 pub const PRICES: &str = ".prices.json";
 pub const INVENTORY: &str = "inventory.csv";
@@ -49,20 +49,20 @@ handlers! {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ClusterPrices {
-    /// The time of the log up to which all this is known.
+    /// The time, by the access log's clock, up to which the files are complete.
     pub now_s: u64,
     /// The text of the price book. Empty: the cluster has none.
     pub book: String,
     /// The tier that takes new objects.
     pub hot: String,
     pub tiers: Vec<PricedTier>,
-    /// Those under which most bytes are stored.
+    /// The pricing terms, such as the number of copies, that apply to most of the stored bytes.
     pub terms: Terms,
     /// The buckets that have other terms.
     pub other_buckets: Vec<String>,
 }
 
-/// What is not said of a tier is empty.
+/// Fields that are not set for a tier are empty.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PricedTier {
@@ -81,10 +81,10 @@ async fn stream(
     Ok(streams::start(&ctx.stop, CHUNKS_MAX, |chunks| async move { send(&shared, &chunks).await }))
 }
 
-/// Chooses lines of the log by their time and bucket, and names their bucket.
+/// Selects log lines by time and bucket. It returns the bucket name to write, or None to drop the line.
 pub type Selection = Arc<dyn Fn(u64, &str) -> Option<String> + Send + Sync>;
 
-/// Sends the parts of the access log. Returns false if the caller has left.
+/// Sends the parts of the access log. Returns false if the caller has disconnected.
 pub async fn send_log(
     ctx: &PlanningContext,
     chunks: &Chunks,
@@ -112,7 +112,7 @@ pub async fn send_log(
 
 async fn send(ctx: &PlanningContext, chunks: &Chunks) -> Result<(), Error> {
     let (objects, clock) = (&ctx.planner.objects, ctx.planner.notes.clock);
-    // Adopted buckets cost what their stores ask, and nothing at the cluster's prices.
+    // Adopted buckets are billed by their providers, so the cluster's prices do not apply to them.
     let all = vaultaire_data::buckets::all(&ctx.proposer).await?.into_iter();
     let (adopted, buckets): (Vec<_>, Vec<_>) = all.partition(|row| row.rules.adoption.is_some());
     let adopted: BTreeSet<String> = adopted.iter().map(|row| row.name.to_string()).collect();
@@ -126,7 +126,7 @@ async fn send(ctx: &PlanningContext, chunks: &Chunks) -> Result<(), Error> {
     if let Some(bucket) = objects.bucket().await? {
         for listed in upkeep::current(objects.all(&bucket, accesses::MOVES).await?) {
             match read(ctx, &bucket, &listed).await {
-                // Plans go on without it too.
+                // A lost part is skipped, as it is in plans.
                 Err(error) if is_lost(&error) => {
                     tracing::warn!(%error, "a record of moves is lost")
                 }
@@ -210,7 +210,7 @@ async fn prices(
     })
 }
 
-/// Without a name, the last file goes on. Returns false if the caller has left.
+/// Sends a file. An empty name continues the previous file. Returns false if the caller has disconnected.
 pub async fn send_file(chunks: &Chunks, mut name: String, bytes: &[u8]) -> bool {
     for chunk in bytes.chunks(CHUNK_BYTES) {
         let message =

@@ -1,4 +1,4 @@
-//! The network that a plan has trained, which the next plans use for a while.
+//! The stored form of the forecasting network that a plan has trained. Later plans reuse it until it is too old.
 
 use std::sync::Arc;
 
@@ -7,17 +7,17 @@ use vaultaire_learner::model::network::Ensemble;
 use vaultaire_learner::model::weights;
 use vaultaire_proto::prices::calendar::DAY_S;
 
-/// A model is used this long at most, and no longer than half of the time it was trained on.
+/// The maximum age of a model. It is also used for no longer than half the length of its training log.
 const AGE_S_MAX: u64 = 30 * DAY_S;
 
 pub const SEED: u64 = 1;
 
-/// Puts the time of training before a model.
+/// Encodes a model for storage, prefixed with the time of its training.
 pub fn stored(now_s: u64, model: &[u8]) -> Bytes {
     Bytes::from([&now_s.to_be_bytes(), model].concat())
 }
 
-/// None: there is none, or it is too old or cannot be read, and another one is trained.
+/// Decodes a stored model. None: it is missing, too old or unreadable, so a new one must be trained.
 pub fn usable((first_s, now_s): (u64, u64), stored: Option<&[u8]>) -> Option<Arc<Ensemble>> {
     let (trained_s, model) = stored?.split_first_chunk::<8>()?;
     let trained_s = u64::from_be_bytes(*trained_s);

@@ -1,4 +1,5 @@
-//! The plan for the cluster's own buckets: gathers its input, computes and stores it, and has it carried out.
+//! The nightly tiering plan for the cluster's own (not adopted) buckets. It gathers the access log and the current
+//! objects, computes the plan, queues its moves, and stores the savings report (the ledger).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -113,7 +114,7 @@ impl NightlyPlan<'_> {
             .try_next()
             .await?
             .unwrap_or_default();
-        // A record says that a move costs least, which a rule's need not.
+        // A record claims that a move is the cheapest choice, which need not be true of a custom policy's moves.
         let is_planned =
             |bucket| rules.get(bucket).is_some_and(|rules: &BucketRules| rules.own_rule.is_none());
         let reasons = best
@@ -134,7 +135,7 @@ impl NightlyPlan<'_> {
         objects.put(&bucket, SAVINGS, json(&planned.savings)?).await
     }
 
-    /// Checks the estimates of a new ledger against what was measured.
+    /// Replaces or checks the estimated costs in a new ledger with the metered ones.
     async fn meter(
         &self,
         savings: &mut Savings,
@@ -197,7 +198,7 @@ impl NightlyPlan<'_> {
         Ok(rules)
     }
 
-    /// The buckets that are learnt from, by name: all of the log that still exist, except adopted ones.
+    /// The buckets to train on, by name: all buckets in the access log that still exist, except adopted ones.
     async fn known_buckets(&self) -> Result<BTreeMap<String, Bucket>, Error> {
         let tiered = self.buckets.values().map(|(row, _)| (row.name.to_string(), row.clone()));
         let mut known: BTreeMap<String, Bucket> = tiered.collect();

@@ -1,4 +1,5 @@
-//! Makes all plans of a night, one after the other, and reads what they have stored.
+//! The state that all tiering plans on a node share, with helpers that read stored results and distribute a bucket's
+//! risk budget to the shards. `plans` runs the plans.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use vaultaire_runtime::access_buffer::AccessLogBuffer;
 use super::budgets::Share;
 use crate::metering::StoreMeter;
 
-/// The ledger of the cluster's own buckets, in the internal bucket.
+/// The key, in the internal bucket, of the savings report (the ledger) of the cluster's own buckets.
 pub const SAVINGS: &str = "learner/savings.json";
 
 #[derive(Debug)]
@@ -30,7 +31,7 @@ pub struct Planner {
     pub digests: Digests,
     pub functions: Arc<FunctionCaller>,
     pub meter: Arc<StoreMeter>,
-    /// Held while a plan is made or the log is tidied up.
+    /// Held while a plan runs or the access log is cleaned up.
     pub lock: Arc<Mutex<()>>,
 }
 
@@ -40,7 +41,7 @@ pub struct PlanOptions {
     pub compare: bool,
     /// Consider all objects, not only those that have changed since the last plan.
     pub all: bool,
-    /// The midnight to plan for, where no plan has reached it. `None` is the next one, for all buckets.
+    /// The midnight to plan for, in buckets that have no plan for it yet. `None`: the next midnight, for all buckets.
     pub until_s: Option<u64>,
 }
 
@@ -51,7 +52,7 @@ impl Planner {
         Ok(serde_json::from_slice(&bytes).ok())
     }
 
-    /// Sums up the objects on their way between tiers.
+    /// Returns the totals of the moves that are in progress.
     pub async fn underway(&self) -> Result<TransitionTotals, Error> {
         let proposer = &self.objects.proposer;
         let mut all = TransitionTotals::default();
@@ -74,7 +75,7 @@ impl Planner {
         self.objects.get_derived(name).await
     }
 
-    /// Reads what moves of a bucket have risked and may risk in each shard.
+    /// Reads each shard's share of a bucket's risk budget, and how much of it is used.
     pub async fn shares(&self, bucket: BucketId) -> Result<BTreeMap<GroupId, Share>, Error> {
         let proposer = &self.objects.proposer;
         let mut shares = BTreeMap::new();
@@ -88,7 +89,7 @@ impl Planner {
         Ok(shares)
     }
 
-    /// Sends the tiering of a bucket and the shares of its budget to all shards.
+    /// Sends a bucket's tiering settings and the shares of its risk budget to all shards.
     pub async fn configure(
         &self,
         bucket: BucketId,
@@ -110,7 +111,7 @@ impl Planner {
     }
 }
 
-/// The savings of a bucket that may be risked again.
+/// The part of a bucket's savings that adds to its risk budget.
 pub fn saved(savings: &Savings, bucket: &str) -> u64 {
     let credit = savings.buckets.get(bucket).map_or(0, OfBucket::credit);
     u64::try_from(credit).unwrap_or(0)

@@ -1,4 +1,5 @@
-//! Runs the plans of the cluster's own buckets and of the adopted ones, and combines their results.
+//! Runs the tiering plans of a night, for the cluster's own buckets and for each adopted one, and combines their
+//! savings into one report (the ledger).
 
 use vaultaire_cluster::error::Error;
 use vaultaire_data::accesses::digests;
@@ -42,8 +43,8 @@ impl Planner {
         Ok(midnights)
     }
 
-    /// Makes and carries out the plans. `now` is the cluster's time, the midnights are those of the
-    /// log.
+    /// Computes and carries out the plans. `now` is the cluster's time. Midnights are by the access log's clock, which
+    /// runs faster in the demo.
     pub async fn run(&self, now: TimeMs, wanted: PlanOptions) -> Result<Savings, Error> {
         let _one_at_a_time = self.lock.lock().await;
         let (own, adopted) =
@@ -73,7 +74,7 @@ impl Planner {
         }
         for (bucket, tiering) in adopted.values() {
             if is_due(AdoptionLedger::read(self, bucket.id).await?.tried_s) {
-                // A store's log comes hours late, and a day without its reads would mislead the forecasts.
+                // A provider's log arrives hours late, and a day without its reads would mislead the forecasts.
                 let now_s = now_s.min(next_s - DAY_S);
                 AdoptedNight { planner: self, bucket, tiering, digest: &digest, now_s }
                     .run()

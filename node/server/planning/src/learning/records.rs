@@ -1,4 +1,5 @@
-//! Records why objects were moved: for each plan that moved any, a file with what it knew of them.
+//! Records why objects were moved, so that operators can ask later. Each plan that moves objects stores one file in the
+//! internal bucket, with the inputs of its decisions.
 
 use bytes::Bytes;
 use vaultaire_cluster::error::Error;
@@ -13,7 +14,7 @@ pub const OF_CLUSTER: &str = "learner/";
 /// How many plans are kept: more than a year of them.
 const PLANS_MAX: usize = 400;
 
-/// How many records a plan keeps, those of the best moves.
+/// The maximum number of records per plan. Those of the best moves are kept.
 pub const RECORDS_MAX: usize = 10_000;
 
 /// Stores the records of the plan for the midnight `until_s`, and deletes the oldest plans.
@@ -57,8 +58,8 @@ pub async fn json_of(
     Ok(found.and_then(|record| serde_json::to_string(&record).ok()).unwrap_or_default())
 }
 
-/// Finds what a plan knew of an object when it moved it. `sent_s` is when the object was sent, in
-/// the time of the log. If it is `None`, only the plan for the midnight `until_s` is searched.
+/// Finds the record of an object's move. `sent_s` is when the move was queued, by the access log's clock. If it is
+/// `None`, only the plan for the midnight `until_s` is searched.
 async fn find(
     objects: &InternalBucket,
     folder: &str,

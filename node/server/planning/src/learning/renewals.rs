@@ -1,5 +1,5 @@
-//! Keeps the restored copies that a plan expects to be read again. Archives charge no retrieval for a
-//! copy that is renewed while it lasts.
+//! Extends the restored copies of archived objects that a plan expects to be read again. Archives charge no retrieval
+//! fee for extending a copy before it expires.
 
 use futures::{StreamExt, stream};
 use vaultaire_cluster::error::Error;
@@ -17,10 +17,10 @@ use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
 
 const IN_FLIGHT: usize = 32;
 
-/// A copy that expires sooner may be gone when the archive is asked, which would restore it again.
+/// A copy with less time left may expire before the request arrives, which would cause another restore.
 const LEFT_MS_MIN: u64 = 60 * 60 * 1000;
 
-/// Renews the copies in live buckets, unless moves are paused. One that fails only expires as it would have.
+/// Renews the copies in live buckets, unless moves are paused. If a renewal fails, the copy simply expires.
 pub async fn ask(
     objects: &InternalBucket,
     buckets: &TieredBuckets,
@@ -73,7 +73,7 @@ async fn request(
 
 /// The days to ask for. None: there is no copy to renew, or it lasts as long already.
 fn days(restore: &Restore, renewal: Renewal, now: TimeMs) -> Option<u32> {
-    // Archives add the rest of the last day.
+    // Archives round the expiry up to the end of the last day.
     let days = ((renewal.until_s - renewal.at_s) / DAY_S).checked_sub(1)?;
     let renewable = now.plus_ms(LEFT_MS_MIN)..now.plus_ms(days * DAY_S * 1000);
     let is_renewable = !restore.is_underway && renewable.contains(&restore.readable_until?);

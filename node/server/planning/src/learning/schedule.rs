@@ -1,5 +1,5 @@
-//! Makes a plan once a day, soon after midnight (UTC), on one node: a Raft learner if there is one,
-//! or else the leader of the control group.
+//! Starts the tiering plan once a day, soon after midnight (UTC), and cleans up the access log. One node does both: a
+//! non-voting member (a Raft learner) if there is one, or else the leader of the control group.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,7 +34,7 @@ pub struct DailyPlanner {
 }
 
 impl DailyPlanner {
-    /// Tidies up the log and makes a plan, if these are due. All times are those of the log.
+    /// Cleans up the access log and runs a plan, if these are due. All times are by the access log's clock.
     pub async fn step(&self) {
         if let Err(error) = self.tidy_log().await {
             tracing::debug!(%error, "the access log could not be compacted; will retry");
@@ -61,8 +61,8 @@ impl DailyPlanner {
         }
     }
 
-    /// Returns the last midnight if this node must make its plan and there is none yet. A plan that
-    /// an operator started counts.
+    /// Returns the last midnight if this node is responsible for plans and that midnight has none yet. A plan that an
+    /// operator started counts.
     async fn due_midnight(&self) -> Result<Option<u64>, Error> {
         let now_s = self.now_s();
         if is_resting(now_s, &self.rests_until_s) {
@@ -127,7 +127,7 @@ impl DailyPlanner {
     }
 }
 
-/// Ignores times more than four days ahead, which come from a wrong clock.
+/// Whether `until_s` is still ahead. Times more than four days ahead come from a wrong clock, and are ignored.
 fn is_resting(now_s: u64, until_s: &AtomicU64) -> bool {
     (now_s + 1..now_s + 4 * DAY_S).contains(&until_s.load(Ordering::Relaxed))
 }

@@ -1,4 +1,5 @@
-//! Carries a plan out: gives each shard its share of the budgets, and sends objects to their tiers.
+//! Carries out a tiering plan: gives each shard the share of the risk budget that its moves need, and then commits a
+//! command for each move. Workers copy the data later.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,10 +23,10 @@ use super::stock::PlannedVersion;
 
 const IN_FLIGHT: usize = 32;
 
-/// The shards get their shares for so many moves at once.
+/// Budget shares are sent to the shards for this many moves at a time.
 const BATCH: usize = 10_000;
 
-/// Returns false if some objects could not be sent.
+/// Returns false if some moves could not be queued.
 pub async fn carry_out(
     planner: &Planner,
     (buckets, book): (&TieredBuckets, &Book),
@@ -74,7 +75,7 @@ pub async fn carry_out(
     Ok(is_complete)
 }
 
-/// None: the object has changed since the log.
+/// Builds the command for a move. None: the object has changed since the access log that the plan read.
 fn command(bucket: &Bucket, book: &Book, proposal: &Proposal) -> Result<Option<SendToTier>, Error> {
     let PlannedVersion { version, transition, written_s } = PlannedVersion::of(proposal.handle);
     let Some(tier) = book.tiers.get(proposal.to).filter(|_| written_s < proposal.at_s) else {

@@ -1,4 +1,4 @@
-//! The objects in buckets that use tiers, and the tiers that hold them, read from all shards.
+//! Reads the stock of a tiering plan from all shards: the current objects of the tiered buckets, each with its tier.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -18,13 +18,13 @@ use vaultaire_runtime::log_clock::LogClock;
 
 pub const INVENTORY_HEADER: &str = "Bucket,Key,Size,LastModifiedDate\n";
 
-/// The version that a plan has seen, as it travels through the learner.
+/// Identifies the version that a plan has seen. It passes through the learner crate as an opaque handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlannedVersion {
     pub version: VersionId,
-    /// The one that sent it to a tier last.
+    /// The number of the version's last transition.
     pub transition: Option<u64>,
-    /// In the time of the log.
+    /// The write time, by the access log's clock.
     pub written_s: u64,
 }
 
@@ -107,8 +107,8 @@ fn skip_other_buckets(
     }
 }
 
-/// Tells which moves of a shard can still arrive. A drain takes copies out of a tier, while their
-/// versions still name it.
+/// Determines which moves of a shard can still finish. A version's row does not show that, because a drain takes
+/// copies out of a tier while the row still names it.
 #[derive(Clone, Copy)]
 struct PendingMoves<'a> {
     receiving: &'a HashSet<&'a str>,
@@ -147,7 +147,7 @@ fn stocked(
         .and_then(|archived| archived.restore)
         .filter(|restore| !restore.is_underway);
 
-    // If the note of a drain is missing, the ledger charges the present tier from the last move on.
+    // If the record of a drain is missing, the current tier is charged from the last move on.
     let held = common_tier(&version.body, tiers);
     let sent = version.tiered.map(|sent| {
         let may_arrive =
@@ -180,7 +180,7 @@ fn common_tier(body: &Body, tiers: &HashMap<BackendId, String>) -> Option<String
     held.all(|tier| tier == Some(first)).then(|| first.clone())
 }
 
-/// An object as a line of an inventory that the learner reads.
+/// Formats an object as a line of an inventory that the learner crate reads.
 pub fn inventory_line(bucket: &str, object: &StockedObject) -> String {
     let written = i64::try_from(object.written_s).unwrap_or_default();
     let written = chrono::DateTime::from_timestamp(written, 0).unwrap_or_default();

@@ -1,5 +1,5 @@
 //! Reports unusual spending at cloud backends, in this node's log and in the gauges that the alert
-//! `VaultaireUnusualSpend` adds up over all nodes. It stops nothing.
+//! `VaultaireUnusualSpend` adds up over all nodes. It only reports, and blocks no request.
 
 use std::time::Duration;
 
@@ -73,7 +73,7 @@ impl SpendAlert {
         let tomorrow_s = (today + 1) * DAY_S..(today + 2) * DAY_S;
         let records = records::read(objects, Series::Clouds, past_s.start..tomorrow_s.end).await?;
 
-        // Tomorrow has only the storage of the last scan, which serves while there is no history.
+        // Tomorrow's cost is just the storage that the last scan found. It sets the threshold until past days exist.
         let past = stores.prices.days(&records, past_s).map_err(Error::simulation)?;
         let tomorrow = stores.prices.days(&records, tomorrow_s).map_err(Error::simulation)?;
         self.threshold = spend::threshold(&past).max(spend::threshold(&tomorrow));

@@ -1,5 +1,5 @@
-//! Counts what a tier holds, from the rows of its blobs: whole packs, garbage that is not deleted yet,
-//! and the minimum size of each blob. No request is sent to a backend.
+//! Counts the billable bytes in a tier from the catalog's blob rows, including whole packs, garbage that is not deleted
+//! yet, and the minimum billable size of each blob. No request is sent to a backend.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use vaultaire_proto::{BackendId, BlobKey, BucketId, Consistency, EpochId, GroupI
 use super::layout::Layout;
 use super::usage::bucket_of;
 
-/// No blob has this key, since epochs begin at one.
+/// Sorts before every blob key, since write epochs begin at one.
 const BEFORE_ALL: BlobKey = BlobKey {
     generation: 0,
     shard: GroupId(0),
@@ -113,14 +113,14 @@ impl TierCount<'_> {
         self.layout.missing.contains(copy, self.objects.proposer.catalog().cluster().cluster)
     }
 
-    /// Whether a copy is the one by which its blob counts as moved to this tier. Lost copies are ignored.
+    /// Whether this is the one copy through which its blob is counted as moved to this tier. Lost copies are ignored.
     fn stands_for(&self, copy: Location, copies: &[Location]) -> bool {
         let mut remaining = copies.iter().filter(|one| self.layout.has(one.backend));
         remaining.next() == Some(&copy) && remaining.all(|one| self.backends.contains(&one.backend))
     }
 }
 
-/// None: the row stands for no file or object on the backend.
+/// The stored quantities of a blob row. None: the row corresponds to no file or object on the backend.
 fn of_row(location: Location, row: &BlobRow, class: Option<&Tier>) -> Option<Stored> {
     if location.in_pack().is_some() {
         return None;

@@ -1,4 +1,5 @@
-//! The backends of each tier, the copies that they lack, and the tier that savings are compared with.
+//! The inputs of a scan of stored bytes: the backends of each tier, the copies that `verify` has found missing on them,
+//! and the hot tier, against which savings are computed.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Keeps the usage of this run of the node by day, and stores it. A crash loses the last five minutes,
-//! and at most a tenth of a cent from before.
+//! Accumulates by day the cloud backend usage that this process has caused, and stores it in the internal bucket. A
+//! crash loses the last five minutes, and at most a tenth of a cent of earlier usage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,7 +23,7 @@ use super::usage::Attribution;
 
 const SAVE_EVERY: Duration = Duration::from_secs(5 * 60);
 
-/// Less than a tenth of a cent waits longer, since storing a record can itself be a billed request.
+/// Usage below a tenth of a cent is stored less often, since storing a record can itself be a billed request.
 const SMALL_NANO_USD: i64 = 1_000_000;
 const SAVE_SMALL_EVERY: Duration = Duration::from_secs(60 * 60);
 
@@ -31,7 +31,7 @@ const SAVE_INHERITED_EVERY: Duration = Duration::from_secs(5);
 
 const WRITE_TIMES_AGE_MAX: Duration = Duration::from_secs(10 * 60);
 
-/// How long a stopping node waits for the write times. Without a quorum, they never arrive.
+/// How long a stopping node waits for the table of blob write times, which cannot be read without a quorum.
 const WRITE_TIMES_WAIT_AT_STOP: Duration = Duration::from_secs(1);
 
 /// Stored days stay in memory for a while: if the clock goes back, their totals must continue.
@@ -44,9 +44,9 @@ pub struct Recorder {
     unsaved_days: BTreeSet<u64>,
     unsaved_nano_usd: i64,
     file: UnsavedFile,
-    /// What earlier runs could not store.
+    /// Usage that earlier runs of the node could not store.
     inherited: UsageRecords,
-    /// The last attempt.
+    /// The time of the last attempt to store the usage.
     saved_at: Instant,
     write_times: WriteTimes,
     write_times_read_at: Option<Instant>,
@@ -71,7 +71,7 @@ impl Recorder {
         }
     }
 
-    /// Adds what happened since the last call. Returns the nano-dollars spent in the last hour.
+    /// Adds the usage since the last call. Returns the cost of the last hour, in nano-dollars.
     pub async fn collect(
         &mut self,
         objects: &InternalBucket,
@@ -115,7 +115,7 @@ impl Recorder {
         !self.unsaved_days.is_empty() && self.saved_at.elapsed() >= pause
     }
 
-    /// What cannot be stored stays here for the next attempt.
+    /// Stores the usage. Records that cannot be stored stay in memory for the next attempt.
     pub async fn save(&mut self, objects: &InternalBucket) -> Result<(), Error> {
         self.saved_at = Instant::now();
         let generation = objects.proposer.catalog().cluster().generation;
@@ -142,7 +142,7 @@ impl Recorder {
         Ok(())
     }
 
-    /// Writes the file first, because storing the records waits for a quorum.
+    /// Saves the usage at shutdown: first to a local file, because storing it in the cluster waits for a quorum.
     pub async fn close(&mut self, objects: &InternalBucket) -> Result<(), Error> {
         let generation = objects.proposer.catalog().cluster().generation;
         for (day, usage) in self.days.iter().filter(|(day, _)| self.unsaved_days.contains(day)) {
@@ -158,7 +158,7 @@ impl Recorder {
         self.save(objects).await
     }
 
-    /// Without the table, deletions count as unpriced, which reports say.
+    /// Reloads the table of blob write times. Without it, deletions count as unpriced, and reports say so.
     async fn refresh_write_times(&mut self, objects: &InternalBucket) {
         if self.write_times_read_at.is_some_and(|at| at.elapsed() < WRITE_TIMES_AGE_MAX) {
             return;

@@ -1,5 +1,5 @@
-//! The objects of metering in the internal bucket. Each is replaced as a whole with running totals, so
-//! a repeated write counts nothing twice.
+//! Reads and writes the metering records, which are objects in the internal bucket. Each holds running totals and is
+//! replaced as a whole, so a repeated write counts nothing twice.
 //!
 //! ```text
 //! metering/2026-12-20/usage-1-3-8.json   the requests of generation 1, node 3, incarnation 8
@@ -33,7 +33,7 @@ const STORED: &str = "stored.json";
 
 const READS_IN_FLIGHT: usize = 16;
 
-/// Each has its own records, which begin on different days.
+/// Cloud backends and cold disks have separate series of records, which begin on different days.
 #[derive(Clone, Copy, Debug)]
 pub enum Series {
     Clouds,
@@ -98,7 +98,7 @@ pub async fn put(
     objects.put(&bucket, name, bytes).await
 }
 
-/// Reads all that is needed to price a time.
+/// Reads all records that are needed to price a period.
 pub async fn read(
     objects: &InternalBucket,
     series: Series,

@@ -1,5 +1,5 @@
-//! Records what cloud backends and cold tiers of disks hold. The leader of the control group scans, and
-//! also records the log positions that date blobs. Each plan scans too.
+//! Periodically records how many bytes cloud backends and cold tiers of disks hold. The leader of the control group
+//! scans, and also records Raft log positions, from which the write times of blobs are derived. Each plan scans too.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub struct Scanner {
     next: Schedule,
 }
 
-/// None means at once.
+/// When each task is next due. None: immediately.
 #[derive(Debug, Default)]
 struct Schedule {
     cloud_round: Option<Instant>,

@@ -72,7 +72,7 @@ async fn look_up(objects: &InternalBucket) -> Result<Lookup, Error> {
         return Ok(Lookup::Unmetered(NO_BOOK));
     }
 
-    // The requests of an older node would be missing. Metering is in the same release as this level.
+    // The requests of an older node would be missing. Metering was released together with this command level.
     if queries::cluster_status(catalog, STALE).await?.command_level < MOVE_SOURCES_LEVEL {
         return Ok(Lookup::Unmetered(OLD_NODES));
     }

@@ -1,5 +1,5 @@
-//! Keeps usage in the data directory while a node stops. The last node of a shutdown has no quorum to
-//! store it, and does so after its next start.
+//! Saves metered usage to a file in the data directory when a node stops. The last node of a cluster shutdown has no
+//! quorum to store its usage in the cluster, and does so from this file after its next start.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -41,7 +41,7 @@ impl UnsavedFile {
         written.map_err(|error| Error::engine("saving the usage of cloud backends", error))
     }
 
-    /// A file that remains is only stored again.
+    /// Removes the file. A failure is harmless, since its totals are then only stored again.
     pub async fn remove(&self) {
         _ = tokio::fs::remove_file(&self.0).await;
     }

@@ -1,5 +1,6 @@
-//! Turns this process's journal into usage by tier and bucket. A blob's row tells its bucket. What has
-//! no such row, or is not looked up in time, is shared: the total of a store never depends on a lookup.
+//! Attributes the cloud backend requests in this process's metering journal (an in-memory record) to tiers and buckets.
+//! A blob's catalog row names its bucket. Requests without such a row, or whose lookup times out, count as shared
+//! usage, so the total of a backend never depends on a lookup.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use vaultaire_storage::metering::{Event, EventKind, Journal, Traffic};
 
 use super::stores::Stores;
 
-/// For all lookups of one journal.
+/// The time limit for all lookups of one metering journal.
 const LOOKUPS_MAX: Duration = Duration::from_secs(3);
 
 pub struct Attribution<'a> {
@@ -91,8 +92,8 @@ impl Attribution<'_> {
         Usage { early_byte_seconds: billed * u128::from(remaining_s), ..Usage::default() }
     }
 
-    /// The reads that cause or make a move are counted after it, when their blob is already garbage.
-    /// It is then the source of a move, which names its bucket.
+    /// Finds the bucket of a blob. The reads that cause or perform a move are attributed after it, when the old copy is
+    /// already garbage. The catalog's record of that move then names the bucket.
     async fn bucket(&self, tier: &str, key: BlobKey, deadline: Instant) -> Option<u64> {
         let row = self.row(tier, key, deadline).await?;
         if !matches!(row.state, BlobState::Garbage { .. }) {

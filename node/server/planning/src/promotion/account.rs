@@ -1,4 +1,6 @@
-//! What the reads of one version have fetched on this node, and the queue of versions that should be promoted.
+//! An account counts the requests and bytes that this node has fetched for one object version in a colder tier. Once
+//! they cost more than a move to the hot tier (a promotion), it joins the promotion queue, and further reads wait
+//! briefly.
 
 use std::fmt;
 use std::sync::Arc;
@@ -44,10 +46,10 @@ pub struct Account {
 struct Tally {
     requests: u64,
     bytes: u64,
-    /// What the reads in progress have yet to fetch.
+    /// The requests and bytes that the reads in progress have yet to fetch.
     reserved_requests: u64,
     reserved_bytes: u64,
-    /// Stalled downloads delay other reads only once.
+    /// Limits how long reads in progress can delay other reads, so that a stalled download does so only once.
     reserved_until: Option<Instant>,
     last_queued: Option<Instant>,
     delays_until: Option<Instant>,

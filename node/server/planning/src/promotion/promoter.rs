@@ -1,5 +1,5 @@
-//! The worker that sends queued versions to the hot tier. It runs on every node, gateways included. The move
-//! is a compare-and-set, so several nodes that ask for it make one move.
+//! The worker that proposes promotions: moves to the hot tier of versions whose reads have cost too much. It runs on
+//! every node, gateways included. The command is a compare-and-set, so requests from several nodes cause one move.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub struct Promoter {
     pub objects: InternalBucket,
 }
 
-/// What the promotions of one step share.
+/// The state that the promotions of one step share.
 struct Round<'step> {
     context: &'step DataContext,
     hot_tier: String,
@@ -122,7 +122,7 @@ impl Round<'_> {
             version,
             tier: self.hot_tier.clone(),
             after: transition,
-            // With a risk, the shard refuses the move unless the bucket is live.
+            // A risk, even of zero, makes the shard reject the move unless the bucket's tiering is live.
             risk_nano_usd: Some(0),
         };
 
@@ -141,7 +141,8 @@ impl Round<'_> {
         }
     }
 
-    /// Whether the hot tier can take all copies, and stays below the level that its watermark relieves it to.
+    /// Reserves space for all copies in the hot tier. Returns false if there is none, or if the tier would exceed the
+    /// level to which its watermark empties it.
     fn take_room(&self, account: &Account, copies: CopyPolicy) -> bool {
         let DataContext { targets, registry, .. } = self.context;
         let has_space = |backend: &BackendId| {

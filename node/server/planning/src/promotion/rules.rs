@@ -1,4 +1,5 @@
-//! The settings that promotion follows, copied from the control group so that a read needs no query.
+//! The settings for promotion, the immediate return of a frequently read object to the hot tier. They are copied from
+//! the control group, so that a read needs no catalog query.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +25,7 @@ pub struct Rules {
     backends: Vec<BackendRow>,
     /// The backends whose reads cost more than those of the hot tier, each with its tier in the book.
     sources: BTreeMap<BackendId, usize>,
-    /// The live buckets, each with the tiers that it may use.
+    /// The buckets whose tiering is live (not in shadow mode), each with the tiers that it may use.
     buckets: BTreeMap<BucketId, Vec<String>>,
 }
 

@@ -1,6 +1,6 @@
-//! `ReadAdoptedBucket`: what `vaultaire simulate --adopted` needs, as a stream of files. These are the bucket's
-//! lines of the access log, and an inventory made of a listing. Both name the bucket as its store does, since
-//! that is where rules are set. Neither is held in memory.
+//! The admin call `ReadAdoptedBucket`, which streams the input files of `vaultaire simulate --adopted`: the bucket's
+//! lines of the access log, and an inventory built from a listing. Both use the name of the source bucket, since
+//! lifecycle rules are set there. Neither file is held in memory.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use super::{Adopted, store, with_source};
 use crate::learning::PlanningContext;
 use crate::learning::log_files::{CHUNKS_MAX, Chunks, INVENTORY, send_file, send_log};
 
-/// The last file. Without it, a node that stops would leave an inventory that seems whole.
+/// Marks the end of the stream. Without it, an inventory cut short by a stopping node would look complete.
 pub const END: &str = ".end";
 
 const HEADER: &str = "Bucket,Key,Size,LastModifiedDate,StorageClass,IsLatest\n";

@@ -1,4 +1,4 @@
-//! The current objects of an adopted bucket, from a listing or from an S3 Inventory.
+//! Reads the current objects of an adopted bucket for its tiering plan, from a listing or from an S3 Inventory report.
 //!
 //! A bucket may have several inventory configurations, some of them for one prefix, and no manifest names its
 //! filter. So plans keep to one configuration, and `tags` confirms each deletion with HEAD.
@@ -31,27 +31,27 @@ use super::store::{Store, failure, in_log};
 
 const MANIFEST: &str = "manifest.json";
 
-/// Others are of other buckets that share the folder.
+/// The maximum number of manifests to read. Further ones belong to other buckets that share the folder.
 const MANIFESTS_MAX: usize = 64;
 
-/// S3 makes them daily or weekly, and takes up to two days.
+/// The maximum age of a report. S3 creates reports daily or weekly, and takes up to two days to deliver them.
 const AGE_DAYS_MAX: u64 = 9;
 
-/// Formats differ in size by less than this factor.
+/// Reports of the same objects in different formats differ in size by less than this factor.
 const UNUSABLE_DISCOUNT: u64 = 4;
 
-/// How often a download that breaks off is continued.
+/// How many times an interrupted download is resumed.
 const RESUMES_MAX: usize = 5;
 
 pub struct Inventory {
     pub stock: Stock,
-    /// When it was made, in the time of the log.
+    /// When the inventory was made, by the access log's clock.
     pub at_s: u64,
-    /// Where its configuration delivers, as `bucket/prefix/`. Empty: it is a listing.
+    /// The destination of its S3 Inventory configuration, as `bucket/prefix/`. Empty: the bucket was listed.
     pub folder: String,
 }
 
-/// `ledger` tells how the last one was taken.
+/// Reads the current objects. `ledger` records how the previous inventory was read.
 pub async fn take(store: &Store<'_>, ledger: &AdoptionLedger) -> Result<Inventory, Error> {
     match store.client.source_bucket().inventory.as_str() {
         "" => list(store, &ledger.census.cuts).await,
@@ -59,7 +59,7 @@ pub async fn take(store: &Store<'_>, ledger: &AdoptionLedger) -> Result<Inventor
     }
 }
 
-/// The pages of a listing, each of which is paid for.
+/// Lists the bucket page by page, and counts the cost of each request.
 pub fn pages<'a>(
     store: &'a Store<'_>,
     client: &'a SourceClient,
@@ -73,7 +73,7 @@ pub fn pages<'a>(
     }))
 }
 
-/// `cuts` are keys in order. The ranges between them are listed at once.
+/// Lists the bucket. `cuts` are sorted keys that divide it into ranges, which are listed concurrently.
 async fn list(store: &Store<'_>, cuts: &[String]) -> Result<Inventory, Error> {
     // In any other order, the ranges would overlap and have gaps.
     let is_sorted = store.client.capabilities().sorted_listing == Support::Yes;
@@ -104,7 +104,7 @@ async fn list(store: &Store<'_>, cuts: &[String]) -> Result<Inventory, Error> {
     Ok(Inventory { stock, at_s: store.now_s(), folder: String::new() })
 }
 
-/// Its handle is its date, by which a HEAD tells whether it is still the version that was planned for.
+/// Builds the planner's record of an object. The handle is the write time, so a HEAD can detect a replaced version.
 pub fn stocked(key: String, size_bytes: u64, written_s: u64, class: String) -> StockedObject {
     StockedObject {
         key,
@@ -116,7 +116,7 @@ pub fn stocked(key: String, size_bytes: u64, written_s: u64, class: String) -> S
     }
 }
 
-/// The little of a manifest that is needed to fetch its files.
+/// The fields of a manifest that are needed to fetch its files.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Manifest {
@@ -138,12 +138,12 @@ struct Report {
     folder: String,
     key: String,
     manifest: Manifest,
-    /// When it was made, in the time of the log.
+    /// When the report was made, by the access log's clock.
     at_s: u64,
 }
 
 impl Report {
-    /// Why it cannot be used.
+    /// Returns why the report cannot be used, if it cannot.
     fn defect(&self, now_s: u64) -> Option<String> {
         if self.at_s + AGE_DAYS_MAX * DAY_S < now_s {
             return Some(format!("is of {}", Date::of_day(self.at_s / DAY_S)));
@@ -272,7 +272,7 @@ async fn newest_reports(
     Ok(reports)
 }
 
-/// S3 delivers to CONFIGURATION/DATE/manifest.json.
+/// Returns the configuration's folder. S3 delivers manifests to CONFIGURATION/DATE/manifest.json.
 fn folder_of(client: &SourceClient, manifest: &str) -> String {
     let configuration = manifest.rsplitn(3, '/').nth(2).map(|path| format!("{path}/"));
     format!("{}/{}", client.source_bucket().name, configuration.unwrap_or_default())
@@ -282,7 +282,7 @@ fn is_refused(error: &SourceError) -> bool {
     error.has_status(StatusCode::FORBIDDEN) || error.has_status(StatusCode::NOT_FOUND)
 }
 
-/// A file may have gigabytes, so a body that breaks off is continued where it ended.
+/// A file may have gigabytes, so an interrupted download resumes where it stopped.
 async fn download(
     store: &Store<'_>,
     (client, key): (&SourceClient, &str),

@@ -1,6 +1,7 @@
-//! The journal of an adopted bucket: every tag, and what came of it. A tag is noted with its risk before it is
-//! set, so none is forgotten in a crash. Parts are numbered, and `apply` lets each be written once. So of two
-//! nodes that plan at once only one goes on, and no budget is spent twice.
+//! The tag journal of an adopted bucket (unrelated to Raft's journal): every tag that a plan has set to move an object,
+//! and its outcome. A tag is recorded with its risk, the most that its move can lose, before it is set, so a crash
+//! loses none. The journal consists of numbered parts, and the state machine lets each be written only once. If two
+//! nodes plan concurrently, only one can therefore continue, and the risk budget is not used twice.
 
 use bytes::Bytes;
 use vaultaire_cluster::error::Error;
@@ -17,20 +18,20 @@ use vaultaire_proto::BucketId;
 use super::ledger;
 use crate::learning::planner::Planner;
 
-/// So many objects are noted in one part.
+/// The number of objects recorded in one part.
 pub const BATCH: usize = 2_000;
 
-/// Its digest has one bucket.
+/// The bucket name in the journal's digest (its entries sorted by object), which has only one bucket.
 const BUCKET: &str = "";
 
-/// The time in the log, the key, and what happened.
+/// The time by the access log's clock, the object key, and the event.
 pub type JournalLine = (u64, String, Note);
 
 pub struct Journal<'a> {
     planner: &'a Planner,
     bucket: BucketId,
     next: u64,
-    /// It has the parts that existed when the journal was opened.
+    /// The entries, sorted by object, of the parts that existed when the journal was opened.
     digest: Digest,
 }
 
@@ -52,7 +53,7 @@ impl<'a> Journal<'a> {
         let last = parts
             .last()
             .and_then(|part| part.key.as_str().strip_prefix(&prefix)?.parse::<u64>().ok());
-        // Parts that differ in their last digit only are one source.
+        // Parts whose numbers differ only in the last digit form one source, the unit in which a digest is updated.
         let recipe = Recipe { source: |key| key[..key.len() - 1].to_owned(), add };
         let digest = planner
             .digests
@@ -90,7 +91,7 @@ fn prefix(bucket: BucketId) -> String {
     ledger::folder(bucket) + "journal/"
 }
 
-/// A part that cannot be read may have tags and risks, so nothing goes on without it.
+/// Adds a part to the digest. An unreadable part fails the plan, because it may record tags and their risks.
 fn add(
     update: &mut DigestUpdate,
     source: SourceNumber,

@@ -1,5 +1,5 @@
-//! What the plans of an adopted bucket have found, and what the cluster has cost at its store. It is one object
-//! of the internal bucket, beside the bucket's journal, model and records.
+//! The ledger of an adopted bucket: the results of its tiering plans, and the cost of the cluster's own requests to the
+//! source bucket. It is one object in the internal bucket, next to the bucket's tag journal, model and move records.
 
 use std::collections::BTreeMap;
 
@@ -14,32 +14,32 @@ use crate::learning::planner::Planner;
 
 const NAME: &str = "ledger.json";
 
-/// Money is in nano-dollars, times are those of the log.
+/// Money is in nano-dollars. Times are by the access log's clock.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AdoptionLedger {
-    /// The midnight of the last plan, also if that has failed.
+    /// The midnight of the last plan, even if that plan failed.
     pub tried_s: u64,
-    /// What went wrong then, each with its next step.
+    /// The problems of that plan, each with the operator's next step.
     pub problems: Vec<String>,
-    /// Of the last plan that was completed.
+    /// The savings of the last completed plan.
     pub savings: Option<Savings>,
     pub census: Census,
-    /// When the inventory was made, and what that has cost.
+    /// When the inventory was made, and its cost.
     pub listed_s: u64,
     pub listing_cost: i64,
     /// The folder of the S3 Inventory configuration that was read. Empty: the bucket was listed.
     pub inventory_folder: String,
-    /// What reading the store's log costs in a night, and the transfer to the nodes in the last 30 days.
+    /// The cost per night of reading the provider's access log, and of the transfer to the nodes in the last 30 days.
     pub log_cost: i64,
     pub transfer_month: i64,
-    /// Of the reads in the last 30 days of the store's log, the share that did not come through the cluster.
+    /// The share of reads that bypassed the cluster, in the last 30 days of the provider's access log.
     pub direct_share: Option<f64>,
-    /// What the cluster's own requests and tags have cost, by day since 1970.
+    /// The cost of the cluster's own requests and tags, by day since 1970.
     pub spent: BTreeMap<u64, i64>,
 }
 
-/// What one pass over the inventory and the journal has counted.
+/// The totals of one pass over the inventory and the tag journal.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Census {
@@ -53,13 +53,13 @@ pub struct Census {
     pub cuts: Vec<String>,
 }
 
-/// The beginning of the names of all that is kept about a bucket.
+/// The key prefix of all planning state of a bucket in the internal bucket.
 pub fn folder(bucket: BucketId) -> String {
     format!("adopted/{}/", bucket.0)
 }
 
 impl AdoptionLedger {
-    /// A ledger that is lost, or of a format that this release cannot read, begins anew.
+    /// Returns an empty ledger if the stored one is lost, or has a format that this release cannot read.
     pub async fn read(planner: &Planner, bucket: BucketId) -> Result<Self, Error> {
         let bytes = planner.read(&(folder(bucket) + NAME)).await?.unwrap_or_default();
         Ok(serde_json::from_slice(&bytes).unwrap_or_default())
@@ -75,7 +75,7 @@ impl AdoptionLedger {
     }
 }
 
-/// Deletes all that is kept about a bucket.
+/// Deletes all planning state of a bucket.
 pub async fn forget(planner: &Planner, bucket: BucketId) -> Result<(), Error> {
     let Some(internal) = planner.objects.bucket().await? else { return Ok(()) };
     for listed in planner.objects.all(&internal, &folder(bucket)).await? {

@@ -1,5 +1,6 @@
-//! The nightly plan of one adopted bucket: inventory, review of the last tags, plan, new tags, ledger. Every step
-//! can be repeated, so a node that dies in one leaves nothing for the next but to begin again.
+//! The nightly tiering plan of one adopted bucket, whose objects are moved by tags that lifecycle rules of the source
+//! bucket (the store) match. It reads an inventory, reviews the earlier tags, plans, sets new tags, and stores the
+//! results in the bucket's ledger. Every step can be repeated, so after a crash the next node simply starts again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,26 +40,27 @@ use super::{FRESH, store_log, tiering};
 use crate::learning::planner::{Planner, saved, to_i64};
 use crate::learning::{models, records};
 
-/// Amazon asks $0.01 a month for 10,000 tags. Price books have no line for that.
+/// Amazon charges $0.01 a month for 10,000 tags. Price books have no entry for that.
 const TAG_MONTH_NANO_USD: i64 = 1_000;
 const MONTH_DAYS: u64 = 30;
 
-/// The cluster's own listing is in a store's log each night. One without a new file for so long has ended.
+/// A provider's access log without a new file for this long has stopped, since it records the cluster's own nightly
+/// listing.
 const LOG_SILENT_DAYS_MAX: u64 = 3;
 
-/// Tagging stops if more than one in so many tags have had no effect.
+/// Tagging stops if more than one in this many tags have had no effect.
 const OVERDUE_PART: u64 = 10;
 
 pub struct AdoptedNight<'a> {
     pub planner: &'a Planner,
     pub bucket: &'a Bucket,
     pub tiering: &'a Tiering,
-    /// Of the cluster's own log.
+    /// The cluster's own access log, sorted by object.
     pub digest: &'a Digest,
     pub now_s: u64,
 }
 
-/// What review and plan read off the runtime.
+/// The inputs of the review and the plan, which run outside the async runtime.
 struct Inputs {
     book: Book,
     rules: StoreRules,
@@ -82,13 +84,13 @@ impl Inputs {
 /// The log that a plan learns from.
 struct Reads {
     digest: Digest,
-    /// The bucket's name in it.
+    /// The bucket's name in that log.
     bucket: String,
     first_s: u64,
 }
 
 impl AdoptedNight<'_> {
-    /// What goes wrong at the store is written into the ledger, for `adopt status`.
+    /// Runs the plan. Failures at the store are written to the ledger, for `adopt status`.
     pub async fn run(&self) -> Result<(), Error> {
         let (planner, bucket) = (self.planner, self.bucket);
         let extras =
@@ -126,7 +128,7 @@ impl AdoptedNight<'_> {
         store: &Store<'_>,
         ledger: &mut AdoptionLedger,
     ) -> Result<(), Error> {
-        // Whatever is wrong here, the ledger is still kept, and no new tag is set.
+        // If the rules cannot be read, the ledger is still updated, but no new tag is set.
         let rules = store.rules().await.unwrap_or_else(|error| {
             ledger.problems.push(error.to_string());
             StoreRules::default()
@@ -174,7 +176,7 @@ impl AdoptedNight<'_> {
         let source_bucket = store.client.source_bucket();
         (ledger.direct_share, ledger.log_cost) = (None, 0);
         if source_bucket.log.is_empty() {
-            // Where nodes keep no access log, everything would seem cold.
+            // If nodes keep no access log, every object would appear unread.
             if self.tiering.live
                 && source_bucket.sees_all_reads
                 && self.digest.times_s(self.bucket.name.as_str()).is_none()
@@ -194,7 +196,7 @@ impl AdoptedNight<'_> {
                 first_s,
             });
         }
-        // It has the requests that came through here, too.
+        // The provider's log also contains the requests that passed through the cluster.
         let log = store_log::read(store, &self.planner.digests, self.bucket.id).await?;
         // The first night reads all days, and each later one the last two.
         ledger.log_cost = store.spent() / i64::try_from(log.days_read / 2).unwrap_or(1).max(1);
@@ -254,12 +256,12 @@ impl AdoptedNight<'_> {
         self.planner.notes.clock.of(self.bucket.created).0 / 1000
     }
 
-    /// When the ledger begins, which has a second at least.
+    /// The start of the ledger's period, which is at least one second long.
     fn adopted_s(&self) -> u64 {
         self.created_s().min(self.now_s - 1)
     }
 
-    /// Notes what came of the last tags, and takes them off. Returns the journal with these notes.
+    /// Records the outcome of earlier tags, and removes them. Returns the journal including these records.
     async fn settle(
         &self,
         tagger: &Tagger<'_>,
@@ -359,7 +361,7 @@ impl AdoptedNight<'_> {
         ledger::folder(self.bucket.id) + "model"
     }
 
-    /// Stores the model, and why objects move.
+    /// Stores the trained model, and the records that explain each move.
     async fn keep(&self, store: &Store<'_>, planned: &Planned) -> Result<(), Error> {
         let objects = &self.planner.objects;
         let internal = objects.make_bucket().await?;
@@ -412,7 +414,7 @@ impl AdoptedNight<'_> {
         Ok(gather::tiering(&self.planner.objects, self.bucket.id).await? == *self.tiering)
     }
 
-    /// For those that were open since the last inventory.
+    /// Charges Amazon's fee for the tags that have been on objects since the previous inventory.
     fn pay_for_tags(&self, store: &Store<'_>, ledger: &mut AdoptionLedger, listed_s: u64) {
         if Provider::of(&store.book) == Some(Provider::Amazon) {
             let tag_seconds = i128::from(ledger.open_tags())
@@ -433,7 +435,7 @@ impl AdoptedNight<'_> {
             .for_each(|savings| savings.charge(self.bucket.name.as_str(), day, amount));
     }
 
-    /// Adds the requests of earlier nights to a new ledger, and the transfer of all that was read through here.
+    /// Adds overhead to a new ledger: the requests of earlier nights, and the transfer for reads through the cluster.
     async fn charge_overhead(
         &self,
         store: &Store<'_>,

@@ -1,5 +1,6 @@
-//! Compares an adopted bucket's journal with its inventory: which tags have had their effect, which have to go,
-//! and which moved objects have ended. It only reads.
+//! Checks the tags that earlier plans have set to move the objects of an adopted bucket, by comparing the tag journal
+//! with the inventory. It finds tags that have taken effect, tags to remove, and moved objects that no longer exist.
+//! It changes nothing: each finding becomes a `Chore`, which `tags` carries out.
 
 use std::io::{self, Read};
 
@@ -17,13 +18,13 @@ use vaultaire_proto::prices::calendar::DAY_S;
 
 use super::ledger::Census;
 
-/// S3 needs days for many objects.
+/// A tag without effect after this many days is overdue. S3 needs days to transition many objects.
 pub const EFFECT_DAYS_MAX: u64 = 7;
 
-/// So many overdue tags are looked at in a night. Each look is paid for.
+/// The maximum number of overdue tags to check per night. Each check is a billed request.
 const CHECKS_MAX: u64 = 10_000;
 
-/// A listing has up to so many ranges, and none is shorter than some pages.
+/// A listing is divided into at most this many key ranges, each at least a few pages long.
 const RANGES_MAX: usize = 16;
 const RANGE_OBJECTS_MIN: u64 = 2_000;
 
@@ -35,11 +36,11 @@ pub struct Chore {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum ChoreKind {
-    /// It is in its new class, and the tag would only cost.
+    /// The object is in its new class, so the tag would only incur fees.
     Arrived(Tagging),
     /// The tag is no longer wanted.
     Withdrawn(Tagging),
-    /// It should have moved by now. Perhaps a crash came before the tag.
+    /// The object should have moved by now. A crash may have prevented the tag from being set.
     Overdue(Tagging),
     /// The object that was moved has been replaced.
     Ended { at_s: u64 },
@@ -125,7 +126,7 @@ impl Review<'_> {
             Some(object) => object.written_s.min(self.listed_s),
             None => self.listed_s,
         };
-        // It has paid for its last move in any case.
+        // The end is dated after the object's last move, which was billed in any case.
         let at_s = at_s.max(last.steps.last().map_or(0, |(moved_s, _)| moved_s + 1));
 
         Some(match stocked {
@@ -135,7 +136,7 @@ impl Review<'_> {
     }
 }
 
-/// Keys at even distances, however many objects there turn out to be.
+/// Samples evenly spaced keys from a stream of unknown length.
 #[derive(Default)]
 struct Cuts {
     keys: Vec<String>,

@@ -1,4 +1,4 @@
-//! What `adopt status` tells of a bucket's savings, from its ledger.
+//! Builds the savings section of `adopt status` from the stored results (the ledger) of the bucket's tiering plans.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_data::pricing::gather;
@@ -15,7 +15,7 @@ use crate::learning::PlanningContext;
 const YEAR_DAYS: i64 = 365;
 const YEAR_MONTHS: i64 = 12;
 
-/// Also returns what is wrong. None: nobody plans for it.
+/// Returns the savings, and the problems to report. None: the bucket has no tiering plans.
 pub async fn saving(
     ctx: &PlanningContext,
     Adopted { row, source_bucket }: &Adopted,

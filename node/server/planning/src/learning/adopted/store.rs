@@ -1,4 +1,5 @@
-//! The store of an adopted bucket as plans use it: its prices, its rules, and a meter for what their requests cost.
+//! The source bucket behind an adopted bucket (the store), as tiering plans use it: its client, its price book, its
+//! lifecycle rules, and a running total of the cost of the plan's own requests.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -25,7 +26,7 @@ pub struct Store<'a> {
     spent: AtomicI64,
 }
 
-/// The book that was named, or else that of its region at AWS. None: there is none.
+/// The configured price book, or else the built-in one for the bucket's AWS region. None: there is none.
 pub fn book(source_bucket: &SourceBucket) -> Result<Option<Book>, Error> {
     if source_bucket.prices.is_empty() {
         return Ok(books::named(&format!("aws-{}", source_bucket.region))
@@ -64,7 +65,7 @@ impl<'a> Store<'a> {
         Ok(Self { planner, client, book: needed_book(source_bucket)?, spent: AtomicI64::new(0) })
     }
 
-    /// Another bucket that the same key reaches, and a prefix in it, from `bucket/prefix`.
+    /// Parses `bucket/prefix`, and returns a client for that other bucket with the same credentials, and the prefix.
     pub fn beside<'b>(&self, place: &'b str) -> Result<(SourceClient, &'b str), Error> {
         let (name, prefix) = place.split_once('/').unwrap_or((place, ""));
         let source_bucket =
@@ -91,19 +92,19 @@ impl<'a> Store<'a> {
         failure(self.client.source_bucket(), error)
     }
 
-    /// Counts a request for an object in some class. Empty: one for the bucket.
+    /// Adds the price of one request for an object in `class`. An empty class means a request for the bucket.
     pub fn pay(&self, class: &str, price: fn(&Requests) -> NanoUsd) {
         let tier = &self.book.tiers[self.book.tier(class).unwrap_or(self.book.hot)];
         self.spent
             .fetch_add(i64::try_from(price(&tier.requests).0).unwrap_or(0), Ordering::Relaxed);
     }
 
-    /// What all requests have cost, in nano-dollars.
+    /// The total cost of the requests so far, in nano-dollars.
     pub fn spent(&self) -> i64 {
         self.spent.load(Ordering::Relaxed)
     }
 
-    /// Stores leave the name of the default class out.
+    /// Returns a storage class's name. Providers omit the name of the default class.
     pub fn class(&self, named: &str) -> String {
         if named.is_empty() { &self.book.hot_tier().name } else { named }.to_owned()
     }
@@ -112,12 +113,13 @@ impl<'a> Store<'a> {
         self.planner.notes.clock
     }
 
-    /// The present time in the log.
+    /// The current time by the access log's clock.
     pub fn now_s(&self) -> u64 {
         self.clock().of(self.planner.objects.proposer.clock().now()).0 / 1000
     }
 
-    /// A date in a listing as a time of the log. What has none counts as new, and so stays where it is.
+    /// Converts a date in a listing to the access log's clock. An object without a date counts as new, and is not
+    /// moved.
     pub fn listed_s(&self, modified: &str) -> u64 {
         times::of_iso_8601(modified).map_or_else(|| self.now_s(), |at_s| in_log(self.clock(), at_s))
     }

@@ -1,5 +1,6 @@
-//! The access log that a store keeps itself, which has the reads that never come through the cluster. The files
-//! that were delivered on one day are a source of its digest, so each is fetched about twice.
+//! Reads the provider's own access log of a source bucket, which includes the reads that bypass the cluster, into a
+//! digest (a cached copy sorted by object). The digest is updated by day of delivery, and a day is read again when its
+//! files change, so each file is fetched about twice.
 //!
 //! A log may have millions of files. Its days are read in batches, and the digest is saved after each batch. A
 //! failed request costs only its own day: the other days are kept, and the next plan fetches that day again.
@@ -27,13 +28,13 @@ use super::store::{Store, failure};
 
 const FETCHES_IN_FLIGHT: usize = 8;
 
-/// S3's files have some kilobytes or a few megabytes. Each is held in memory.
+/// The size limit of a log file, which is held in memory. S3's files have from kilobytes to a few megabytes.
 const FILE_BYTES_MAX: usize = 32 << 20;
 
-/// A batch ends with the day that brings it to so many files. Saving rewrites the whole digest.
+/// A batch ends with the day that brings it to this many files. Saving rewrites the whole digest.
 const BATCH_FILES: usize = 50_000;
 
-/// After so many failed files in a row, the store counts as unavailable.
+/// After this many consecutive failed files, the provider counts as unavailable.
 const FAILURES_IN_A_ROW_MAX: usize = 8;
 
 /// The fingerprint of a day that the digest does not have in full.
@@ -64,7 +65,7 @@ struct Reader<'a> {
     oldest_day: u64,
 }
 
-/// What has come of the batches so far.
+/// The progress of the batches so far.
 #[derive(Default)]
 struct Progress {
     /// The days whose files are all in the digest.
@@ -109,7 +110,7 @@ pub async fn read(
             }
         }
 
-        // Lines of S3 are far longer than what is kept of them.
+        // A line of S3's log is far longer than its entry in the digest.
         let added_bytes = std::mem::take(&mut progress.added_bytes) / 8;
         let digest = digests.finish((&name, Keeping::Replaces), update, added_bytes).await?;
 
@@ -124,7 +125,7 @@ pub async fn read(
     }
 }
 
-/// Removes the oldest days.
+/// Removes the oldest days from `days`, and returns them as the next batch.
 fn take_batch(days: &mut BTreeMap<String, Day>) -> BTreeMap<String, Day> {
     let mut batch = BTreeMap::new();
     let mut files = 0;
@@ -175,7 +176,7 @@ impl Reader<'_> {
         Ok((sources, days, delivered_s))
     }
 
-    /// Adds the files of some days. A file that came after the survey changes its day once more.
+    /// Adds the files of some days. A file delivered after the survey makes a later plan read its day again.
     async fn read_batch(
         &self,
         batch: &BTreeMap<String, Day>,
@@ -228,7 +229,7 @@ impl Reader<'_> {
                     let is_read;
                     (update, is_read) = self.add(update, &day, bytes).await?;
                     if !is_read {
-                        // Its day is read again, and the file named again, until somebody has looked at it.
+                        // Each plan reads this day again and reports the file, until an operator deals with it.
                         incomplete.insert(day);
                         progress.unreadable = Some(file.key);
                     }
@@ -255,7 +256,7 @@ impl Reader<'_> {
 
         self.store.pay("", |prices| prices.get);
         match self.client.read_within(&file.key, FILE_BYTES_MAX).await {
-            // It has expired since it was listed.
+            // The file has expired since it was listed.
             Err(error) if error.has_status(StatusCode::NOT_FOUND) => Ok(Some(Vec::new())),
             Err(error) => Err(failure(self.client.source_bucket(), &error)),
             Ok(bytes) => Ok(Some(bytes.into())),

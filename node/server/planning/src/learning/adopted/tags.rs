@@ -1,11 +1,11 @@
-//! Sets and removes the tags by which a store's own rules move objects, and copies objects back up. Nothing else
-//! in a cluster changes an adopted bucket on its own.
+//! Sets and removes the tags that make the lifecycle rules of a source bucket (the store) move objects to colder
+//! classes, and copies objects back to the hot class. No other code changes an adopted bucket without being asked to.
 //!
-//! S3 replaces all tags of an object at once and knows no condition for that. So only objects without tags get
-//! one, by version id where there is one. Elsewhere a second look tells whether the object was replaced meanwhile.
+//! S3 replaces all tags of an object at once, and cannot do so conditionally. So only objects without tags get one, by
+//! version ID where there is one. Otherwise a second HEAD shows whether the object was replaced meanwhile.
 //!
-//! The journal is the checkpoint. An object whose request fails for a passing reason is skipped, and the next plan
-//! takes it up again.
+//! The tag journal records the progress. An object whose request fails with a transient error is skipped, and the next
+//! plan retries it.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -26,10 +26,10 @@ use super::store::{Store, in_log};
 /// Far below the 3,500 writes a second that S3 allows for a prefix, which clients need too.
 const IN_FLIGHT: usize = 32;
 
-/// After so many failed requests in a row, the store counts as unavailable.
+/// After this many consecutive failed requests, the store counts as unavailable.
 const FAILURES_IN_A_ROW_MAX: usize = 16;
 
-/// Works on the objects of a bucket, until its store fails.
+/// Sends the requests for the objects of one bucket, and stops when its store fails.
 pub struct Tagger<'a> {
     store: &'a Store<'a>,
     /// The failure that has ended all work.
@@ -61,7 +61,7 @@ impl<'a> Tagger<'a> {
         self.skipped.get().map(|error| self.store.failed(error))
     }
 
-    /// Returns how many overdue tags are in place.
+    /// Carries out the findings of a review. Returns how many overdue tags are still on their objects.
     pub async fn do_chores(
         &self,
         chores: Vec<Chore>,
@@ -74,7 +74,7 @@ impl<'a> Tagger<'a> {
         self.check().map(|()| overdue as u64)
     }
 
-    /// None: it has failed. The inner one: there is nothing to note.
+    /// Returns the journal line for a chore. None: it failed. `Some(None)`: an overdue tag is still in place.
     async fn do_chore(
         &self,
         Chore { key, kind }: Chore,
@@ -118,7 +118,7 @@ impl<'a> Tagger<'a> {
         let head = self.attempt(async {
             store.pay("", |prices| prices.get);
             match (Original { client: &store.client, key, version: None }).head().await {
-                // An object with a client's own key has replaced it.
+                // The object was replaced by one that is encrypted with a customer-provided key (SSE-C).
                 Err(error) if error.has_status(StatusCode::BAD_REQUEST) => Ok(None),
                 head => head,
             }
@@ -133,7 +133,7 @@ impl<'a> Tagger<'a> {
         Some(())
     }
 
-    /// Carries out proposals. Returns the tags that may be set now.
+    /// Carries out proposed moves. Returns the tags that may now be on objects.
     pub async fn carry_out(
         &self,
         proposals: &[Proposal],
@@ -163,7 +163,7 @@ impl<'a> Tagger<'a> {
         journal.append(&lines).await.map(|()| open)
     }
 
-    /// None: it is not the version that was planned for, or cannot be read, as with a client's own key.
+    /// Checks the object with HEAD. None: it is not the planned version, or cannot be read, as with SSE-C.
     async fn look(&self, proposal: &Proposal) -> Option<(String, Tagging, Head)> {
         let (store, [written_s, ..]) = (self.store, proposal.handle);
         let [from, to] =
@@ -188,7 +188,7 @@ impl<'a> Tagger<'a> {
             .then(|| (proposal.key.clone(), tagging, head))
     }
 
-    /// Returns why it has no tag. None: it has one, or may have.
+    /// Tags an object. Returns the journal entry that says why it has no tag. None: the tag is set, or may be.
     async fn tag(&self, key: &str, tagging: &Tagging, head: &Head) -> Option<Note> {
         let (store, original) = (self.store, self.original(key, tagging));
         let tags = self.attempt(async {
@@ -220,7 +220,7 @@ impl<'a> Tagger<'a> {
 
     async fn raise(&self, key: &str, tagging: &Tagging, head: &Head) -> Option<JournalLine> {
         let (store, original) = (self.store, self.original(key, tagging));
-        // With versions, the cold one would stay and be paid for too.
+        // In a versioned bucket, the cold version would remain after the copy, and still be billed.
         if head.version.is_some() {
             return None;
         }
@@ -248,7 +248,7 @@ impl<'a> Tagger<'a> {
         untagger.skipped().map_or(Ok(()), Err)
     }
 
-    /// Leaves all other tags. S3 charges nothing for a DELETE.
+    /// Removes the cluster's tag, and keeps all others. S3 charges nothing for a DELETE.
     async fn untag(&self, key: &str, tagging: &Tagging, class: &str) -> Result<(), SourceError> {
         let original = self.original(key, tagging);
         self.store.pay(class, |prices| prices.get);
@@ -267,7 +267,7 @@ impl<'a> Tagger<'a> {
         Original { client: &self.store.client, key, version: tagging.version.as_deref() }
     }
 
-    /// Sends nothing more once the work has ended.
+    /// Sends a request, unless a failure has already ended the work.
     async fn attempt<T>(&self, request: impl Future<Output = Result<T, SourceError>>) -> Option<T> {
         if self.failure.get().is_some() {
             return None;
@@ -306,7 +306,7 @@ impl<'a> Tagger<'a> {
     }
 }
 
-/// The outcomes, in order.
+/// Runs the futures concurrently, and returns their results in order.
 fn all<F: Future>(work: impl Iterator<Item = F>) -> impl Future<Output = Vec<F::Output>> {
     stream::iter(Vec::from_iter(work)).buffered(IN_FLIGHT).collect()
 }

@@ -1,5 +1,5 @@
-//! What operators ask about the classes of an adopted bucket: to watch it or let it move, the rules that this
-//! takes, why an object is where it is, and to take all tags off.
+//! The admin calls for tiering an adopted bucket in place: selecting shadow or live mode, the lifecycle rules that the
+//! source bucket needs for it, why an object is in its storage class, and removing all tags that plans have set.
 
 use futures::TryStreamExt;
 use vaultaire_cluster::catalog::commands::rejected;
@@ -30,19 +30,19 @@ use super::tags::Tagger;
 use super::{Adopted, with_source};
 use crate::learning::{self, PlanningContext, records};
 
-/// The default class, and the colder ones that programs can read from as before.
+/// The default storage class, and the colder ones that can be read without a restore.
 pub fn usable_classes(book: &Book) -> Vec<String> {
     let hot = book.hot_tier();
     let colder = book.tiers.iter().filter(|tier| tier.restore.is_none() && is_colder(hot, tier));
     [hot].into_iter().chain(colder).map(|tier| tier.name.clone()).collect()
 }
 
-/// Those of a tiering that objects go down to: all but the first.
+/// The colder classes of a bucket's tiering settings: all but the first.
 fn colder(classes: &[String]) -> &[String] {
     classes.get(1..).unwrap_or_default()
 }
 
-/// Why no tag may be set, with the next step.
+/// Returns the unmet precondition that forbids setting tags, with the operator's next step.
 pub fn unmet(
     bucket: &Bucket,
     source_bucket: &SourceBucket,
@@ -124,7 +124,7 @@ pub async fn wanted(
     Ok((classes, learning::budget(request, former, &store.book, ledger.census.size_bytes)?))
 }
 
-/// Begins to watch a bucket whose prices are known, unless somebody has said otherwise.
+/// Puts a bucket with known prices into shadow mode, unless its tiering has been configured before.
 pub async fn watch(
     ctx: &PlanningContext,
     Adopted { row, source_bucket }: &Adopted,
@@ -158,7 +158,7 @@ pub async fn stop(ctx: &PlanningContext, bucket: &Bucket) -> Result<(), Error> {
     }
 }
 
-/// Takes off every tag that the journal knows of, and returns their number. It can be repeated.
+/// Removes every tag that the tag journal records, and returns their number. It can be repeated.
 pub async fn remove_tags(
     ctx: &PlanningContext,
     Adopted { row, source_bucket }: &Adopted,
