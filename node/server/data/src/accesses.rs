@@ -1,10 +1,10 @@
-//! The access log: what clients do with objects. Each node notes its own requests and stores them
-//! every few minutes as an object, in an internal bucket that clients cannot name. So the log is
-//! replicated, repaired and verified like all objects.
+//! The access log: the record of object requests from which tiering decisions are computed. Each node buffers its own
+//! requests and stores them every few minutes as an object, in an internal bucket that clients cannot name. The log is
+//! therefore replicated, repaired and verified like any other object.
 //!
-//! In reading order: `writer` (stores the lines of `access_buffer`), `objects` (access to the internal
-//! bucket), `upkeep` (merges the parts of a day, deletes old days), `moves` (records of moves between
-//! tiers), `digests` (the log, sorted by object), `blocking` (work off the runtime), `history` (what
+//! In reading order: `writer` (stores the lines of `access_buffer`), `objects` (access to the internal bucket),
+//! `upkeep` (merges the parts of a day, deletes old days), `moves` (records of moves between tiers), `digests` (local
+//! caches of the log, sorted by object), `blocking` (runs work on blocking threads), `history` (state that tiering
 //! plans and analytics share). The lines are a table that `vaultaire simulate` reads.
 
 pub mod objects;

@@ -1,5 +1,5 @@
-//! Archives: whether objects of a bucket may go there. Operators make `requests` for restores as
-//! clients do, and the `restorer` asks the archives.
+//! Admin calls for archive tiers, whose objects must be restored before they can be read: a bucket's archive rules, and
+//! restores. `requests` prices and records an operator's restores, and `restorer` sends them to the providers.
 
 pub mod requests;
 pub mod restorer;
@@ -24,10 +24,10 @@ use vaultaire_runtime::handlers;
 use crate::archives::requests::Restoring;
 use crate::tiers::{TiersContext, transfer};
 
-/// How many messages wait for a slow caller.
+/// How many response messages are buffered for a slow caller.
 const MESSAGES_MAX: usize = 4;
 
-/// Copies are kept this long at most, and a reader waits this long at most.
+/// Upper limits for the lifetime of a restored copy, and for the time that a read waits for a restore.
 const DAYS_MAX: u32 = 3650;
 const WAIT_S_MAX: u32 = 24 * 60 * 60;
 

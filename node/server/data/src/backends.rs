@@ -1,11 +1,10 @@
-//! Backends: what they hold and can do, and their states.
+//! Admin calls that list and check backends, which are the disks and cloud buckets that store blobs.
 //!
-//! `sync` keeps a node's backends in line with the rows, with `trials` and `outages` of those that fail and
-//! `write_to` for new objects. A start may find some `missing`, or `existing`, and
-//! resolves each `disk_list`. `blob_copy` takes bytes
-//! from one to another, `blob_check` compares a copy with its metadata, and `condition`
-//! judges the result. `redundancy` and `usage` sum up the disks of a tier, and `summary` puts
-//! that into words.
+//! `sync` keeps a node's open backends consistent with the catalog. It uses `trials` and `outages` to track failures,
+//! and `write_to` to choose the tiers for new objects. At startup, `disk_list` matches paths to backends, `missing`
+//! handles unreachable backends, and `existing` those that already hold data. `blob_copy` copies a blob between
+//! backends, `blob_check` compares a copy with its metadata, and `condition` classifies the result. `redundancy` and
+//! `usage` aggregate the disks of a tier, and `summary` formats the totals.
 
 pub mod sync;
 pub mod trials;
@@ -53,10 +52,10 @@ use crate::data::deletion_guard::{DeletionGuard, Hold};
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// No probe takes longer, so what an older one wrote was left behind.
+/// No probe runs longer than this, so older probe blobs are leftovers and can be deleted.
 const PROBE_MAX_MS: u64 = 60 * 60 * 1000;
 
-/// What listing and checking backends needs.
+/// The context of the admin calls that list and check backends.
 #[derive(Debug)]
 pub struct BackendsContext {
     pub proposer: Proposer,
@@ -82,7 +81,7 @@ async fn list(
     Ok(admin::ListBackendsResponse { backends, next_page_token: String::new() })
 }
 
-/// Every backend that is not removed, with what all shards together store on it.
+/// Lists every backend that is not removed, with its usage summed over all shards.
 pub async fn all(
     ctx: &BackendsContext,
     consistency: Consistency,
@@ -122,7 +121,7 @@ pub async fn all(
     Ok(backends.collect())
 }
 
-/// A backend as its row describes it. Its short name depends on `all` backends.
+/// Converts a backend's row for the admin API. Its short name depends on `all` backends.
 pub fn to_proto(
     row: &BackendRow,
     all: &[BackendRow],
@@ -161,7 +160,7 @@ fn hold_to_proto(ctx: &BackendsContext, hold: Hold) -> admin::HeldDeletions {
     }
 }
 
-/// The wall-clock time when a period of the mass-deletion guard ends, which uses a monotonic clock.
+/// Converts the time `left` in a window of the mass-deletion guard, which uses a monotonic clock, to a wall-clock time.
 pub fn time_after(proposer: &Proposer, left: Duration) -> TimeMs {
     let ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
     proposer.clock().now().plus_ms(ms)

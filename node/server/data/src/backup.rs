@@ -1,9 +1,10 @@
 //! Backups of the catalog: the rows of every group, and the keys that a restored cluster needs. The
 //! bytes of objects stay on their backends.
 //!
-//! A full backup is a `file`, with `keys` and `encryption`, which `create` writes. `changes` are incremental
-//! backups, and the `mirror` is the newest of them on a single node. `history` proves that one follows
-//! another. The `keeper` writes them to backends, where they are `stored`, and `recovery` reads them.
+//! `create` writes a full backup in the format of `file`, using `keys` and `encryption`. `changes` are incremental
+//! backups. The log `mirror` is a synchronous copy of a sole voter's newest log entries. `history` proves that one
+//! backup continues another. The `keeper` worker writes backups to backends, `stored` accesses them there, and
+//! `recovery` restores from them.
 
 pub mod file;
 pub mod keys;
@@ -39,13 +40,13 @@ use crate::backup::create::{BackupOptions, BackupSource};
 use crate::backup::file::ChainLabel;
 use crate::backup::keeper::BackupKeeper;
 
-/// How many pieces wait for a slow caller.
+/// How many chunks of a backup are buffered for a slow caller.
 const PIECES_MAX: usize = 8;
 
 const RETENTION_WAIT_MAX: Duration = keeper::PAUSE.saturating_add(Duration::from_secs(10));
 const RETENTION_POLL: Duration = Duration::from_millis(200);
 
-/// What the calls about backups need.
+/// The context of the admin calls for backups.
 #[derive(Debug)]
 pub struct BackupContext {
     pub proposer: Proposer,

@@ -1,4 +1,5 @@
-//! Buckets: the same commands as for S3, on behalf of a named user. `export` hands out their objects.
+//! Admin calls that manage buckets. They commit the same commands as the S3 API, on behalf of a named user. `export`
+//! streams a bucket's objects.
 
 pub mod export;
 pub mod object_pages;
@@ -27,10 +28,10 @@ use vaultaire_runtime::{admin, handlers};
 
 use crate::backends::redundancy::DiskCount;
 
-/// The most buckets of one page: each costs a query per shard.
+/// The maximum number of buckets on one page. Each costs a query per shard.
 const PAGE_MAX: usize = 100;
 
-/// What the calls about buckets need.
+/// The context of the admin calls for buckets.
 #[derive(Debug)]
 pub struct BucketsContext {
     pub proposer: Proposer,
@@ -136,7 +137,7 @@ async fn create(
     let operation = Operation::CreateBucket(NewBucket::plain(name, owner, region));
     let response = ctx.proposer.commit_as(id, GroupId::CONTROL, operation).await?;
     let row = expect_bucket(accepted(&subject, response)?)?;
-    // Only a settled bucket can be changed again.
+    // A bucket can be changed again only after all shards have applied its last change.
     let mut row = settle_bucket(catalog, row).await?;
     if let Some(versioning) = asked_versioning(request.versioning) {
         let operation = Operation::SetVersioning { bucket: row.id, versioning };
@@ -284,7 +285,7 @@ pub fn expect_bucket(response: Response) -> Result<Bucket, Error> {
     Ok(row)
 }
 
-/// A bucket with what all shards together store of it.
+/// Converts a bucket's row for the admin API, with its usage summed over all shards.
 pub async fn to_proto(proposer: &Proposer, row: Bucket) -> Result<admin::Bucket, Error> {
     let catalog = proposer.catalog();
     let held = proposer

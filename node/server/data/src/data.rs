@@ -1,5 +1,5 @@
-//! What the workers of data management share: their context, the mass-deletion guard (`deletion_guard`), the
-//! rate `limits` of moves, the limit on their attempts (`suspension`), and the errors of `source_buckets`.
+//! State that the data management workers share: their context, the mass-deletion guard (`deletion_guard`), the rate
+//! `limits` of moves, the limit on move attempts (`suspension`), and the errors of `source_buckets`.
 
 pub mod deletion_guard;
 pub mod limits;
@@ -63,7 +63,7 @@ impl DataContext {
         self.worker().collected_until().await
     }
 
-    /// The retained data that repair maintains. During an upgrade there is none.
+    /// Which deleted data backups retain, so that repair maintains it. `None` during an upgrade.
     pub async fn retention(&self) -> Result<Option<Retention>, Error> {
         if !self.proposer.catalog().supports(PLACEMENT_LEVEL) {
             return Ok(None);
@@ -71,11 +71,10 @@ impl DataContext {
         Retention::current(&self.proposer, self.garbage.drain_ms).await
     }
 
-    /// Like [`Self::may_delete`], for what nothing refers to any more on one backend: an operator may
-    /// keep that.
+    /// Like [`Self::may_delete`], but also fails if an operator is keeping the garbage of this backend.
     pub async fn may_collect(&self, backend: BackendId) -> Result<(), Error> {
         self.may_delete().await?;
-        // This node has applied everything that the read before has seen.
+        // A stale read suffices, because this node has applied everything that the preceding read saw.
         let rows = queries::backends(self.proposer.catalog(), Consistency::Stale).await?;
         match rows.iter().any(|row| row.id == backend && row.keeps_garbage) {
             true => Err(Error::DeletionsPaused),

@@ -1,6 +1,6 @@
-//! Takes backends out of service. Before the `retirement` of a backend, `losses` lists the blobs that
-//! have no copy elsewhere, and `needed_sources` the sources of moves that must be kept. `lost_disk` reads a
-//! disk that turns up after it was declared lost.
+//! Admin calls that take backends out of service. Before the `retirement` of a backend, `losses` lists the blobs that
+//! have no copy elsewhere, and `needed_sources` the old copies of moved blobs that are still needed. `lost_disk` reads
+//! a disk that reappears after it was declared lost.
 
 pub mod retirement;
 pub mod losses;
@@ -33,10 +33,10 @@ use crate::region_clients::RegionClients;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// A forgotten window must end by itself.
+/// The longest maintenance window, so that a forgotten one ends by itself.
 const MAINTENANCE_MAX_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
-/// What the checks before a backend is retired need.
+/// The context of the admin calls that retire backends.
 #[derive(Debug)]
 pub struct DecommissionContext {
     pub proposer: Proposer,

@@ -1,6 +1,7 @@
-//! Empties a tier. An evacuation is `stored`, and its `worker` moves a page of `evacuees` at a time. The
-//! cluster records the former copies of a moved version for as long as they exist, and the source tier keeps them,
-//! so the manifest can be written afterwards. Callers can also move the pages themselves.
+//! Admin calls for an evacuation, which moves all data out of a tier. `stored` keeps the operation in the catalog, and
+//! its `worker` moves one page of versions (`evacuees`) at a time. Callers can also move the pages themselves. The
+//! source tier keeps the former copies and the catalog records them, so the manifest that lists them can be written
+//! after the moves.
 
 pub mod evacuees;
 mod refills;
@@ -216,7 +217,7 @@ async fn move_versions(
     Ok(answer)
 }
 
-/// Reads the names of versions that one call is about.
+/// Parses the versions that a request names.
 fn named_versions(evacuees: &[admin::Evacuee]) -> Result<Vec<NamedVersion>, Error> {
     if evacuees.len() > VERSIONS_MAX {
         return Err(Error::Usage(format!("one call takes {VERSIONS_MAX} versions at most")));

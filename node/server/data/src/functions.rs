@@ -1,5 +1,5 @@
-//! The functions of buckets. A row names each, and its module is an object of the internal bucket, so every
-//! node has it. `calls` runs them for readers and for the planner.
+//! Admin calls for the WebAssembly functions of buckets. Each function has a catalog row, and its module is an object
+//! in the internal bucket, so every node can read it. `calls` runs functions for reads and for the tiering planner.
 
 pub mod calls;
 
@@ -26,16 +26,16 @@ use crate::pricing::gather;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// Modules lie below it as `BUCKET/TIME/SHA256`.
+/// The key prefix of modules, followed by `BUCKET/TIME/SHA256`.
 const MODULES: &str = "functions/";
 
-/// A younger module may be waiting for its row.
+/// An unreferenced module is kept this long, because its catalog row may not be committed yet.
 const UNNAMED_MS_MAX: u64 = 24 * 60 * 60 * 1000;
 
 const NAME_BYTES_MAX: usize = 63;
 const TEXTS_BYTES_MAX: usize = 2048;
 
-/// What the calls about functions need.
+/// The context of the admin calls for functions.
 #[derive(Debug)]
 pub struct FunctionsContext {
     pub proposer: Proposer,
@@ -89,7 +89,7 @@ fn installation(function: &Function) -> BucketChange {
     BucketChange::SetFunction { name: function.name.clone(), function: Some(function.clone()) }
 }
 
-/// Returns the function and its module, which has been compiled once, or the reason to refuse them.
+/// Validates a function by compiling its module once, and returns both.
 async fn validated(
     ctx: &FunctionsContext,
     request: admin::PutFunctionRequest,
@@ -103,7 +103,7 @@ async fn validated(
     let unchanged = present.iter().find(|old| old.name == wanted.name && old.sha256 == sha256);
     let input = match (chosen_input(wanted.input)?, unchanged) {
         (Some(chosen), _) => chosen,
-        // A deployment script that puts the same module again has chosen nothing.
+        // A deployment script that uploads the same module again keeps the existing input setting.
         (None, Some(old)) => old.input,
         (None, None) => default_input(ctx, bucket.id).await?,
     };
@@ -144,7 +144,8 @@ fn invalid_input() -> Error {
     Error::Usage("the input of a function must be decoded or raw".to_owned())
 }
 
-/// Nodes of earlier releases cannot decode, so the choice stays open until the upgrade is complete.
+/// The input for a function that specifies none. Nodes of earlier releases cannot pass decoded data, so the choice
+/// stays open until the upgrade is complete.
 async fn default_input(ctx: &FunctionsContext, bucket: BucketId) -> Result<FunctionInput, Error> {
     let input = FunctionInput::Decoded;
     let change = BucketChange::SetFunctionInput { name: String::new(), input };

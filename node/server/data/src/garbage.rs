@@ -1,8 +1,8 @@
-//! The deletion of bytes that nothing refers to, and how operators stop it or let it go on.
+//! Garbage collection, which deletes unreferenced blobs, and the admin calls that pause and resume it.
 //!
-//! The `collector` deletes what rows call garbage. Uploads belong to write `epochs`, whose `sweep`
-//! deletes what was never committed. `data::deletion_guard` limits both. The source of a move is deleted only
-//! after a check of its `successors`.
+//! The `collector` deletes blobs that the catalog marks as garbage. Each upload belongs to a write epoch (`epochs`),
+//! and the `sweep` of a closed epoch deletes its uncommitted blobs. `data::deletion_guard` limits both. The old copy of
+//! a moved blob is deleted only after its new copies (`successors`) are checked.
 
 pub mod collector;
 mod failed_deletions;
@@ -32,14 +32,13 @@ use crate::backends;
 use crate::backends::BackendsContext;
 use crate::data::deletion_guard::{DeletionGuard, RELEASE};
 
-/// What the calls about deletions need.
+/// The context of the admin calls for garbage collection.
 #[derive(Debug)]
 pub struct GarbageContext {
     pub proposer: Proposer,
     pub control: ControlPlane,
     pub deletion_guard: Arc<DeletionGuard>,
-    /// Until when each of the latest requests allowed deletions, so that a repeated one does not
-    /// extend that.
+    /// The end time of each recent release of the mass-deletion guard, so that a retried request does not extend it.
     pub releases: RecentRequests<TimeMs>,
     pub backends: Arc<BackendsContext>,
 }
@@ -64,8 +63,8 @@ async fn pause(
     Ok(admin::PauseDeletionsResponse { since_ms: status.deletions_wait_since().map(|at| at.0) })
 }
 
-/// Lifts the mass-deletion guard of this node on a backend. It must be open here, since this node deletes from no
-/// other.
+/// Lifts this node's mass-deletion guard for a backend. The backend must be open here, since the node deletes from no
+/// others.
 async fn release(
     ctx: &GarbageContext,
     request: admin::ReleaseBackendRequest,

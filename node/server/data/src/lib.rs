@@ -1,6 +1,7 @@
-//! Data management: everything that stores, checks, moves or deletes blobs, and the members that hold them.
+//! Data management: everything that stores, checks, moves or deletes blobs, and the membership of the nodes that hold
+//! them.
 //!
-//! A subject's file answers its calls of the admin API, and its folder has its workers.
+//! Each top-level module handles the admin API calls of one subject, and its folder contains that subject's workers.
 
 pub mod accesses;
 pub mod archives;

@@ -1,5 +1,5 @@
-//! Lifecycle rules: what they would do, and the consent to it. The `worker` carries out what a `scan`
-//! of a bucket finds.
+//! Admin calls that preview the effect of a bucket's lifecycle rules, and confirm rules that would remove much at once.
+//! The `worker` executes the actions that a `scan` of the bucket finds.
 
 pub mod worker;
 pub mod scan;
@@ -26,7 +26,7 @@ use crate::pricing::gather;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// What previews of lifecycle rules need.
+/// The context of the admin calls for lifecycle rules.
 #[derive(Debug)]
 pub struct LifecycleContext {
     pub proposer: Proposer,
@@ -70,7 +70,7 @@ async fn preview(
     })
 }
 
-/// Lets rules be carried out that would remove much at once.
+/// Confirms rules that are on hold because they would remove much at once.
 async fn confirm(
     ctx: &LifecycleContext,
     request: admin::ConfirmLifecycleRequest,
@@ -93,7 +93,7 @@ fn no_rules(bucket: &Bucket) -> Error {
     ))
 }
 
-/// What the removed bytes cost in a month, with all copies. None: the cluster has no prices.
+/// The monthly storage cost of the data that would be removed, with all copies. `None`: the cluster has no prices.
 async fn month_nano_usd(ctx: &LifecycleContext, bucket: &Bucket, preview: &Preview) -> Option<i64> {
     let book = gather::bucket_book(&ctx.objects, bucket).await.ok()?;
     let costs = preview.by_tier.iter().map(|(name, size_bytes)| {

@@ -1,6 +1,6 @@
-//! Who belongs to the cluster. Changes are rows: `membership` carries them out, and `fences` keep out
-//! those that were removed. `leaders` spreads the groups over the voters, and `node_reports`
-//! asks nodes for their state.
+//! Admin calls for cluster membership. A change is committed to a node's catalog row, and `membership` applies it to
+//! the Raft groups. `fences` blocks the uploads of removed nodes, `leaders` spreads the group leaders over the voters,
+//! and `node_reports` queries nodes for their state.
 
 pub mod membership;
 pub mod fences;
@@ -42,7 +42,7 @@ const HOUR_MS: u64 = 60 * 60 * 1000;
 /// A token that is valid for longer would be as dangerous as a password.
 const TOKEN_VALID_MAX_MS: u64 = 7 * 24 * HOUR_MS;
 
-/// What the calls about nodes need.
+/// The context of the admin calls for nodes.
 #[derive(Debug)]
 pub struct MembersContext {
     pub proposer: Proposer,
@@ -244,7 +244,7 @@ fn named(name: &str) -> Result<NodeId, Error> {
     })
 }
 
-/// What the groups of this node know about the other nodes.
+/// The state of the other nodes, as this node's Raft groups see it.
 struct MembershipView {
     leads: BTreeMap<NodeId, Vec<String>>,
     followers: BTreeMap<u64, FollowerProgress>,
@@ -320,7 +320,7 @@ pub async fn ensure_quorum_without(ctx: &MembersContext, without: NodeId) -> Res
         accepted(&format!("node {without}"), Response::Rejected(Rejection::LastVoter))?;
     }
     let replies = join_all(left.iter().map(|node| ask_one(ctx, *node))).await;
-    // A node that is starting answers before it can vote in every group.
+    // A starting node responds before it can vote in every group.
     let groups = usize::from(ctx.proposer.catalog().cluster().shards) + 1;
     let votes = |reply: &&DescribeResponse| reply.groups.len() == groups;
     let alive = replies.iter().flatten().filter(votes).count();

@@ -1,5 +1,5 @@
-//! Long-running operations, derived from the rows: changes of members, backends that are being
-//! emptied, verifications, evacuations and cutovers.
+//! Admin calls for long-running operations, whose state is derived from the catalog: membership changes, backends that
+//! are being emptied, verifications, evacuations and migration cutovers.
 
 mod cutovers;
 
@@ -39,7 +39,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A watch ends after this many failed checks in a row.
 const FAILURES_MAX: u32 = 120;
 
-/// How many updates wait for a slow caller before the watch waits too.
+/// How many updates are buffered for a slow caller before the watch waits.
 const UPDATES_MAX: usize = 1;
 
 handlers! {
@@ -50,7 +50,7 @@ handlers! {
     CancelOperationRequest => cancel, |request| Effect::on(&request.name);
 }
 
-/// What an operation changes. Its name is made from it.
+/// The subject of an operation, from which the operation's name is derived.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Subject {
     Node(NodeId),
@@ -100,7 +100,7 @@ async fn list(
     operations.extend(cutovers::all(&ctx.proposer).await?);
     operations.retain(|operation| !operation.done);
 
-    // One that awaits its manifest still keeps the data of its source tier.
+    // An evacuation whose manifest has not been fetched still keeps the data of its source tier.
     for stored in evacuation::stored::all(&ctx.proposer, FRESH).await? {
         if evacuation::stored::is_running(&stored) {
             operations.push(evacuation_operation(ctx, stored).await?);

@@ -1,6 +1,6 @@
-//! Packs, in which small objects share the fees and the minimum size of a tier: which buckets and tiers have
-//! them. The mover's objects wait for each other in a `gathering`, and `compaction` rewrites what is left of
-//! packs. Both use the `writer`.
+//! Admin calls for packs. A pack stores many small objects (its members) in one blob, so that they share a tier's
+//! request fees and minimum object size. `gathering` batches the objects that move to a tier, and `compaction` rewrites
+//! packs whose members were partly deleted. Both use the `writer`.
 
 pub mod writer;
 pub mod gathering;
@@ -34,7 +34,7 @@ use vaultaire_runtime::{admin, handlers};
 use crate::backends::sync::BackendSync;
 use crate::buckets;
 
-/// What the calls about packs need.
+/// The context of the admin calls for packs.
 #[derive(Debug)]
 pub struct PacksContext {
     pub proposer: Proposer,
@@ -70,7 +70,7 @@ async fn set(
     let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
     let former = bucket.rules.packing;
     let erase_within_ms = request.erase_within_ms.or(former.erase_within_ms).filter(|ms| *ms > 0);
-    // The ledger takes all later moves to be packed, which those to archives were not.
+    // Cost accounting assumes that all moves after `since` were packed, but moves to archives were not until now.
     let opens_archives = former.erase_within_ms.is_some() && erase_within_ms.is_none();
     let since = former.since.filter(|_| !opens_archives).unwrap_or(ctx.proposer.clock().now());
     let since = request.packs.unwrap_or(former.since.is_some()).then_some(since);
@@ -83,7 +83,7 @@ async fn set(
     Ok(admin::SetPackingResponse {})
 }
 
-/// None: there is no pack, or it has died meanwhile.
+/// Describes a pack. `None`: the object is in no pack, or the pack has become garbage meanwhile.
 pub async fn describe(
     catalog: &dyn Catalog,
     pack: Option<Location>,
@@ -102,7 +102,8 @@ pub async fn describe(
     }))
 }
 
-/// A bucket's book for an object that lies in this tier and pack. It may have moved under other terms.
+/// Adjusts a bucket's price book to whether an object is actually in a pack, since it may have moved under earlier
+/// settings.
 pub fn book_as_stored(book: &Book, tier: Option<usize>, pack: Option<Location>) -> Cow<'_, Book> {
     let mut book = Cow::Borrowed(book);
     if let Some(tier) = tier.filter(|tier| book.tiers[*tier].takes_packs != pack.is_some()) {

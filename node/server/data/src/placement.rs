@@ -1,9 +1,9 @@
-//! Executes the changes that `place::plan` in the router has planned. Repair, rebalancing and moves
+//! Executes the changes to a blob's copies that `place::plan` in the router has planned. Repair, rebalancing and moves
 //! between tiers all take these steps, and packs take the last one.
 //!
-//! P1: read an existing copy and verify it. P2: write it under a new key of this node's epoch, and sync.
-//! P3: commit `SetPlacement`. After a crash before P3, the sweep of the epoch deletes the new bytes. A
-//! change that only removes copies verifies the remaining ones instead of P1 and P2.
+//! P1: read an existing copy and verify it. P2: write and sync it under a new key in this node's write epoch. P3:
+//! commit `SetPlacement`. After a crash before P3, the epoch's sweep deletes the new blob as an orphan. A change that
+//! only removes copies verifies the remaining ones instead of P1 and P2.
 
 use vaultaire_cluster::catalog::commands::unexpected;
 use vaultaire_cluster::error::Error;
@@ -21,12 +21,12 @@ use crate::data::suspension::{self, AttemptError};
 
 /// One planned change of a blob.
 pub struct Execution<'step> {
-    /// With all its copies. The blob of `source` has only those that may be read.
+    /// The blob with all its copies. The blob in `source` has only the copies that may be read.
     pub blob: &'step Blob,
     pub source: CopySource<'step>,
     pub change: &'step Change,
     pub proof: RemovalProof,
-    /// Whether new copies are read again before they count.
+    /// Whether new copies are read back and verified before the commit.
     pub reads_back: bool,
     /// Whether a failure must say if a provider has charged for it. That costs a request.
     pub is_billed: bool,
@@ -44,7 +44,7 @@ pub enum RemovalProof {
 /// A change whose new copies are stored, and have no rows yet.
 pub struct PreparedChange {
     pub moved: MovedBlob,
-    /// They keep the epochs of the new copies open until the outcome of the commit is known.
+    /// These leases keep the write epochs of the new copies open until the outcome of the commit is known.
     pub leases: Vec<KeyLease>,
 }
 
@@ -158,7 +158,8 @@ impl Execution<'_> {
     }
 }
 
-/// The order of writing. Otherwise each attempt that ends at a full disk would leave a copy on the others.
+/// Orders backends for writing, the fullest first. Otherwise each attempt that fails at a full disk would leave a copy
+/// on the others.
 pub fn fullest_first(context: &DataContext, backends: &[BackendId]) -> Vec<BackendId> {
     let mut ordered = backends.to_vec();
     ordered.sort_by_cached_key(|id| {

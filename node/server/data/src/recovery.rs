@@ -1,8 +1,8 @@
-//! Lets one node go on as the cluster when the others are lost: with the rows that it has, or with
-//! those of a backup. This happens while the node is stopped, and only leaves a note in its data
-//! directory. The next start carries it out (`raft::takeover`), and begins a new generation
-//! (`vaultaire_proto::state::generation`), which nodes of the former one cannot disturb. Bytes that
-//! no row knows then are kept until an operator takes them back (`salvage`) or lets them go.
+//! Disaster recovery: one node continues as the cluster after the others are lost, with its own metadata or that of a
+//! backup. The command runs while the node is stopped, and leaves a request in its data directory. The next start
+//! executes it (`raft::takeover`) and begins a new catalog generation (`vaultaire_proto::state::generation`), which
+//! fences the former nodes. Blobs without a catalog row are then kept until an operator salvages them (`salvage`) or
+//! allows their deletion. This file handles the related admin calls.
 
 pub mod former_cluster;
 pub mod rollback;
@@ -38,10 +38,10 @@ use crate::backends::sync::BackendSync;
 use crate::verify::tally::Tally;
 use crate::verify::{Event, Options, Verifier, VerifyContext};
 
-/// How many findings may wait to be read.
+/// How many findings are buffered.
 const EVENTS_MAX: usize = 64;
 
-/// What reconciling and salvaging need.
+/// The context of the admin calls that reconcile and salvage.
 #[derive(Debug)]
 pub struct RecoveryContext {
     pub proposer: Proposer,
@@ -72,7 +72,7 @@ async fn declare_rollback(
     Ok(admin::DeclareRollbackResponse {})
 }
 
-/// Lets deletions begin after a recovery, once sweeps can find all that no row knows.
+/// Resumes deletions after a recovery. First registers the write epochs of unknown blobs, so that sweeps can find them.
 async fn let_unknown_go(
     ctx: &RecoveryContext,
     request: admin::LetUnknownGoRequest,
@@ -85,7 +85,7 @@ async fn let_unknown_go(
     reconcile(ctx, options).await?.ensure_accepted(&request)?;
 
     let options = Options { adopts: true, ..Options::default() };
-    // Nobody waits for single findings here.
+    // Individual findings are discarded here.
     let (events, mut ignored) = mpsc::channel(EVENTS_MAX);
     let adopted = Verifier::of_admin(&ctx.verify, options, events).adopt_epochs();
     let (adopted, ()) = tokio::join!(adopted, async { while ignored.recv().await.is_some() {} });

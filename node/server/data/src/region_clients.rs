@@ -22,13 +22,13 @@ use vaultaire_storage::region::client::RegionClient;
 use vaultaire_storage::region::foreign::ForeignStore;
 use vaultaire_storage::region::{Region, RegionError};
 
-/// How long somebody waits for a remote who asks it something small.
+/// The timeout for a small request to a remote.
 const ANSWER_MAX: Duration = Duration::from_secs(6);
 
 /// Makes the client for a remote.
 pub type Connect = Box<dyn Fn(&Remote) -> Result<Arc<dyn Region>, Error> + Send + Sync>;
 
-/// The clients for remotes, which keep their connections.
+/// A cache of the clients for remotes, so that their connections are reused.
 pub struct RegionClients {
     catalog: Arc<dyn Catalog>,
     connect: Connect,
@@ -66,7 +66,7 @@ impl RegionClients {
         Self::new(catalog, Box::new(connect))
     }
 
-    /// A client that is not kept, for a remote that may not be stored.
+    /// An uncached client, for a remote that may not be in the catalog yet.
     pub fn connect(&self, remote: &Remote) -> Result<Arc<dyn Region>, Error> {
         (self.connect)(remote)
     }
@@ -89,7 +89,7 @@ impl RegionClients {
 /// A client, with the row that it was made from.
 type KnownRemote = (Remote, Arc<dyn Region>);
 
-/// All remotes. There are none until every node knows of them.
+/// All remotes. The list is empty until every node supports cross-region replication.
 pub async fn all(
     catalog: &dyn Catalog,
     consistency: Consistency,
@@ -100,7 +100,7 @@ pub async fn all(
     }
 }
 
-/// Whether this cluster sends to another region, or has heard from one.
+/// Whether this cluster sends to another region, or has received from one.
 pub async fn takes_part(catalog: &dyn Catalog) -> Result<bool, CatalogError> {
     let stale = Consistency::Stale;
     Ok(queries::knows_regions(catalog, stale).await?
@@ -108,7 +108,7 @@ pub async fn takes_part(catalog: &dyn Catalog) -> Result<bool, CatalogError> {
             && queries::recovery_point_notes(catalog, stale).await?.is_empty()))
 }
 
-/// The error for an unknown remote names those that exist.
+/// Finds a remote by name. The error for an unknown name lists the existing ones.
 pub async fn find(catalog: &dyn Catalog, name: &str) -> Result<Remote, Error> {
     let all = all(catalog, Consistency::Linearizable).await?;
     all.iter().find(|remote| remote.name == name).cloned().ok_or_else(|| {
@@ -136,8 +136,8 @@ pub async fn remote_bucket(
     Ok(RemoteBucket { name, owner, site_epoch: 0, acts_as_owner: false })
 }
 
-/// The history identifies the note. Its cluster does not: a rebuilt sender continues the note of its
-/// predecessor.
+/// Finds the stored progress report that a sender's receipt acknowledges. It is matched by the receipt's history ID and
+/// not by cluster, because a rebuilt sender continues the report of its predecessor.
 pub fn note_of<'a>(
     notes: &'a [RecoveryPointNote],
     shown: &ShardReceipt,
@@ -149,7 +149,7 @@ pub fn note_of<'a>(
     })
 }
 
-/// Asks for something that takes no time.
+/// Sends a small request, with a short timeout.
 pub async fn ask(region: &dyn Region, request: RegionRequest) -> Result<RegionAnswer, RegionError> {
     let late = format!("it has not answered within {} s", ANSWER_MAX.as_secs());
     timeout(ANSWER_MAX, region.ask(request, None))

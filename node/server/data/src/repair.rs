@@ -1,9 +1,9 @@
-//! Reconciles the copies of all blobs with what their buckets want: replaces those on drained, lost or long
-//! unreachable backends, follows replication factors, and evens out disks. A shard's leader does this.
+//! The repair worker, which runs on each shard's leader. It replaces the copies on drained, lost or long unreachable
+//! backends, applies changed replication factors, and rebalances disks.
 //!
-//! One `scan` reads all blobs, the `assessment` of each page selects those that need a change, and a `batch`
-//! executes the changes through `placement`. Every change is a compare-and-set, so nothing is lost if the
-//! worker restarts or if two of them overlap. Copies that reads or the `scrub` report are `damaged`.
+//! A `scan` reads all blobs, the `assessment` of each page selects those that need a change, and a `batch` executes the
+//! changes through `placement`. Every change is a compare-and-set, so the worker can restart, and two can overlap.
+//! `damaged` handles the corrupt or missing copies that reads or the `scrub` report.
 
 mod scan;
 mod checkpoints;
@@ -81,7 +81,7 @@ const COPIES_IN_FLIGHT: usize = 8;
 #[derive(Debug)]
 pub struct Repairer {
     throttle: Arc<Throttle>,
-    /// `None`: only intact copies and the sources of moves are read.
+    /// Fetches blobs from other regions. `None`: only intact copies and the old copies of moved blobs are read.
     fetcher: Option<Fetcher>,
     shards: BTreeMap<GroupId, ShardProgress>,
     damaged: DamagedCopyQueue,
@@ -95,20 +95,20 @@ pub struct Repairer {
 struct ShardProgress {
     scan: Scan,
     damage: DamageReview,
-    /// Up to when retained data was released, as of the last turn. `None`: none was retained.
+    /// The time up to which the data retained for backups was released, as of the last turn. `None`: none was retained.
     released_until: Option<TimeMs>,
     /// As of the last turn.
     backends: BackendConditions,
 }
 
-/// What the plans for a shard depend on, besides its blobs.
+/// The state of the backends, on which the repair plans of a shard depend.
 #[derive(Debug, Default)]
 struct BackendConditions {
     /// The state of each backend, and whether it is reachable.
     states: BTreeMap<BackendId, (BackendState, bool)>,
-    /// Those that new objects do without.
+    /// The backends that new objects currently skip.
     out: BTreeSet<BackendId>,
-    /// Those that are lost, or have been unreachable for too long.
+    /// The backends that are lost, or have been unreachable for too long.
     failed: BTreeSet<BackendId>,
     healthy: BTreeSet<BackendId>,
 }
@@ -167,7 +167,7 @@ impl Repairer {
         }
     }
 
-    /// Gives the damaged copies and each shard a turn. Returns whether a scan has changed copies.
+    /// Processes the reported damage, and advances the scan of each shard. Returns whether a scan has changed copies.
     async fn round(&mut self, context: &DataContext) -> bool {
         if self.damaged.step(context, &self.throttle, self.fetcher.as_ref()).await > 0 {
             self.shards.values_mut().for_each(|shard| shard.scan.retry());
@@ -209,7 +209,8 @@ impl Repairer {
         problems.fold(RepairCounts::default(), |sum, one| sum + one)
     }
 
-    /// Names the backends that the counts rely on, because another node may learn of a failure first.
+    /// Publishes the redundancy counts with the backends that they assume reachable, because another node may learn of
+    /// a failure first.
     fn publish_counts(&self, context: &DataContext) {
         let states = self.shards.values().flat_map(|shard| &shard.backends.states);
         let reachable =
@@ -319,7 +320,8 @@ fn for_at_most<T>(limit: Duration, items: Vec<T>) -> impl Iterator<Item = T> {
     std::iter::from_fn(move || items.next().filter(|_| Instant::now() < until))
 }
 
-/// A round over large blobs takes minutes, and a rebuild must not wait for it.
+/// Completes when a further disk goes down. A round over large blobs takes minutes, and the rebuild must not wait for
+/// it.
 async fn another_disk_is_down(context: &DataContext) {
     let down = context.targets.rebuilt();
 

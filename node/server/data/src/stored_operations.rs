@@ -1,4 +1,5 @@
-//! Reads and changes the rows of stored operations.
+//! Reads and changes stored operations: control group rows that hold the state and checkpoint of a long-running
+//! verification or evacuation, so that it survives restarts.
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;

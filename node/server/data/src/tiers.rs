@@ -1,5 +1,6 @@
-//! Tiers: what they hold and cost, and whether objects move between them. A `transfer` asks for moves,
-//! and the `mover` makes them. A `watermark` lets them leave a full tier.
+//! Admin calls for tiers: their usage and prices, and pausing the moves between them. `transfer` queues the moves that
+//! an operator requests, and the `mover` executes all moves. A `watermark` is the fill level at which objects leave a
+//! tier.
 
 pub mod transfer;
 mod watermark;
@@ -35,10 +36,10 @@ const FRESH: Consistency = Consistency::Linearizable;
 /// The prefix that names a built-in price book.
 const BUILTIN: &str = "builtin/";
 
-/// Ten times as large as the built-in ones.
+/// The largest accepted price book, ten times the size of the built-in ones.
 const BOOK_BYTES_MAX: usize = 128 << 10;
 
-/// What operators need to price tiers, and to move or restore objects.
+/// The context of the admin calls that price tiers, and that move or restore objects.
 #[derive(Debug)]
 pub struct TiersContext {
     pub node: NodeId,
@@ -122,7 +123,7 @@ async fn list(
     })
 }
 
-/// A tier without what it holds.
+/// Converts a tier for the admin API, without its usage.
 fn to_proto(name: &str, tier: Option<&Tier>, book: Option<&Book>) -> admin::Tier {
     let price = tier.map_or_else(String::new, |tier| tier.price.clone());
     let storage = book.and_then(|book| book.tiers.get(book.tier(&price)?));
@@ -160,7 +161,7 @@ async fn set_price(
     Ok(admin::SetTierPriceResponse { tier: Some(to_proto(&tier.name, Some(&tier), book.as_ref())) })
 }
 
-/// The row of a tier with another price, if it may have that. An empty price is none.
+/// Returns the tier's row with a new price, after validating it. An empty price removes the price.
 async fn priced(
     ctx: &TiersContext,
     (name, price): (String, &str),
@@ -208,8 +209,8 @@ fn tiers_of(book: &Book) -> String {
     book.tiers.iter().map(|tier| tier.name.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-/// Lines such as `tiers/hot=Hot` before the book say what tiers cost by it. Without them a cluster
-/// could not change to a book whose prices have other names.
+/// Sets the price book. Leading lines such as `tiers/hot=Hot` assign its prices to tiers. Without them, a cluster could
+/// not change to a book whose prices have other names.
 async fn set_price_book(
     ctx: &TiersContext,
     request: admin::SetPriceBookRequest,
@@ -253,7 +254,7 @@ async fn set_price_book(
     Ok(admin::SetPriceBookResponse { name: book.name })
 }
 
-/// The tiers and prices that a text begins with, and the rest of it. No book begins like that.
+/// Splits the leading price assignments from the rest of the text. No price book begins with such lines.
 fn split_prices(mut text: &str) -> (Vec<(&str, &str)>, &str) {
     let mut prices = Vec::new();
     while let Some((line, rest)) = text.split_once('\n')
@@ -265,7 +266,7 @@ fn split_prices(mut text: &str) -> (Vec<(&str, &str)>, &str) {
     (prices, text)
 }
 
-/// The text of a book that is given, or named.
+/// The text of a price book, which is given either literally or by the name of a built-in one.
 pub fn book_text(given: &str) -> Result<String, Error> {
     let text = match given.strip_prefix(BUILTIN) {
         None => given,

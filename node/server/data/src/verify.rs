@@ -1,7 +1,6 @@
-//! Compares the catalog with the bytes on the backends while the node serves. It first checks rows against
-//! bytes (`rows`), then bytes against rows (`orphans`). What it names as damaged, the repair worker looks
-//! after. After the rows were rolled back to an earlier moment, it can bring together what belongs together
-//! (`reunion`).
+//! Verifies the catalog against the stored data while the node serves. `rows` checks that every referenced blob exists
+//! and is intact, and `orphans` then checks that every stored blob has a row. Damaged copies are reported to the repair
+//! worker. After a restore or rollback of the metadata, `reunion` relinks blobs that had moved since.
 
 mod blocks;
 pub mod compare;
@@ -79,13 +78,13 @@ pub struct Options {
     pub checksums: bool,
     /// Limits the check to this backend.
     pub backend: Option<BackendId>,
-    /// Whether to report what no row knows and a sweep will delete, of earlier generations.
+    /// Whether to report blobs of earlier catalog generations that have no row, although a sweep will delete them.
     pub unswept: bool,
-    /// Whether to let sweeps look into epochs of earlier generations that no row knows.
+    /// Whether to register unknown write epochs of earlier generations, so that sweeps can delete their blobs.
     pub adopts: bool,
-    /// Whether missing copies get their bytes back that lie elsewhere, where deletions wait for that.
+    /// Whether to relink missing copies to identical blobs elsewhere, while deletions are paused after a recovery.
     pub reunites: bool,
-    /// Whether plain bytes in clouds are read to find out whose they are.
+    /// Whether unencrypted blobs in clouds are read to identify them.
     pub reads_clouds: bool,
     /// How many more of those bytes may be read even without `reads_clouds`.
     pub cloud_read_bytes: u64,
@@ -111,12 +110,12 @@ pub struct Finding {
     pub bucket: String,
     pub object_key: String,
     pub version_id: String,
-    /// How many copies this stands for, if it is about those of a whole backend.
+    /// The number of unchecked copies, if the finding is about a whole backend.
     pub unchecked_copies: u64,
-    /// When bytes were written that no row knows, as far as their backend tells, and how many they are.
+    /// For a blob without a row: when it was written according to its backend, and its size.
     pub written_ms: u64,
     pub size_bytes: u64,
-    /// The size of the object or part, according to the label of those bytes.
+    /// The size of the object or part, according to that blob's label.
     pub content_bytes: Option<u64>,
     pub detail: String,
     /// Why a blob without a row could not be examined.
@@ -147,24 +146,24 @@ pub struct Verifier {
     unresponsive: Arc<UnresponsiveBackends>,
     unchecked: BTreeMap<BackendId, Unchecked>,
     summary: VerifySummary,
-    /// What the summary does not count.
+    /// The progress counters that the summary does not include.
     progress: VerifyProgress,
-    /// The bucket of the cluster's own log: checked, but not counted, as no client knows of it.
+    /// The internal bucket of the access log. It is checked but not counted, since clients cannot see it.
     log_bucket: Option<BucketId>,
-    /// Whether deletions wait, since the rows were rolled back to an earlier moment.
+    /// Whether deletions are paused because the metadata was restored or rolled back.
     keeps_unknown: bool,
     reunion: Option<Reunion>,
     salvaged: lost_versions::SalvagedVersions,
-    /// Decrypts the names of unknown bytes. `None`: they stay secret.
+    /// Decrypts the object names in the labels of unknown blobs. `None`: they stay encrypted.
     keys: Option<Arc<KeyRing>>,
-    /// Whether each master key so far was unavailable.
+    /// For each master key seen so far, whether it is lost.
     lost_keys: BTreeMap<u32, bool>,
-    /// Among the copies of the current page.
+    /// The copies of the current page that already have a damage record.
     recorded_damage: Vec<Location>,
-    /// Finds out whether every node can apply what puts a copy back.
+    /// Checks whether every node supports the commands that relink a copy.
     support: Option<CommandLevelCheck>,
     missing: MissingCopies,
-    /// Where those are stored. `None`: they are not.
+    /// The bucket in which `missing` is stored. `None`: it is not stored.
     objects: Option<InternalBucket>,
 }
 
@@ -258,7 +257,8 @@ impl Verifier {
         self.send(Event::Summary(self.summary)).await
     }
 
-    /// A failure does not end the check, whose findings matter more than the savings.
+    /// Saves the missing copies for the savings calculation. A failure does not end the check, whose findings matter
+    /// more.
     async fn store_missing(&mut self) {
         let Some(objects) = &self.objects else { return };
         let is_complete = self.options.backend.is_none()
@@ -287,7 +287,7 @@ impl Verifier {
         self.report_closed(&rows).await
     }
 
-    /// Lets sweeps find what lies in write epochs that only lost nodes knew.
+    /// Registers the write epochs that only lost nodes knew, so that sweeps can delete their blobs.
     pub async fn adopt_epochs(mut self) -> Result<(), Error> {
         self.await_backends().await?;
         for backend in self.registry.all() {
@@ -317,8 +317,7 @@ impl Verifier {
         Ok(())
     }
 
-    /// Reports the backends that are not open here, such as a disk that is not mounted: nobody knows
-    /// what they hold.
+    /// Reports the backends that are not open on this node, such as an unmounted disk. Their content cannot be checked.
     async fn report_closed(&mut self, rows: &[BackendRow]) -> Result<(), Error> {
         let is_closed = |row: &&BackendRow| {
             !row.state.is_gone() && self.covers(row.id) && self.registry.get(row.id).is_err()
@@ -331,8 +330,8 @@ impl Verifier {
         Ok(())
     }
 
-    /// Waits until this node has registered the new backends of other nodes. If one stays away, the
-    /// check reports that its copies cannot be read.
+    /// Waits until this node has registered the new backends of other nodes. If one does not appear, the check reports
+    /// its copies as unreadable.
     async fn await_backends(&self) -> Result<(), Error> {
         for _ in 0..BACKENDS_CHECKS_MAX {
             let rows =
@@ -352,7 +351,7 @@ impl Verifier {
         self.options.backend.is_none_or(|only| only == backend)
     }
 
-    /// Adds up what the shards count as live, for the progress bar.
+    /// Sums the shards' counters of live data, for the progress bar.
     async fn count_totals(&mut self) -> Result<(), Error> {
         let held = queries::live_data(self.proposer.catalog(), Consistency::Stale).await?;
         for (id, (blobs, bytes)) in held {
@@ -455,7 +454,7 @@ impl Verifier {
     }
 }
 
-/// What a check of the stored bytes or of the replicas needs.
+/// The context of the admin calls that verify stored data or compare metadata replicas.
 #[derive(Debug)]
 pub struct VerifyContext {
     pub proposer: Proposer,

@@ -1,5 +1,6 @@
-//! Passes over all keys of a source bucket. The first one makes the rows, and each later one compares them with a
-//! listing. Clients write meanwhile, so a key counts as a difference only if a second look confirms it.
+//! Audits of a migrating bucket: passes over all keys of its source bucket. The first pass indexes the objects as
+//! catalog rows, and each later one compares the rows with a listing. Clients write meanwhile, so a key counts as a
+//! difference only if a second check confirms it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -28,7 +29,7 @@ use crate::{MigrationState, STEP_MAX, versions};
 /// Listings cost money, so the pause doubles with each audit that finds a difference.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(6 * 60 * 60));
 
-/// Goes on for a while with the audit that is under way.
+/// Continues the running audit for a limited time.
 pub async fn advance(
     migration: &MigrationState<'_>,
     listings: &mut OpenListings,
@@ -81,7 +82,7 @@ pub async fn advance(
         _ => compare(migration, &mut objects, &mut reached).await,
     };
 
-    // Earlier steps relied on the order, and may have passed over keys.
+    // Earlier steps relied on the listing's order, and may have skipped keys.
     if client.capabilities().sorted_listing != order {
         return migration.change(MigrationChange::BeginAudit).await.map(|()| Progress::Made);
     }
@@ -164,8 +165,8 @@ async fn compare(
     }
     if let Some(first) = differences.first() {
         let example = first.key.to_string();
-        // A controller that died between mending the rows and recording that would leave a false proof. So the first
-        // difference is recorded before, and these keys come again.
+        // If the controller crashed between correcting the rows and recording the difference, the audit would wrongly
+        // appear clean. So the first difference is recorded first, and these keys are compared again.
         if former.example.is_empty() && migration.mode == AdoptionMode::Indexing {
             return Ok(MigrationChange::Audited {
                 audit: Audit { example, ..former },
@@ -176,15 +177,15 @@ async fn compare(
             (example, audit.differences + differences.len() as u64);
     }
     let told = all(differences.iter().map(|seen| tell(migration, seen))).await?;
-    // What has changed here since may still hide a direct write.
+    // A key that has meanwhile changed in the cluster may still hide an out-of-band write, so the step is repeated.
     if told.len() < differences.len() && migration.mode.is_owned() {
         return Ok(MigrationChange::Audited { audit: former, is_over: false });
     }
     Ok(conclude(migration, audit.clone(), is_over))
 }
 
-/// Walks the listing and the rows side by side. Returns the keys that are not plainly the same original in both, and
-/// whether both have ended.
+/// Walks the listing and the rows side by side. Returns the keys whose row does not plainly match the source object,
+/// and whether both have ended.
 async fn merge(
     migration: &MigrationState<'_>,
     objects: &mut Objects,
@@ -216,7 +217,7 @@ async fn merge(
     Ok((suspects, false))
 }
 
-/// None: the rows explain what the source bucket has.
+/// Examines one key. `None`: the rows account for the state of the source bucket.
 async fn examine(
     migration: &MigrationState<'_>,
     key: ObjectKey,
@@ -230,7 +231,7 @@ async fn examine(
         }
         return Ok(Some(seen));
     }
-    // A rule of the store has changed its class.
+    // A lifecycle rule of the source bucket has changed the object's storage class.
     if seen
         .head
         .as_ref()
@@ -242,8 +243,8 @@ async fn examine(
     Ok(None)
 }
 
-/// MinIO lists `a/b` once `a` is deleted. Returns whether the object was such a one. If a client has
-/// written the key too, an operator decides.
+/// Indexes an object that earlier listings omitted, and returns whether this was one. MinIO, for example, lists `a/b`
+/// only once `a` is deleted. If a client has also written the key, an operator decides.
 async fn index_unlisted(migration: &MigrationState<'_>, seen: &Observation) -> Result<bool, Error> {
     let is_absent_here = migration.mode.is_owned() && seen.head.is_none();
     if !is_absent_here || !migration.bucket.is_unlisted(seen).await.map_err(failed)? {
@@ -257,8 +258,8 @@ async fn index_unlisted(migration: &MigrationState<'_>, seen: &Observation) -> R
     Ok(true)
 }
 
-/// While writes are forwarded, rows that have changed are about to follow the source bucket by themselves.
-/// `written` has the keys with a permit.
+/// Checks a differing key a second time. While writes are forwarded to the source bucket, a row that has just changed
+/// is still being updated, and does not count. `written` has the keys with a forwarded write in progress (a permit).
 async fn confirm(
     migration: &MigrationState<'_>,
     first: Observation,

@@ -1,4 +1,5 @@
-//! The parts that the audits of objects and of versions have in common.
+//! Code shared by the audits of unversioned and versioned buckets. An audit compares a migrating bucket's catalog rows
+//! with a listing of its source bucket.
 
 use std::time::Duration;
 
@@ -10,13 +11,13 @@ use vaultaire_proto::row::source_bucket::AdoptionMode;
 
 use crate::{KEYS_AT_ONCE, MigrationState};
 
-/// Most forwarded writes have got their rows by then, and need not count as differences.
+/// The delay before a difference is checked again. By then, most forwarded writes have updated their rows.
 pub const NOTED_AFTER: Duration = Duration::from_secs(2);
 
-/// So many keys are looked at singly in one step.
+/// The most keys that one step checks individually.
 pub const SUSPECTS_MAX: usize = 1000;
 
-/// What records a step of a comparison.
+/// The catalog change that records a step. A clean, complete audit during indexing begins the cutover.
 pub fn conclude(
     migration: &MigrationState<'_>,
     mut audit: Audit,
@@ -30,7 +31,7 @@ pub fn conclude(
     MigrationChange::Audited { audit, is_over }
 }
 
-/// The outcomes that there are, in order.
+/// Runs the futures concurrently, and collects their `Some` results in order.
 pub fn all<T, F: Future<Output = Result<Option<T>, Error>>>(
     work: impl Iterator<Item = F>,
 ) -> impl Future<Output = Result<Vec<T>, Error>> {

@@ -1,4 +1,5 @@
-//! Leads one bucket through its modes, and tells in its row what is in the way.
+//! Drives one migrating bucket through its modes, from indexing to the finish or the rollback, and records any obstacle
+//! in the bucket's row for `adopt status`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +31,8 @@ use crate::{MigrationState, PAUSE, audit, unanswered, write_back};
 /// Requests to a store cost money, so the pause doubles with each failure.
 const BACKOFF: Backoff = Backoff::new(PAUSE, Duration::from_secs(300));
 
-/// Then a store that does not answer keeps the ownership marker, and the bucket goes on without it.
+/// After this many failures, the ownership marker (the file that names this cluster) is left in an unresponsive source
+/// bucket, and the migration proceeds.
 const OWNERSHIP_MARKER_FAILURES_MAX: u32 = 4;
 
 const AUDITED_EVERY_MS: u64 = 7 * 24 * 60 * 60 * 1000;
@@ -71,7 +73,7 @@ impl MigrationController {
                 sleep(PAUSE).await;
                 continue;
             };
-            // Every command of an operator changes one of the two, and so ends a rest.
+            // Every operator command changes one of these two values, and so ends a backoff.
             let mut orders = (migration.row().generation, migration.migration.clone());
             if rest
                 .as_ref()
@@ -143,7 +145,8 @@ impl MigrationController {
         Ok(if collected == Progress::Idle { audited } else { collected })
     }
 
-    /// No shard takes a new original in this mode, so totals without one stay true.
+    /// One step of finishing the migration. In this mode no shard indexes further source objects, so a count of zero
+    /// unmoved objects stays true.
     async fn part(
         &mut self,
         context: &WorkerContext,
@@ -156,7 +159,8 @@ impl MigrationController {
             Err(_) => Owned,
             Ok(()) if terms.is_store_gone => Parted,
             Ok(()) if totals.stale_objects > 0 && !terms.keeps_originals => {
-                // Only a comparison after the last deletion shows what the deleted objects hid.
+                // Deleted objects may have hidden others from the listing, which only an audit after the last deletion
+                // shows.
                 if audit.as_ref().is_none_or(|audit| !audit.after.is_empty()) {
                     migration.change(MigrationChange::BeginAudit).await?;
                 }
@@ -168,7 +172,7 @@ impl MigrationController {
             Ok(()) if audit.is_some() => {
                 return audit::advance(migration, &mut self.listings, &mut self.upload_wait).await;
             }
-            // The operator may have chosen to keep the originals after `finish`.
+            // After `finish`, the operator may have chosen to keep the source objects.
             Ok(()) => match migration.doubt_completeness(&totals).await? {
                 Some(doubt) => return Ok(Progress::Held(doubt)),
                 None => Parted,
@@ -208,7 +212,7 @@ impl MigrationController {
     }
 }
 
-/// Returns the obstacle that the bucket's row has afterwards.
+/// Records the outcome of a step, and returns the obstacle that the bucket's row has afterwards.
 async fn report(migration: &MigrationState<'_>, outcome: &Result<Progress, Error>) -> String {
     let obstacle = match outcome {
         Ok(Progress::Made | Progress::Idle) => String::new(),

@@ -1,5 +1,5 @@
-//! Verifies the cluster's copies of moved objects before a bucket gives up their originals, and keeps
-//! track of the originals that must stay. `remains` does the deleting.
+//! Verifies the cluster's copies of migrated objects before their originals (the objects in the source bucket) are
+//! given up, and tracks the originals that must stay. `remains` deletes the others.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,8 @@ use crate::{FRESH, KEYS_AT_ONCE, MigrationState, PAUSE};
 const BACKOFF: Backoff = Backoff::new(PAUSE, Duration::from_secs(3600));
 const REMEMBERED_MAX: usize = 20_000;
 
-/// Originals whose copies could not be verified. A key that is forgotten is only checked earlier.
+/// The backoffs of originals whose copies could not be verified. A key that is dropped from here is only rechecked
+/// sooner.
 #[derive(Default)]
 pub struct KeptOriginals(BTreeMap<ObjectKey, FailedCheck>);
 
@@ -35,11 +36,11 @@ struct FailedCheck {
     at: Instant,
 }
 
-/// The pass over all moved objects of a bucket that finishes and keeps its originals. No deletion checks
-/// these, and the operator may close the store afterwards.
+/// The final check of all moved objects, when a migration finishes without deleting its originals. No deletion has
+/// verified these copies, and the operator may close the source afterwards.
 #[derive(Default)]
 pub struct FinalCheck {
-    /// Of the bucket. Each `finish` has its own, and starts the pass again.
+    /// The bucket's generation. Each `finish` has its own, and restarts the check.
     generation: Option<u64>,
     cursors: Vec<(GroupId, String)>,
     /// In a versioned bucket, the last key that was checked. None: no key is left.
@@ -67,7 +68,7 @@ impl KeptOriginals {
         self.find(row).is_some_and(|check| check.at.elapsed() < check.pause)
     }
 
-    /// What `adopt status` says about the first of these keys that is kept.
+    /// The message for `adopt status` about the first of these keys whose original is kept.
     pub fn obstacle(&self, rows: &[PendingWriteBack]) -> Option<String> {
         rows.iter().find_map(|row| Some(still_needed(&row.key, &self.find(row)?.reason)))
     }
@@ -84,7 +85,7 @@ impl FinalCheck {
             && self.versions_after.is_none()
     }
 
-    /// Checks the next keys. After an error the same keys come again.
+    /// Checks the next keys. After an error the same keys are checked again.
     pub async fn advance(&mut self, migration: &MigrationState<'_>) -> Result<Progress, Error> {
         let bucket = migration.row();
         if self.generation != Some(bucket.generation) {
@@ -163,10 +164,10 @@ async fn check_kept(migration: &MigrationState<'_>, key: &ObjectKey) -> Result<(
     }
 }
 
-/// Makes a damaged object an original again. That cancels a `finish`.
+/// Points an object whose copy is damaged back at its original in the source bucket. That cancels a `finish`.
 pub async fn revert(migration: &MigrationState<'_>, damaged: DamagedCopy) -> Result<(), Error> {
     if migration.mode == AdoptionMode::Parting {
-        // A bucket that stays in this mode keeps showing why it cannot finish.
+        // Checked first: if the original is gone, the bucket stays in this mode and keeps showing why it cannot finish.
         migration.bucket.find_original(&damaged).await.map_err(failed)?;
         cancel_finish(migration).await?;
     }
@@ -176,7 +177,7 @@ pub async fn revert(migration: &MigrationState<'_>, damaged: DamagedCopy) -> Res
 
 async fn cancel_finish(migration: &MigrationState<'_>) -> Result<(), Error> {
     match migration.enter(Some(AdoptionMode::Owned)).await {
-        // Another key of the same batch was first. The shard checks the mode anyway.
+        // Another key of the same batch has already cancelled the finish. The shard checks the mode anyway.
         Ok(()) | Err(Error::Rejected { .. }) => Ok(()),
         Err(error) => Err(error),
     }

@@ -1,9 +1,10 @@
-//! The step from an audit without a difference to a migrating bucket.
+//! The cutover of a migration, after which the catalog is authoritative instead of the source bucket. It follows an
+//! audit (a comparison of the two) that found no difference.
 //!
-//! The audit has not seen the writes that nodes are still forwarding. Each of those has a *permit* in a
-//! shard. The controller closes a *fence*, after which no shard grants one, and waits until none is left.
-//! A node releases its permit once the rows show the write. If the node fails, the permit expires, and
-//! the controller makes the rows follow its keys.
+//! The audit has not seen the writes that nodes are still forwarding to the source bucket. Each such write has a
+//! *permit*, which is a row in a shard. The controller closes a *fence*, after which no shard grants permits, and waits
+//! until none is left. A node releases its permit once the rows show the write. If the node fails, the permit expires,
+//! and the controller indexes its keys again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,7 +25,7 @@ use crate::{FRESH, KEYS_AT_ONCE, MigrationState};
 
 const PAGE: usize = 256;
 
-/// Other writes do not wait for one that takes longer. A failed node's permits expire before.
+/// The longest time that writes are blocked for one slow forwarded write. A failed node's permits expire sooner.
 const HOLD_MS_MAX: u64 = PERMIT_MS + PERMIT_MS / 2;
 
 const DRAIN_PAUSE: Duration = Duration::from_millis(100);
@@ -35,7 +36,7 @@ const UNFENCED_WAIT: Duration = Duration::from_secs(2);
 /// The oldest permits of each shard.
 pub struct Permits(Vec<(GroupId, WritePermit)>);
 
-/// Holds writes after an audit that has found no difference.
+/// Blocks writes after an audit that has found no difference.
 pub async fn begin(
     migration: &MigrationState<'_>,
     audit: Audit,
@@ -60,13 +61,13 @@ pub async fn begin(
     Ok(Progress::Made)
 }
 
-/// Ends the hold: by owning the bucket, or by admitting writes again.
+/// Ends the write block, by completing the cutover or by abandoning this attempt.
 pub async fn finish(
     migration: &MigrationState<'_>,
     audit: &Audit,
     uploads: &mut UploadWait,
 ) -> Result<Progress, Error> {
-    // The hold may be newer than the generation that is known to be settled.
+    // The write block may be newer than the bucket generation that all shards are known to have applied.
     let row =
         queries::bucket_by_id(migration.proposer.catalog(), FRESH, migration.row().id).await?;
     if row.is_none_or(|row| row.generation != migration.row().generation) {
@@ -139,7 +140,7 @@ impl Permits {
         stream::iter(work).buffered(KEYS_AT_ONCE).try_collect().await
     }
 
-    /// What `adopt status` says about a write that is too slow to hold the others for.
+    /// The message for `adopt status` about a forwarded write that is too slow to block the others for.
     fn slow_write(&self, migration: &MigrationState<'_>) -> Option<String> {
         let now = migration.proposer.clock().now();
         let (_, oldest) = self.0.first()?;

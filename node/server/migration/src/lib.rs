@@ -1,12 +1,12 @@
-//! The work on adopted buckets that the cluster owns. The leader of the control group runs a controller for each. All
-//! that is to do is in the rows and every command is a compare-and-set, so a controller may die, or have a twin.
+//! Migrates adopted buckets from their source bucket at another provider into the cluster. The control group's leader
+//! runs a controller for each. All pending work is in the catalog and every command is a compare-and-set, so a
+//! controller can crash, and two can overlap.
 //!
-//! In reading order: `orders` (what operators ask for), `remaining` (lists what is left to do), `controller` (what
-//! follows in each mode), `audit` (makes the rows, and compares them with the source bucket's `listings`),
-//! `cutover` (makes the rows the truth), `uploads` (delays that for multipart uploads), `copies` (verifies what has
-//! moved), `remains` (deletes there), `write_back` (writes back). Originals move to tiers by the `tiers::mover`.
-//! For a versioned bucket,
-//! `versions` has the audit and `rollback` the way back.
+//! In reading order: `orders` (operator commands), `remaining` (lists the remaining work), `controller` (the step for
+//! each mode), `audit` (indexes the source bucket, and compares the rows with its `listings`), `cutover` (makes the
+//! catalog authoritative), `uploads` (delays that for multipart uploads), `copies` (verifies moved objects), `remains`
+//! (deletes source objects), `write_back` (the rollback). `tiers::mover` copies the data. For a versioned bucket,
+//! `versions` has the audit and `rollback` the rollback.
 
 pub mod orders;
 pub mod remaining;
@@ -53,10 +53,10 @@ pub const PAUSE: Duration = Duration::from_secs(1);
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// Far below what S3 allows for a prefix, which clients need too.
+/// Concurrent requests to the source bucket. Far below S3's limit for a prefix, which clients share.
 const KEYS_AT_ONCE: usize = 32;
 
-/// After so long a controller reads the mode again.
+/// After this long, a controller reads the bucket's mode again.
 const STEP_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -66,7 +66,7 @@ pub struct MigrationControllers {
     running: BTreeMap<BucketId, AbortOnDropHandle<()>>,
 }
 
-/// An adopted bucket at one moment, at which all shards know its mode.
+/// A snapshot of an adopted bucket, taken when all shards have applied its mode.
 #[derive(Debug)]
 pub struct MigrationState<'a> {
     proposer: &'a Proposer,
@@ -107,7 +107,7 @@ impl MigrationControllers {
     }
 }
 
-/// The adopted buckets that have rows, and how many of them have an obstacle. It reads a page a second.
+/// The adopted buckets that have catalog rows, and how many of them have an obstacle. Reads one page per second.
 async fn with_rows(proposer: &Proposer) -> Result<(BTreeSet<BucketId>, u64), Error> {
     let (catalog, stale) = (proposer.catalog(), Consistency::Stale);
     let (mut found, mut held, mut after) = (BTreeSet::new(), 0, None);
@@ -181,7 +181,7 @@ impl<'a> MigrationState<'a> {
         Ok(())
     }
 
-    /// Fails if the bucket has changed since it was read.
+    /// Changes the bucket's mode. Fails if the bucket has changed since it was read.
     async fn enter(&self, mode: Option<AdoptionMode>) -> Result<(), Error> {
         self.change(MigrationChange::Mode { generation: self.row().generation, mode }).await?;
         tracing::info!(bucket = %self.row().name, ?mode, "an adopted bucket has changed its mode");
@@ -192,8 +192,8 @@ impl<'a> MigrationState<'a> {
         OwnershipMarker::new(self.proposer.catalog().cluster(), self.row().id)
     }
 
-    /// Fails unless the source bucket is this very cluster's. Rows that were restored may be older than what it has.
-    /// A versioned source bucket is never changed, and needs no ownership marker.
+    /// Fails unless the source bucket's ownership marker names exactly this cluster: after a restore, the rows may be
+    /// older than the source bucket. A versioned source bucket is never changed, and needs no marker.
     async fn check_ownership_marker(&self) -> Result<(), Error> {
         if self.is_versioned() {
             return Ok(());

@@ -1,4 +1,5 @@
-//! Keeps an audit's listing of the source bucket open from one step to the next.
+//! Keeps the listing of a source bucket open between the steps of an audit, which compares that bucket with the
+//! catalog.
 //!
 //! MinIO answers each new listing by walking the rest of the bucket in the background for minutes. With
 //! a new listing for each step, dozens of these walks would load its drives at once.
@@ -56,7 +57,7 @@ pub struct Pages<T> {
     _task: AbortOnDropHandle<()>,
 }
 
-/// The current objects of a source bucket, checked for S3's order.
+/// The current objects of a source bucket. The listing is checked to be in S3's key order.
 pub struct Objects {
     pages: Pages<ListedOriginal>,
     unread: VecDeque<Listed>,
@@ -70,13 +71,15 @@ impl<L> Default for Paused<L> {
 }
 
 impl<L> Paused<L> {
-    /// None: the audit is not where the listing has stopped, as after a failed or repeated step.
+    /// Takes the paused listing. `None`: the audit is not where the listing stopped, as after a failed or repeated
+    /// step.
     pub fn resume(&mut self, audit: &Audit) -> Option<L> {
         let (position, since, listing) = self.0.take()?;
         (position == Position::of(audit) && since.elapsed() <= PAUSE_MAX).then_some(listing)
     }
 
-    /// An audit without progress must see what the source bucket has at its next step, so it keeps nothing.
+    /// Pauses a listing. If the audit made no progress, the listing is dropped, so that the next step sees current
+    /// data.
     pub fn keep(&mut self, audit: &Audit, listing: L) {
         let has_progress = !audit.after.is_empty();
         self.0 = has_progress.then(|| (Position::of(audit), Instant::now(), listing));
@@ -184,7 +187,7 @@ impl Objects {
     }
 }
 
-/// A migration lasts only for one step.
+/// A separate handle for the listing task, because a `MigrationState` lasts only for one step.
 async fn own_handle(migration: &MigrationState<'_>) -> Result<MigratingBucket, Error> {
     migration.migrator.open(migration.row().clone()).await.map_err(failed)
 }

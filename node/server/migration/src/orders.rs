@@ -1,4 +1,6 @@
-//! What operators ask of a bucket that the cluster owns, or is to own. A controller does what takes time.
+//! The operator commands of a migration, such as starting, rolling back and finishing it. They validate the request and
+//! change the bucket's row, and the `controller` does the long-running work. An *original* is an object whose data is
+//! still in the source bucket.
 
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::error::Error;
@@ -25,16 +27,16 @@ const VERSIONS_ARE_KEPT: &str = "a migration never deletes from a versioned sour
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OwnOptions {
-    /// None: as before.
+    /// `None` leaves the setting unchanged.
     pub keeps_originals: Option<bool>,
-    /// The bucket does not take over its source bucket's rules for keys.
+    /// Whether keys are compared exactly, instead of being normalized as the source bucket does.
     pub has_exact_keys: bool,
-    /// None: as before.
+    /// `None` leaves the setting unchanged.
     pub accepts_unverified: Option<bool>,
 }
 
 impl MigrationState<'_> {
-    /// Claims the source bucket, also anew, and compares it with the rows.
+    /// Starts a migration, or claims its source bucket again, and has that bucket compared with the catalog.
     pub async fn own(&self, options: OwnOptions) -> Result<(), Error> {
         self.check_not_parted()?;
         let begins = matches!(self.mode, ReadOnly | Shared | Clearing);
@@ -49,7 +51,7 @@ impl MigrationState<'_> {
         let MigrationTerms { checks_writes, checks_deletions, .. } =
             if versions.is_some() || self.is_versioned() {
                 self.check_versions(options).await?;
-                // Nothing is written there, so no condition can be ignored.
+                // A versioned source bucket is never written, so it cannot ignore a conditional request.
                 MigrationTerms {
                     checks_writes: true,
                     checks_deletions: true,
@@ -195,13 +197,14 @@ impl MigrationState<'_> {
         match self.mode {
             Indexing => self.enter(Some(Clearing)).await,
             Owned | Parting => self.enter(Some(Returning)).await,
-            // The controller then tries again at once, however long it meant to pause.
+            // Clearing the obstacle makes the controller retry at once, whatever its backoff.
             Returning => self.change(MigrationChange::Obstacle(String::new())).await,
             ReadOnly | Shared | Closing | Clearing | Parted => self.check_not_parted(),
         }
     }
 
-    /// Makes it an ordinary bucket, once its source bucket is emptied and has nothing unknown.
+    /// Ends the migration and makes the bucket an ordinary one, once its source bucket is emptied and has no unknown
+    /// objects.
     pub async fn finish(&self, is_store_gone: bool) -> Result<(), Error> {
         let name = &self.row().name;
         if !matches!(self.mode, Owned | Parting) {
@@ -222,8 +225,8 @@ impl MigrationState<'_> {
         if self.mode == Owned { self.enter(Some(Parting)).await } else { Ok(()) }
     }
 
-    /// What finishing cannot prove about a source bucket that is not emptied, and whose listings may be
-    /// incomplete. That includes every store that is not identified.
+    /// A warning that unlisted objects may be missed, for a source bucket that is not emptied and whose listings may be
+    /// incomplete. That includes every unidentified provider.
     pub fn unlisted_warning(&self) -> Option<String> {
         let is_kept = self.is_versioned() || self.migration.terms.keeps_originals;
         (is_kept && !self.bucket.lists_completely()).then(|| {
@@ -327,7 +330,8 @@ impl MigrationState<'_> {
         self.change(MigrationChange::ReleaseDeletionGuard(until)).await
     }
 
-    /// The first out-of-band writes below a prefix, from a key on.
+    /// Lists a page of out-of-band writes (changes made directly in the source bucket) under a prefix, starting at a
+    /// key.
     pub async fn out_of_band_writes(
         &self,
         prefix: &str,
@@ -355,7 +359,7 @@ impl MigrationState<'_> {
         Ok(all)
     }
 
-    /// A key stays an out-of-band write if it is busy, or was changed again.
+    /// Resolves out-of-band writes. A key stays unresolved if it is busy, or was changed again.
     pub async fn resolve(
         &self,
         out_of_band_writes: &[OutOfBandWrite],

@@ -1,10 +1,10 @@
 //! The result of one step of a migration.
 
-/// What has come of a step that did not fail.
+/// The outcome of a step that did not fail.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Progress {
     Made,
     Idle,
-    /// Something else must happen first, and it costs nothing to look again.
+    /// The step must wait for the given reason, and checking again costs nothing.
     Held(String),
 }

@@ -10,7 +10,7 @@ use crate::MigrationState;
 
 #[derive(Debug)]
 pub struct RemainingPage {
-    /// It may be empty although more pages follow.
+    /// The objects of this page. There may be none although more pages follow.
     pub objects: Vec<ListedObject>,
     /// None: this is the last page.
     pub continues_after: Option<String>,

@@ -1,6 +1,6 @@
-//! Deletes at a source bucket what was moved, replaced or deleted here. It obeys all that the collector of garbage
-//! does: the drain, the time for backups, a pause, the rate and a mass-deletion guard. An original goes only after
-//! its copy was verified.
+//! Deletes the objects in a migration's source bucket (originals) that the cluster has moved, replaced or deleted. It
+//! obeys the same limits as garbage collection: `gc.drain`, backup retention, a pause, the rate limit and a
+//! mass-deletion guard. A moved object's original is deleted only after the cluster's copy was verified.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,7 @@ use crate::{FRESH, KEYS_AT_ONCE, MigrationState, STEP_MAX, unanswered};
 
 const PAGE: usize = 256;
 
-/// Deletions may be held for days, and each look at the rules costs a request.
+/// How long a finding of event notifications is cached. Deletions may wait for days, and each check costs a request.
 const LISTENERS_ASSUMED_FOR: Duration = Duration::from_secs(10);
 
 const ARCHIVED: &str = "its copy is in an archive; restore it, or run `vaultaire adopt NAME --keep-originals` before `adopt finish`";
@@ -38,7 +38,7 @@ pub struct Deleter {
     listeners_seen: Option<Instant>,
 }
 
-/// What became of one key.
+/// The outcome for one key.
 enum Deletion {
     Done,
     /// The key or the bucket has changed.
@@ -58,7 +58,7 @@ impl Deleter {
         }
     }
 
-    /// Deletes a page of what is due in each shard.
+    /// Deletes one page of due source objects for each shard.
     pub async fn collect(
         &mut self,
         context: &WorkerContext,
@@ -98,7 +98,7 @@ impl Deleter {
         Ok(self.kept.obstacle(&due).map_or(progress, Progress::Held))
     }
 
-    /// Whether applications would hear of deletions at the source bucket.
+    /// Whether the source bucket's event notifications would report these deletions to applications.
     async fn has_listeners(&mut self, migration: &MigrationState<'_>) -> Result<bool, Error> {
         if self.listeners_seen.is_some_and(|at| at.elapsed() < LISTENERS_ASSUMED_FOR) {
             return Ok(true);
@@ -139,7 +139,7 @@ impl Deleter {
         Ok(due)
     }
 
-    /// Deletes a batch, all at once.
+    /// Deletes a batch concurrently.
     pub async fn delete(
         &mut self,
         context: &WorkerContext,
@@ -249,7 +249,7 @@ async fn delete_verified(
     Ok(if is_deleted { Deletion::Done } else { Deletion::Skipped })
 }
 
-/// What has moved is deleted only once its copy is verified, so the mass-deletion guard does not count it.
+/// The bytes that the mass-deletion guard counts. Moved objects count as zero, since their copies are verified first.
 fn lost_bytes(row: &PendingWriteBack) -> u64 {
     row.stale_object
         .as_ref()

@@ -1,5 +1,6 @@
-//! The rollback of a versioned bucket. No store accepts a version with its id and date, so nothing is written
-//! back, and the rollback is possible only while clients have changed nothing since the cutover.
+//! Rolls back the migration of a versioned bucket. No store accepts a version with a given ID and date, so nothing is
+//! written back to the source bucket. The rollback is therefore possible only if clients have changed nothing since the
+//! cutover.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_data::data::source_buckets::failed;
@@ -14,14 +15,14 @@ use crate::{MigrationState, write_back};
 /// Checks that the source bucket still has each moved version, because a rollback deletes the copy here.
 #[derive(Debug, Default)]
 pub struct SourceCheck {
-    /// Of the bucket. Each rollback has its own, and starts the pass again.
+    /// The bucket's generation. Each rollback has its own, and restarts the check.
     generation: Option<u64>,
     /// The last key that was checked. None: no key is left.
     after: Option<String>,
 }
 
 impl SourceCheck {
-    /// Checks the next keys, and returns whether all are checked. After an error the same keys come again.
+    /// Checks the next keys, and returns whether all are checked. After an error the same keys are checked again.
     async fn advance(&mut self, migration: &MigrationState<'_>) -> Result<bool, Error> {
         let bucket = migration.row();
         if self.generation != Some(bucket.generation) {
@@ -73,7 +74,7 @@ pub async fn check_possible(migration: &MigrationState<'_>) -> Result<(), Error>
     )))
 }
 
-/// No shard accepts a write while the bucket is closing, so what is found in that mode stays true.
+/// One step of the rollback. No shard accepts writes in the `Closing` mode, so checks made in that mode stay valid.
 pub async fn step(
     migration: &MigrationState<'_>,
     source: &mut SourceCheck,

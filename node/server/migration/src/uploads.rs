@@ -1,5 +1,6 @@
-//! Delays a cutover for the multipart uploads that are open at a source bucket which must stay unchanged afterwards.
-//! Such an upload can end only before the cutover, because no store returns the data of its parts.
+//! Delays a migration's cutover while multipart uploads are open in a source bucket that must stay unchanged
+//! afterwards. Such an upload can be completed only before the cutover, because no store returns the data of uploaded
+//! parts.
 
 use vaultaire_proto::TimeMs;
 use vaultaire_proto::row::migration::Audit;
@@ -12,7 +13,7 @@ const WAIT_MS_MAX: u64 = 5 * 60 * 1000;
 /// An upload that began longer ago counts as abandoned.
 const AGE_MS_MAX: u64 = 24 * 60 * 60 * 1000;
 
-/// A new controller or a new audit waits again.
+/// The state of the wait. A new controller or a new audit starts the wait again.
 #[derive(Debug, Default)]
 pub struct UploadWait {
     /// When the audit began whose cutover has waited.
@@ -21,7 +22,7 @@ pub struct UploadWait {
 }
 
 impl UploadWait {
-    /// What `adopt status` says while the cutover waits. None: it can proceed.
+    /// The message for `adopt status` while the cutover waits. `None`: it can proceed.
     pub async fn obstacle(
         &mut self,
         migration: &MigrationState<'_>,

@@ -1,5 +1,5 @@
-//! The audit of a versioned bucket. As in `audit`, the first pass makes the rows and each later one compares
-//! them with a listing, but here the unit is the whole history of a key.
+//! The audit of a versioned bucket during its migration. As in `audit`, the first pass indexes the source bucket as
+//! catalog rows, and each later one compares the rows with a listing. Here the unit is a key's whole version history.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -26,12 +26,12 @@ use crate::{FRESH, MigrationState, STEP_MAX};
 /// A key whose rows differ from the source bucket before the cutover.
 struct Mismatch {
     key: ObjectKey,
-    /// Of the rows. The histories are not kept, since each can be long.
+    /// A hash of the key's rows. The histories are not kept, since each can be long.
     digest: u64,
 }
 
-/// Continues an audit for a while, and returns what records that. Leaves `audit` at the last key that it
-/// took from the listing.
+/// Continues an audit for a limited time, and returns the change that records the progress. Leaves `audit` at the last
+/// key that it took from the listing.
 pub async fn advance(
     migration: &MigrationState<'_>,
     listing: &mut Pages<History>,
@@ -141,7 +141,7 @@ async fn merge(
     Ok((suspects, false))
 }
 
-/// The keys that were changed directly at the source bucket. The rows follow forwarded writes by themselves.
+/// The keys that were changed directly in the source bucket. Forwarded writes update their own rows, and do not count.
 async fn confirm_all(
     migration: &MigrationState<'_>,
     suspects: Vec<ObjectKey>,
@@ -164,7 +164,7 @@ async fn examine(
     Ok((!seen.is_unchanged()).then(|| Mismatch { key, digest: history::digest(&seen.known) }))
 }
 
-/// `written` has the keys with a permit.
+/// Checks a differing key a second time. `written` has the keys with a forwarded write in progress (a permit).
 async fn confirm(
     migration: &MigrationState<'_>,
     first: Mismatch,

@@ -1,5 +1,6 @@
-//! The rollback: rounds over all pending write-backs, while clients make new ones. Once a round is short, writes
-//! wait for a last one. They never wait for an obstacle.
+//! Rolls back the migration of an unversioned bucket, by writing the cluster's changes back to the source bucket.
+//! Rounds over all pending write-backs repeat while clients create new ones. Once a round is short, writes are blocked
+//! for a last round. They are never blocked while an obstacle remains.
 
 use std::time::Duration;
 
@@ -20,12 +21,14 @@ use crate::{FRESH, KEYS_AT_ONCE, MigrationState, STEP_MAX};
 
 const PAGE: usize = 256;
 
-/// Small objects spend their time waiting for answers, and many clients may write them at once.
+/// Small objects are sent with more concurrency: they mostly wait for responses, and many clients may write them at
+/// once.
 const SMALL_BYTES_MAX: u64 = 1 << 20;
 const SMALL_AT_ONCE: usize = 128;
 const LARGE_AT_ONCE: usize = 8;
 
-/// Longer than writes wait, since a round is faster without them.
+/// The longest round that counts as short. It exceeds the write block, since a round is faster while writes are
+/// blocked.
 const SHORT_ROUND_MAX: Duration = Duration::from_secs(15);
 
 const REFUSALS_NAMED_MAX: usize = 10;
@@ -36,7 +39,7 @@ struct Round<'a> {
     context: &'a WorkerContext,
     migration: &'a MigrationState<'a>,
     limits: &'a MoveLimits,
-    /// The first of each. One key does not keep the others from going home.
+    /// The first obstacle and the first failure. One key does not keep the others from being written back.
     held: Option<String>,
     failure: Option<Error>,
     refused: Refusals,
@@ -50,7 +53,7 @@ struct Refusals {
     named: Vec<String>,
 }
 
-/// What a round does about a key.
+/// The action that a round takes for a key.
 enum Errand {
     Wait(String),
     /// The size is zero if the source bucket has the bytes already.
@@ -110,10 +113,11 @@ pub async fn step(
 
 impl Round<'_> {
     async fn run(mut self, deleter: &mut Deleter) -> Result<Progress, Error> {
-        // It replaces objects at the source bucket, and releases those here.
+        // A round replaces objects in the source bucket and releases the cluster's copies, so it obeys a pause of
+        // deletions.
         self.context.may_delete().await?;
         let (catalog, row) = (self.context.proposer.catalog(), self.migration.row());
-        // All shards go together, since clients are the faster ones if a round has many steps.
+        // All shards are processed together, because clients would outpace a round with many sequential steps.
         let mut cursors =
             Vec::from_iter(self.context.proposer.shards().map(|shard| (shard, String::new())));
         while !cursors.is_empty() {
@@ -138,7 +142,7 @@ impl Round<'_> {
             .map_or(Progress::Made, Progress::Held))
     }
 
-    /// The next pending write-backs of all shards. One that has no more loses its cursor.
+    /// The next pending write-backs of all shards. The cursor of a shard that has no more is removed.
     async fn next_page(
         &self,
         cursors: &mut Vec<(GroupId, String)>,
@@ -210,7 +214,7 @@ impl Round<'_> {
         Ok(Errand::Send { key: row.key, size_bytes: if is_there { 0 } else { head.size_bytes } })
     }
 
-    /// Why a key is left alone in this round.
+    /// Why a key is skipped in this round.
     async fn hindrance(
         &self,
         shard: GroupId,
@@ -245,7 +249,8 @@ impl Round<'_> {
     }
 }
 
-/// The store would not know an upload that was begun here. The mover ends those of moves.
+/// Reports an open multipart upload, which blocks the rollback because the source bucket would not know it. The mover
+/// ends its own uploads.
 pub async fn open_upload(migration: &MigrationState<'_>) -> Result<Option<String>, Error> {
     let list = ListUploads { bucket: migration.row().id, limit: 1, ..ListUploads::default() };
     let page = queries::list_uploads(migration.proposer.catalog(), FRESH, list).await?;

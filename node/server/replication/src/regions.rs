@@ -1,9 +1,9 @@
-//! Other regions: clusters that keep the same buckets.
+//! Asynchronous replication of buckets to other regions, which are separate clusters, and to other S3 services.
 //!
-//! Operators set `remotes` and `rules`. `apply` then writes a row for each version that is to go, and the
-//! `sender` on each shard's leader runs a `shipment` for each remote: its `board` says which rows are next,
-//! and a `transfer` sends one. `failback` decides when clients may return after an absence. The clients
-//! for remotes are in `region_clients`.
+//! Operators configure `remotes` and `rules`. `apply` then queues a row for each version to replicate. The `sender` on
+//! each shard's leader runs a `shipment` (a sending task) for each remote. Its `board` schedules the rows, and a
+//! `transfer` sends one. `failback` decides when clients may return to a region after an outage. The clients for
+//! remotes are in `region_clients`.
 
 pub mod remotes;
 pub mod rejoin;
@@ -46,7 +46,7 @@ use vaultaire_router::reader::ObjectReader;
 use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_runtime::health::ClusterHealth;
 
-/// What the calls about remotes and replication rules need.
+/// The context of the admin calls for remotes and replication rules.
 #[derive(Debug)]
 pub struct ReplicationContext {
     pub proposer: Proposer,

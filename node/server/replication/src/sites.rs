@@ -1,9 +1,9 @@
-//! Site replication on a node. `vaultaire_proto::site` has the entries that sites share, and `apply`
-//! decides all that happens to them.
+//! Site replication: clusters (sites) that share their buckets and identities. Each shared user, key, role or bucket is
+//! an *entry*, which `vaultaire_proto::site` defines and `apply` merges.
 //!
-//! Operators create a `token`, `join` with it, and manage sites and buckets in `manage`. The `worker` on
-//! the control group's leader runs a `puller` and a `comparison` for each other site, whose `service`
-//! answers. Sites only pull entries, so a backup that is restored for a test never changes the production sites.
+//! Operators create a `token`, `join` with it, and manage sites and buckets in `manage`. The `worker` on the control
+//! group's leader runs a `puller` and a `comparison` for each other site, whose `service` answers. Sites only pull
+//! entries, so a backup that is restored for a test never changes the production sites.
 
 pub mod token;
 pub mod join;

@@ -26,7 +26,7 @@ use crate::sites::entries::{FRESH, STALE};
 
 const TIMEOUT_DEFAULT_MS: u64 = 5 * 60 * 1000;
 
-/// A bucket's block is short by default, since no health check shows it.
+/// The default write block of a single bucket is short, since no health check shows it.
 const BUCKET_HOLD_DEFAULT_MS: u64 = 10_000;
 
 handlers! {

@@ -1,5 +1,5 @@
-//! Encrypts the objects of the access log and the learner where all new objects are encrypted: they
-//! name buckets and keys.
+//! Encrypts the internal objects of the access log and the tiering planner if the cluster encrypts all new objects,
+//! because they contain bucket names and object keys.
 
 use std::sync::Arc;
 
@@ -12,16 +12,16 @@ use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_storage::backend::{collect, one_chunk_stream};
 use vaultaire_storage::pipeline::encrypt::{self, MasterKey, Opener};
 
-/// Releases that know commands of this level can read encrypted objects of the log.
+/// The command level from which all nodes can read encrypted objects of the log.
 const ENCRYPTED_SINCE: u32 = 11;
 
-/// What is stored of an object, and how to read it.
+/// The stored bytes of an object, and the metadata needed to read them.
 pub struct EncryptedObject {
     pub stored: Bytes,
     pub blob_encryption: Option<BlobEncryption>,
 }
 
-/// Encrypts an object if all others are. `crc64nvme` is that of its bytes.
+/// Encrypts an object if the cluster encrypts all new objects. `crc64nvme` is the checksum of the plaintext.
 pub async fn encrypt(
     catalog: &dyn Catalog,
     keys: &Arc<KeyRing>,
@@ -44,7 +44,7 @@ pub async fn encrypt(
     Ok(EncryptedObject { stored: collect(stream).await?, blob_encryption })
 }
 
-/// `None`: they are not encrypted, or some node runs a release that reads the log as it is stored.
+/// The key for new objects. `None`: encryption is off, or some node runs a release that cannot decrypt the log.
 async fn key(catalog: &dyn Catalog, keys: &KeyRing) -> Result<Option<MasterKey>, Error> {
     let status = queries::cluster_status(catalog, Consistency::Stale).await?;
     if status.command_level < ENCRYPTED_SINCE || !keys.is_default().await.map_err(unknown)? {
@@ -63,7 +63,7 @@ fn unknown(error: vaultaire_router::error::Error) -> Error {
     Error::engine("the master keys", error.message())
 }
 
-/// The bytes of an object from what is stored of it.
+/// Returns the plaintext of an object from its stored bytes.
 pub async fn open(keys: &KeyRing, blob: &Blob, stored: Bytes) -> Result<Bytes, Error> {
     let Some(blob_encryption) = &blob.blob_encryption else { return Ok(stored) };
     let master = keys.get(blob_encryption.ring_key).await?;

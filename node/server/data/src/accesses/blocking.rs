@@ -1,4 +1,5 @@
-//! The learner computes and reads files without ever waiting, so all of its work runs off the runtime.
+//! Runs the tiering planner's computations and file reads on blocking threads, because they never yield to the async
+//! runtime.
 
 use futures::stream::{self, BoxStream};
 use vaultaire_cluster::error::Error;
@@ -10,7 +11,7 @@ use vaultaire_learner::spill::spool::Spool;
 pub async fn run<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, LearnerError> + Send + 'static,
 ) -> Result<T, Error> {
-    // A simulation has one thread, so that it can be repeated.
+    // A simulation runs on one thread, so that it is deterministic.
     if random::is_seeded() {
         return work().map_err(Error::simulation);
     }
@@ -19,7 +20,7 @@ pub async fn run<T: Send + 'static>(
     done.map_err(|error| Error::engine("the tiering planner", error))?.map_err(Error::simulation)
 }
 
-/// Changes a value, and hands it back.
+/// Modifies a value on a blocking thread, and returns it.
 pub async fn change<T: Send + 'static>(
     mut value: T,
     work: impl FnOnce(&mut T) -> Result<(), LearnerError> + Send + 'static,
@@ -27,7 +28,7 @@ pub async fn change<T: Send + 'static>(
     run(move || work(&mut value).map(|()| value)).await
 }
 
-/// The records of a file, so many at a time.
+/// Reads the records of a file in batches.
 pub fn batches<R: Record + Send + 'static>(
     spool: &Spool<R>,
     count: usize,

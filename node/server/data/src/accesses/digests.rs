@@ -1,5 +1,6 @@
-//! Keeps the digests that plans read: the cluster's access log with its moves, and those of adopted buckets.
-//! They lie in a folder that can be deleted at any time, encrypted by the key in `secrets.key`.
+//! Maintains the digests that the tiering planner reads. A digest is a local cache of an access log, sorted by object:
+//! of the cluster's own log, or of an adopted bucket's. It is updated by source, which is a group of log files such as
+//! one day. Digests are encrypted with the key in `secrets.key`, and their folder can be deleted at any time.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -24,16 +25,16 @@ use crate::accesses::{MOVES, PREFIX, upkeep};
 /// The name of the digest of the cluster's own log.
 pub const OF_CLUSTER: &str = "accesses";
 
-/// A part may have 16 MiB.
+/// Small, because one part of the log can be 16 MiB.
 const FETCHES_IN_FLIGHT: usize = 2;
 
-/// How often the log is listed again, if another node tidies it up while it is read.
+/// How many times the log is listed if another node merges or deletes its parts during the read.
 const LISTINGS_MAX: usize = 10;
 
-/// The journal and the tables are on the same disk, and need it more.
+/// The space that a digest must leave free for the journal and the tables, which are on the same disk.
 const FREE_BYTES_MIN: u64 = 1 << 30;
 
-/// A digest is at most so many times as large as its compressed log.
+/// The upper bound for the size of a digest, as a multiple of its compressed log.
 const GROWTH_MAX: u64 = 8;
 
 #[derive(Clone, Debug)]
@@ -42,14 +43,14 @@ pub struct Digests {
     pub cipher: Arc<SecretCipher>,
 }
 
-/// Whether a digest replaces the former one. Only the holder of the planner's lock may let it.
+/// Whether a new digest replaces the cached one. Only the holder of the planner's lock may replace it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keeping {
     Replaces,
     Temporary,
 }
 
-/// Adds a file to what is known of its source. The order of files does not matter.
+/// Adds a file's name and size to the fingerprint of its source. The order of files does not matter.
 pub fn add_fingerprint(sources: &mut Sources, source: String, (name, size_bytes): (&str, u64)) {
     let fingerprint = sources.entry(source).or_default();
     *fingerprint = fingerprint.wrapping_add(xxh3_64_with_seed(name.as_bytes(), size_bytes));
@@ -72,7 +73,8 @@ impl Digests {
         .await
     }
 
-    /// `added_bytes` is the size of the files that were read for it.
+    /// Completes a digest, and caches it if `keeping` and the free space allow. `added_bytes` is the size of the files
+    /// that were read for the update.
     pub async fn finish(
         &self,
         (name, keeping): (&str, Keeping),
@@ -97,7 +99,8 @@ impl Digests {
         has_room
     }
 
-    /// Removes all others, and the copies of the log that earlier releases kept. What stays is tried again.
+    /// Deletes all digests except `names`, and the copies of the log that earlier releases kept. The next call retries
+    /// failed deletions.
     pub fn keep_only(&self, names: &BTreeSet<String>) {
         for entry in fs::read_dir(&self.folder).into_iter().flatten().flatten() {
             let is_folder = entry.file_type().is_ok_and(|kind| kind.is_dir());
@@ -109,7 +112,7 @@ impl Digests {
         }
     }
 
-    /// Each day of the log is a source, with the moves that were stored on it.
+    /// Updates the digest of the cluster's own log. Each day is one source, which includes that day's tier moves.
     pub async fn of_cluster(&self, objects: &InternalBucket) -> Result<Digest, Error> {
         let recipe = Recipe { source: day_of, add: add_part };
         for _ in 0..LISTINGS_MAX {
@@ -130,7 +133,7 @@ impl Digests {
         ))
     }
 
-    /// None: objects were deleted after they had been listed.
+    /// Updates a digest from the listed log objects. `None`: some were deleted after the listing.
     pub async fn of_parts(
         &self,
         objects: &InternalBucket,
@@ -160,7 +163,7 @@ impl Digests {
         let mut fetched = fetches.buffered(FETCHES_IN_FLIGHT);
         while let Some((source, key, bytes)) = fetched.next().await {
             match bytes {
-                // Waiting for a part that is lost for good would end all planning.
+                // Waiting for a permanently lost part would block all planning.
                 Err(error) if is_lost(&error) => {
                     tracing::warn!(%key, %error, "a part of the access log is lost")
                 }
@@ -178,7 +181,7 @@ impl Digests {
     }
 }
 
-/// Such as `2026/12/24`.
+/// The date in the key of a log object, such as `2026/12/24`.
 fn day_of(key: &str) -> String {
     let day = key.split_once('/').and_then(|(_, rest)| rest.rsplit_once('/'));
     day.map_or("", |(day, _)| day).to_owned()

@@ -1,5 +1,5 @@
-//! The access history that tiering plans and analytics share, and the rule for which node does their
-//! nightly work: the node that plans keeps the digests, so the same node writes the inventories.
+//! The access history that tiering plans and analytics share, and the choice of the node that does their nightly work.
+//! The planning node holds the digests (local caches of the access log), so it also writes the inventories.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub struct AccessHistory {
 /// Planning starts this long after midnight. By then other nodes have stored the end of their day.
 pub const GRACE_S: u64 = 15 * 60;
 
-/// The Raft learner that does the nightly work, if there is any.
+/// The non-voting member that does the nightly work, if the cluster has one.
 pub async fn first_learner(catalog: &dyn Catalog) -> Result<Option<NodeId>, Error> {
     let nodes = queries::nodes(catalog, Consistency::Stale).await?.into_iter();
     let learners =

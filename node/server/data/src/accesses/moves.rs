@@ -1,5 +1,5 @@
-//! The moves between tiers and the restores that a cluster has made, as its workers noted them. What
-//! they cost is not worked out here.
+//! Reads and writes the records of tier moves and archive restores that workers add to the access log. Their cost is
+//! computed elsewhere.
 
 use std::collections::HashMap;
 use std::io::{self, Write};
@@ -9,9 +9,9 @@ use vaultaire_learner::digest::own::MoveNotes;
 use vaultaire_learner::logs::{Log, Renewal};
 use vaultaire_learner::stock::StockedObject;
 
-/// Reads a line of JSON with the second, bucket and key. Then comes the tier of a move, or the second at which a
-/// restored copy expires, or nothing if a first copy has arrived. A move that a plan has inferred ends with `true`, so
-/// earlier releases skip it. None: it is another line.
+/// Parses a JSON line that begins with a time in seconds, a bucket and a key. These are followed by the tier of a move,
+/// by the expiry time of a restored copy, or by nothing for the arrival of an object's first copy. A move that a plan
+/// inferred ends with `true`, so that earlier releases skip it. Returns `None` for any other line.
 pub fn parse(line: &str) -> Option<(u64, String, String, Note)> {
     let moved = || {
         serde_json::from_str(line)
@@ -32,7 +32,7 @@ pub fn parse(line: &str) -> Option<(u64, String, String, Note)> {
     moved().or_else(restored).or_else(arrived).or_else(inferred).ok()
 }
 
-/// All of them at once, by bucket and key, as `simulate --cluster` needs them.
+/// All recorded moves and restores in memory, by bucket and key, for `simulate --cluster`.
 #[derive(Debug, Default)]
 pub struct RecordedMoves(HashMap<(String, String), MoveNotes>);
 
@@ -43,7 +43,7 @@ impl RecordedMoves {
         }
     }
 
-    /// Tells a log of the restores and the arrivals of its objects.
+    /// Adds the recorded restore and arrival times to the objects of `log`.
     pub fn add_to(&self, log: &mut Log) {
         for object in (0_u32..).take(log.names.objects.len()) {
             let name = (log.names.bucket(object).to_owned(), log.names.key(object).to_owned());
@@ -53,7 +53,7 @@ impl RecordedMoves {
         }
     }
 
-    /// Adds the last move and restore of an object where only the object tells them.
+    /// Adds an object's last move and restore from its own metadata, if the records lack them.
     pub fn complete(&mut self, bucket: &str, object: &StockedObject, hot: &str) {
         if object.sent.is_some() || object.restored.is_some() {
             self.0
@@ -67,7 +67,7 @@ impl RecordedMoves {
         self.0.get(&(bucket.to_owned(), key.to_owned())).map_or(&[], |notes| &notes.steps)
     }
 
-    /// Every move: the second, the bucket and key, and the new tier.
+    /// Every move, as its time in seconds, its bucket and key, and its new tier.
     pub fn all(&self) -> impl Iterator<Item = (u64, (&str, &str), &str)> {
         self.0.iter().flat_map(|((bucket, key), notes)| {
             let name = (bucket.as_str(), key.as_str());

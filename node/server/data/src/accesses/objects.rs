@@ -1,5 +1,5 @@
-//! Access to the internal bucket of the access log and the learner. Its objects are ordinary ones,
-//! but are written and read without S3.
+//! Reads and writes the internal bucket, which holds the access log and the tiering planner's files. Its objects are
+//! ordinary ones, but are accessed without the S3 front end.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ use crate::backends::blob_copy;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// How often a write is tried if backends fail.
+/// How many times a write is attempted if backends fail.
 const PUT_ATTEMPTS: usize = 3;
 
 #[derive(Clone, Debug)]
@@ -138,7 +138,7 @@ impl InternalBucket {
             let backend = self.registry.get(*id)?;
             let body = one_chunk_stream(stored.clone());
             let written = backend.put(&backend_key, &attributes, Some(size_bytes), body).await;
-            // The next attempt passes it over.
+            // Records the failure, so that the next attempt skips this backend.
             written.inspect_err(|error| self.targets.note(*id, error))?;
         }
         let crc64nvme = if blob_encryption.is_some() { sums(&stored).1 } else { crc64nvme };
@@ -184,7 +184,7 @@ impl InternalBucket {
         for copy in self.targets.read_order(&self.registry, &blob) {
             match self.read(&blob, copy).await {
                 Ok(bytes) => return Ok(Some(bytes)),
-                // Prefer to report a copy that may come back over one that is lost.
+                // Report a temporary failure in preference to a permanent loss.
                 Err(error) if !is_lost(&error) || failed.is_none() => failed = Some(error),
                 Err(_) => {}
             }
@@ -192,7 +192,7 @@ impl InternalBucket {
         Err(failed.unwrap_or(Error::UnexpectedAnswer { question: "the copies of an object" }))
     }
 
-    /// Reads a part of a log that was just listed. None: it is lost for good.
+    /// Reads a log object that was just listed. `None`: its data is permanently lost.
     pub async fn get_listed(&self, key: &ObjectKey) -> Result<Option<Bytes>, Error> {
         let Some(bucket) = self.bucket().await? else { return Ok(None) };
         match self.get(&bucket, key).await {
@@ -282,7 +282,7 @@ pub fn parse_key(name: &str) -> Result<ObjectKey, Error> {
     ObjectKey::parse(name).map_err(|invalid| Error::Usage(invalid.to_string()))
 }
 
-/// Whether an object is lost for good, so that a retry is useless.
+/// Whether the error means that an object is permanently lost, so that a retry is useless.
 pub fn is_lost(error: &Error) -> bool {
     matches!(error, Error::Storage(error) if matches!(error.class(), Class::Missing | Class::Corrupt))
 }

@@ -17,7 +17,7 @@ use vaultaire_proto::row::Bucket;
 use super::objects::{InternalBucket, ListedObject};
 use super::{MOVES, PREFIX};
 
-/// The name of a merged day. It sorts after the parts of the day.
+/// The file name of a day's merged object. It sorts after the parts of the day.
 const WHOLE: &str = "whole";
 
 /// A day is merged this long after its end: by then nodes have stored their lines, or lost them.
@@ -39,7 +39,7 @@ pub fn current(listed: Vec<ListedObject>) -> Vec<ListedObject> {
     listed.into_iter().filter(|one| is_whole(one) || !whole.contains(day_of(one))).collect()
 }
 
-/// Merges and deletes what is due. `now` is a time of the log.
+/// Merges and deletes the days that are due. `now` is a time on the log's clock.
 pub async fn run(objects: &InternalBucket, now: TimeMs) -> Result<(), Error> {
     let Some(bucket) = objects.bucket().await? else { return Ok(()) };
     let now_s = now.0 / 1000;
@@ -75,7 +75,7 @@ enum DayAction {
     Keep,
 }
 
-/// Decides about the day at `index` of all `days`, the oldest first.
+/// Chooses the action for the day at `index` among `days` days, where 0 is the oldest.
 fn day_action(index: usize, days: usize, is_over: bool) -> DayAction {
     if index < days.saturating_sub(DAYS_MAX) {
         DayAction::Delete

@@ -1,4 +1,4 @@
-//! Stores the lines of the access log every few minutes, or earlier if there are many.
+//! Writes this node's buffered access log lines to the internal bucket every few minutes, or earlier if there are many.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub struct AccessLogWriter {
     next: Instant,
 }
 
-/// A run of a node, from its start to its end. It is part of the names.
+/// Identifies one run of a node's process. It is included in the names of log parts.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeRun {
     pub node: NodeId,
@@ -60,8 +60,8 @@ impl AccessLogWriter {
         }
     }
 
-    /// Stores all lines. The node also does this when it stops. What cannot be stored is dropped
-    /// and counted, so that a failure does not fill the memory.
+    /// Stores all buffered lines. The node also calls this when it stops. Lines that cannot be stored are dropped and
+    /// counted, so that a failure does not exhaust memory.
     pub async fn store(&mut self) {
         if self.notes.is_empty() {
             return;
@@ -78,7 +78,7 @@ impl AccessLogWriter {
         if !moves.is_empty() {
             let name = self.next_name(MOVES, "jsonl");
             if let Err(error) = self.objects.put(&bucket, &name, Bytes::from(moves)).await {
-                // Not much is lost: each object also records where it was sent last.
+                // Little is lost, because each object's metadata also records its last move.
                 tracing::warn!(%error, "tier moves could not be recorded");
             }
         }
@@ -99,7 +99,7 @@ impl AccessLogWriter {
 
     async fn write(&mut self, bucket: &Bucket, lines: Vec<u8>) -> Result<(), Error> {
         let failed = |why: String| Error::Engine { what: "gzip", why };
-        // Some hundred thousand lines take longer than a request may wait for its thread.
+        // Compressing some hundred thousand lines would block the requests on this thread for too long.
         let table = tokio::task::spawn_blocking(move || csv::compress_table(&lines)).await;
         let table = table.map_err(|error| failed(error.to_string()))?;
         let table = table.map_err(|error| failed(error.to_string()))?;
@@ -125,7 +125,7 @@ impl AccessLogWriter {
     }
 }
 
-/// Names sort by time, and no two are the same.
+/// The unique name of a log part. Names sort by time.
 fn part_name(now: TimeMs, NodeRun { node, incarnation }: NodeRun, number: u64) -> String {
     let ms = i64::try_from(now.0).unwrap_or(i64::MAX);
     let time = chrono::DateTime::from_timestamp_millis(ms).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Restores that an operator asks for: what they cost at each speed, and the requests.
+//! Restores from archive tiers that an operator requests: estimates their cost at each speed, and commits the requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,16 +25,16 @@ const IN_FLIGHT: usize = 64;
 
 const DAY_MS: u64 = 24 * 3_600_000;
 
-/// Price books say what storage costs for a month.
+/// Converts the monthly storage prices of a price book to daily ones.
 const MONTH_DAYS: i128 = 30;
 
-/// The provider whose archive gives a blob up while it can be read, and bills the rest of its stay.
+/// The provider whose restore moves a blob out of the archive, and bills the rest of its minimum storage duration.
 const ABANDONS: &str = "Azure Blob Storage";
 
 /// What restoring some versions costs, by speed.
 #[derive(Clone, Debug, Default)]
 pub struct RestorePrices {
-    /// The sum in nano-dollars, the longest time in hours, and how many versions it is for.
+    /// For each speed: the cost in nano-dollars, the longest duration in hours, and the number of versions.
     speeds: BTreeMap<RestoreSpeed, (i128, u32, u64)>,
     versions: u64,
     pub unpriced: u64,
@@ -42,7 +42,7 @@ pub struct RestorePrices {
 }
 
 impl RestorePrices {
-    /// Adds a version that is in an archive now. A pack is restored whole, and once.
+    /// Adds a version that is currently archived. A pack is restored as a whole, so it is counted once.
     pub async fn add_stored(
         &mut self,
         ctx: &TiersContext,
@@ -63,7 +63,7 @@ impl RestorePrices {
         Ok(())
     }
 
-    /// The same without a look at the rows, as if it lay by itself.
+    /// Adds a version without querying the catalog, as if it were not in a pack.
     pub fn add(&mut self, book: Option<&Book>, version: &Version, days: u32, now: TimeMs) {
         let tier = version.tiered.as_ref().map(|tiered| tiered.tier.as_str());
         let priced = book.and_then(|book| Some((book, book.tiers.get(book.tier(tier?)?)?)));
@@ -83,7 +83,7 @@ impl RestorePrices {
         }
     }
 
-    /// What one speed costs, if every archive has it.
+    /// The cost and duration at one speed, if all archives involved offer it.
     pub fn of(&self, speed: RestoreSpeed) -> Option<(i64, u32)> {
         let (amount, hours, versions) = self.speeds.get(&speed)?;
         let nano_usd = i64::try_from(*amount).unwrap_or(i64::MAX);
@@ -101,7 +101,7 @@ impl RestorePrices {
     }
 }
 
-/// A speed as a price book names it. Azure's fast one is called `high`.
+/// Parses the name of a speed in a price book. Azure calls its fast speed `high`.
 fn speed_named(name: &str) -> Option<RestoreSpeed> {
     match name {
         "high" => Some(RestoreSpeed::Expedited),
@@ -109,7 +109,7 @@ fn speed_named(name: &str) -> Option<RestoreSpeed> {
     }
 }
 
-/// What is billed because a blob leaves its archive before its time.
+/// The early deletion fee for a blob whose restore ends its minimum storage duration prematurely.
 fn remaining_duration(book: &Book, tier: &Tier, version: &Version, now: TimeMs) -> i128 {
     if book.provider != ABANDONS {
         return 0;
@@ -122,7 +122,7 @@ fn remaining_duration(book: &Book, tier: &Tier, version: &Version, now: TimeMs) 
         / i128::from(book.gigabyte.bytes())
 }
 
-/// Requests for every blob, the retrieval, and the copies in the hot tier.
+/// The cost of a restore: a request for each blob, the retrieval, and the storage of the copies in the hot tier.
 fn price(book: &Book, restore: &Restore, version: &Version, days: u32) -> i128 {
     let blobs = match &version.body {
         Body::Whole(_) | Body::Original { .. } => 1,
@@ -136,18 +136,18 @@ fn price(book: &Book, restore: &Restore, version: &Version, days: u32) -> i128 {
     restore.request.0.saturating_mul(blobs).saturating_add(of_bytes)
 }
 
-/// Restores objects of one bucket, or only tells what that costs.
+/// Restores objects of one bucket, or only estimates the cost.
 pub struct Restoring {
     pub ctx: Arc<TiersContext>,
     pub bucket: Bucket,
     pub days: u32,
-    /// None: nothing is restored.
+    /// `None`: only the cost is estimated.
     pub speed: Option<RestoreSpeed>,
 }
 
 type ProgressSender = mpsc::Sender<Result<admin::RestoreObjectsResponse, Error>>;
 
-/// What this request has seen so far.
+/// The running totals of one request.
 #[derive(Default)]
 struct Tally {
     counts: admin::RestoreObjectsResponse,
@@ -225,7 +225,7 @@ impl Restoring {
     }
 }
 
-/// Asks for one version, unless that was done or it can be read.
+/// Requests the restore of one version, unless it is already requested or readable.
 pub async fn request(
     ctx: &TiersContext,
     bucket: &Bucket,
@@ -239,7 +239,7 @@ pub async fn request(
     let request =
         RequestRestore { target, version: version.id, days, speed, renews: false, replaces: None };
     match ctx.proposer.commit(shard, Operation::RequestRestore(request)).await? {
-        // It was deleted or has left its archive meanwhile.
+        // The version may have been deleted or moved out of its archive meanwhile.
         Response::RestoreRequested { .. }
         | Response::Rejected(
             Rejection::NotArchived | Rejection::NoSuchVersion | Rejection::NoSuchBucket,

@@ -1,7 +1,6 @@
-//! Restores archived versions. The command `RequestRestore` only records that somebody wants to read
-//! one. The shard's leader asks the archives for its blobs, looks again and again whether they can
-//! be read, and then says until when. Asking is idempotent, so nothing is lost or paid for twice if
-//! the worker restarts or if two of them do the same.
+//! Restores archived versions. The command `RequestRestore` only records the request. The shard's leader sends it to
+//! the archive's provider, polls until the blobs are readable, and then commits the expiry time of the restored copy.
+//! Requests are idempotent, so nothing is lost or billed twice if the worker restarts or two workers overlap.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -32,13 +31,13 @@ const PAGE: usize = 500;
 const VERSIONS_IN_FLIGHT: usize = 16;
 const BLOBS_IN_FLIGHT: usize = 8;
 
-/// A pass rests a second for so many restores that it has looked at.
+/// After a pass, the worker pauses one second for every this many restores that it has read.
 const ROWS_PER_SECOND: u32 = 5000;
 const REST_MAX: Duration = Duration::from_secs(10 * 60);
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Follows the restores of every shard that this node leads.
+/// Drives the pending restores of every shard that this node leads.
 #[derive(Debug, Default)]
 pub struct Restorer {
     passes: BTreeMap<GroupId, Pass>,
@@ -51,11 +50,11 @@ struct Pass {
     next: Instant,
 }
 
-/// What archives have said of packs in this pass, so that each is asked once for all its members.
+/// The restore status of each pack in this pass, so that one request serves all its members.
 #[derive(Debug, Default)]
 struct PackStatuses(parking_lot::Mutex<BTreeMap<Location, SharedStatus>>);
 
-/// Members take turns, since a request for fewer days would shorten what another has just asked for.
+/// Members hold this lock in turn, because a request for fewer days would shorten another member's restore.
 type SharedStatus = Arc<tokio::sync::Mutex<Option<RestoreStatus>>>;
 
 impl PackStatuses {
@@ -102,8 +101,8 @@ impl Restorer {
     }
 }
 
-/// Looks at every restore that is due, and ends those whose copies have expired. Returns how long to
-/// rest. Both are done in turn, so that what is asked for again is not taken back.
+/// Ends the restores whose copies have expired, then polls the pending ones that are due. The two steps never overlap,
+/// so that ending a restore cannot undo a new request. Returns the pause before the next pass.
 async fn pass(
     context: &DataContext,
     shard: GroupId,
@@ -142,14 +141,14 @@ async fn pass(
     Ok(Duration::from_secs(u64::from(seen / ROWS_PER_SECOND)).min(REST_MAX))
 }
 
-/// Whether a restore is looked at by this pass. Archives charge for each look.
+/// Whether this pass polls a restore. Providers charge for each poll.
 fn is_due(requested: TimeMs, last: Option<TimeMs>, now: TimeMs) -> bool {
     let looks = |at: TimeMs| looks_within(at.0.saturating_sub(requested.0) / 1000);
     last.is_none_or(|last| last < requested || looks(last) < looks(now))
 }
 
-/// How often an archive is asked within so many seconds after a request: at first each second, and
-/// then whenever a quarter more time has passed, or half an hour.
+/// The number of polls within `seconds` after a request. Polls are at first a second apart, then a quarter of the
+/// elapsed time, and at most half an hour.
 fn looks_within(seconds: u64) -> u32 {
     const PAUSE_MAX_S: u64 = 1800;
     let next = |at: &u64| Some(at + (at / 4).clamp(1, PAUSE_MAX_S));
@@ -157,7 +156,7 @@ fn looks_within(seconds: u64) -> u32 {
     u32::try_from(looks.count()).unwrap_or(u32::MAX)
 }
 
-/// The blobs of a version, and what it says about the restore. `None`: it is another one by now.
+/// The restore state and the blobs of the row's version. `None`: the version is gone, or no longer has this restore.
 async fn version_of(
     context: &DataContext,
     row: &RestoreRow,
@@ -175,7 +174,7 @@ async fn version_of(
     Ok(restore.map(|restore| (restore, blobs_of(version))))
 }
 
-/// Asks for what is missing, and ends the restore if everything can be read.
+/// Requests the blobs that are not yet restored, and marks the restore as finished once all are readable.
 async fn follow(
     context: &DataContext,
     packs: &PackStatuses,
@@ -187,7 +186,7 @@ async fn follow(
     let days_ms = u64::from(restore.days).saturating_mul(DAY_MS);
     let until = restore.requested.plus_ms(days_ms);
     let order = RestoreOrder { speed: restore.speed, days: restore.days, until };
-    // Once all of them were asked for, the first that cannot be read tells enough.
+    // Once all blobs were requested, polling can stop at the first unreadable one.
     let is_asked = last.is_some_and(|last| last > restore.requested);
     let asked = blobs.iter().map(|blob| packs.restore(context, blob, order));
     let asked: Vec<_> = asked.collect();
@@ -215,7 +214,8 @@ async fn follow(
     Ok(())
 }
 
-/// Tells the ledger of a restore. It knows objects by their keys, and so only current versions.
+/// Records a restore in the access log, for cost accounting. The log identifies objects by key, so only current
+/// versions are recorded.
 async fn note(context: &DataContext, row: &RestoreRow, time: Range<TimeMs>) -> Result<(), Error> {
     let Some(notes) = &context.notes else { return Ok(()) };
     let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
@@ -228,7 +228,7 @@ async fn note(context: &DataContext, row: &RestoreRow, time: Range<TimeMs>) -> R
     Ok(())
 }
 
-/// Asks for one copy of a blob. If its backend does not answer, another one may.
+/// Requests the restore of one copy of a blob. If its backend does not respond, another copy is tried.
 async fn restore_blob(
     context: &DataContext,
     blob: &Blob,
@@ -252,7 +252,7 @@ async fn restore_blob(
     Err(failed.unwrap_or(StorageError::Stopped { operation: "a restore without copies" }))
 }
 
-/// Gives a version back to its archives. Returns whether that is done.
+/// Ends an expired restore, so that the version is archived again. Returns whether that succeeded.
 async fn end(context: &DataContext, shard: GroupId, row: RestoreRow) -> bool {
     let ended = async {
         let Some(until) = row.until else { return Ok(()) };
@@ -281,7 +281,7 @@ async fn commit(
 ) -> Result<bool, Error> {
     match context.proposer.commit(shard, operation).await? {
         Response::Done => Ok(true),
-        // The version was deleted, has moved, or is asked for again.
+        // The version was deleted or moved, or a new restore was requested.
         Response::Rejected(Rejection::Superseded | Rejection::NotDue) => Ok(false),
         other => Err(unexpected(&format!("the restore of {}", row.key), "restore", other)),
     }

@@ -20,8 +20,8 @@ pub struct RecordedBlob {
     pub crc64nvme: u64,
 }
 
-/// The result of checking a copy. `NotAsked`: no request was sent, because the backend is not open
-/// here or has been silent for long.
+/// The result of checking a copy. `NotAsked`: no request was sent, because the backend is not open on this node or has
+/// repeatedly failed to respond.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CopyStatus {
     Intact { checked_bytes: u64 },
@@ -54,7 +54,7 @@ const UNANSWERED_MAX: u32 = 8;
 pub struct UnresponsiveBackends(Mutex<BTreeMap<BackendId, u32>>);
 
 impl UnresponsiveBackends {
-    /// The backend is asked again.
+    /// Resets the backend's count, so that requests are sent to it again.
     pub fn forget(&self, backend: BackendId) {
         self.0.lock().remove(&backend);
     }
@@ -137,7 +137,7 @@ async fn check_now(
         Err(error) => return CopyStatus::NotAsked { why: error.to_string() },
     };
     let outcome = match checksums {
-        // What is in an archive cannot be read, and its size is known.
+        // An archived copy cannot be read, so only its size is checked.
         true => match check_bytes(&backend, key, recorded).await {
             Err(StorageError::Archived { .. }) => check_size(&backend, key, recorded).await,
             checked => checked,
@@ -147,7 +147,7 @@ async fn check_now(
     match outcome {
         Ok(compared) => compared,
         Err(error) if error.is_not_found() => CopyStatus::Missing,
-        // A pack checks its members by itself.
+        // A pack on a disk verifies its members' checksums itself.
         Err(StorageError::Corrupt { reason, .. }) if backend.kind().is_of_node() => {
             CopyStatus::WrongChecksum { why: reason }
         }

@@ -1,6 +1,6 @@
-//! Makes another copy of a blob: reads an existing copy, checks its checksum and size, and writes
-//! it under a fresh key of this node's own epoch, synced. The caller commits the new copy. Until
-//! then nothing refers to it, and after a crash the sweep of the epoch deletes it.
+//! Makes another copy of a blob: reads an existing copy, verifies its checksum and size, and writes and syncs it under
+//! a new key in this node's write epoch. The caller commits the new copy. Until then nothing refers to it, so after a
+//! crash the epoch's sweep deletes it as an orphan.
 
 use std::sync::Arc;
 
@@ -73,7 +73,7 @@ impl CopySource<'_> {
         Ok(None)
     }
 
-    /// The checked bytes of a small blob, and the names for a new copy. `None`: no copy can be read at the moment.
+    /// Returns the verified bytes of a small blob, and the label for a new copy. `None`: no copy is currently readable.
     pub async fn read(self) -> Option<(Bytes, BlobAttributes)> {
         let DataContext { registry, targets, .. } = self.context;
         for from in targets.read_order(registry, self.blob) {
@@ -97,7 +97,7 @@ impl CopySource<'_> {
         None
     }
 
-    /// Repair and garbage collection must learn of a bad copy, whichever worker has found it.
+    /// Reports a bad copy, because repair and garbage collection must know of it whichever worker found it.
     fn note_unreadable(self, copy: Location, error: &StorageError) {
         tracing::warn!(from = ?copy, %error, "a copy cannot be read; trying another");
         self.context.targets.note(copy.backend, error);
@@ -127,7 +127,7 @@ impl CopySource<'_> {
         self.context.proposer.catalog().cluster().cluster
     }
 
-    /// The names of an encrypted blob stay encrypted, as the existing copy has them.
+    /// The label for a new copy. An encrypted blob keeps the encrypted name from its existing copy.
     async fn attributes_of(self, from: Location) -> Result<BlobAttributes, CopyError> {
         let mut names = self.attributes.clone();
         if self.blob.blob_encryption.is_some() {
@@ -154,7 +154,7 @@ impl CopySource<'_> {
     }
 }
 
-/// Writes bytes that check themselves, and tells whose fault a failure is.
+/// Writes a stream that verifies its own checksum, and attributes a failure to the source or to the target.
 pub async fn store(
     target: &dyn Backend,
     to: &BackendKey,
@@ -196,7 +196,7 @@ pub async fn open_copy(
     Ok(verified(object.stream, expected))
 }
 
-/// The bucket and the key for a new copy. `blob_label` adds the rest.
+/// The bucket and object key for the label of a new copy. `blob_label` adds the other fields.
 pub fn attributes(owner: &BlobOwner, bucket: Option<&Bucket>) -> BlobAttributes {
     let (BlobOwner::Version { key, .. } | BlobOwner::Part { key, .. }) = owner;
     BlobAttributes {

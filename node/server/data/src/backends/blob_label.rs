@@ -1,5 +1,6 @@
-//! Completes the label of a new copy from the rows. Repair, moves and packs all call this, so every
-//! copy carries the time, the part and the checksum of its blob.
+//! Completes the label of a new copy from the catalog. A label is stored with a blob, so that its object can be
+//! salvaged if the metadata is lost. Repair, moves and packs all call this, so every copy carries the time, the part
+//! and the checksum of its blob.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
@@ -22,7 +23,7 @@ pub async fn complete(
     let catalog = context.proposer.catalog();
     let row = queries::blob_row(catalog, Consistency::Stale, copy).await?;
 
-    // The copy of a blob that was deleted meanwhile is refused, and must not be salvaged.
+    // The blob was deleted meanwhile, so the commit of its copy will be rejected. That copy must not be salvaged.
     let Some(BlobState::Live(owner)) = row.map(|row| row.state) else {
         return Ok(BlobAttributes::default());
     };
@@ -91,8 +92,8 @@ pub fn md5_in(version: &Version, copy: Location) -> Option<[u8; 16]> {
     }
 }
 
-/// The encrypted name for a new copy of an encrypted blob, from the label of an existing one. The cluster's
-/// own objects have plain names, and a recovery could not identify them without.
+/// The encrypted name for a new copy of an encrypted blob, from the label of an existing one. The cluster's internal
+/// objects have plaintext names, which a recovery needs to identify them.
 pub fn encrypted_name(stored: BlobAttributes) -> Option<Vec<u8>> {
     stored.encrypted_name.or_else(|| stored.key.is_empty().then(Vec::new))
 }

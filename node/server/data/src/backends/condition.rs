@@ -1,6 +1,6 @@
-//! The condition of one copy, found by looking at its bytes. A copy counts as damaged only if it was
-//! read whole with another checksum, or is absent from a backend that has just proved its identity. A
-//! disk that is not mounted, or an answer that does not come, proves nothing.
+//! Classifies one stored copy of a blob by reading it. A copy counts as damaged only if a complete read yields the
+//! wrong checksum, or if it is absent from a backend that has just proved its identity. An unmounted disk or a timeout
+//! proves nothing.
 
 use std::collections::BTreeSet;
 
@@ -17,18 +17,18 @@ use crate::data::DataContext;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CopyCondition {
     Good,
-    /// It has the right size, and cannot be read.
+    /// The copy has the right size, but is in an archive and cannot be read.
     Archived,
-    /// What is wrong with it.
+    /// The copy is corrupt or missing, as the text describes.
     Damaged(String),
-    /// Why its backend, which is there, does not give it out: a bad sector, perhaps, or a moment's fault.
+    /// The backend is available but fails to return the copy, for example because of a bad sector or a transient fault.
     Unreadable(String),
-    /// Why nobody can tell at the moment.
+    /// The condition cannot currently be determined, for the given reason.
     Unknown(String),
 }
 
-/// Reads a copy whole, also where its provider charges for that: the result decides which copy is
-/// deleted. Of an archived copy only the size can be checked.
+/// Reads a whole copy, even if its provider charges for that, because the result decides which copy is deleted. For an
+/// archived copy, only the size is checked.
 pub async fn inspect(
     context: &DataContext,
     throttle: &Throttle,
@@ -39,7 +39,7 @@ pub async fn inspect(
     interpret(&context.registry, blob, copy, status).await
 }
 
-/// Like [`inspect`], outside of every rate limit.
+/// Like [`inspect`], without any rate limit.
 pub async fn inspect_unthrottled(
     context: &DataContext,
     blob: &Blob,
@@ -49,7 +49,7 @@ pub async fn inspect_unthrottled(
     interpret(&context.registry, blob, copy, status).await
 }
 
-/// The first half of [`inspect`].
+/// Reads and checks a copy: the first half of [`inspect`].
 pub async fn read_whole(
     context: &DataContext,
     throttle: &Throttle,
@@ -67,7 +67,7 @@ async fn status_of(context: &DataContext, blob: &Blob, copy: Location) -> CopySt
     check_copy(backends, copy.backend, &key, recorded, true).await
 }
 
-/// The second half of [`inspect`].
+/// Classifies the result of the read: the second half of [`inspect`].
 pub async fn interpret(
     registry: &Registry,
     blob: &Blob,
@@ -85,7 +85,7 @@ pub fn is_in_cloud(registry: &Registry, copy: Location) -> bool {
     registry.get(copy.backend).is_ok_and(|backend| !backend.kind().is_of_node())
 }
 
-/// Whether this copy is known to be on a node's disk. Of a backend that is not open, nothing is known.
+/// Whether this copy is known to be on a node's disk. False if its backend is not open.
 pub fn is_on_disk(registry: &Registry, copy: Location) -> bool {
     registry.get(copy.backend).is_ok_and(|backend| backend.kind().is_of_node())
 }
@@ -103,7 +103,7 @@ pub async fn archive_backends(catalog: &dyn Catalog) -> Result<BTreeSet<BackendI
         .collect())
 }
 
-/// What the status of a copy says about its condition.
+/// Derives the condition of a copy from the result of its check.
 pub async fn judge(registry: &Registry, copy: Location, status: CopyStatus) -> CopyCondition {
     let found = match status {
         CopyStatus::Intact { .. } => return CopyCondition::Good,

@@ -1,10 +1,10 @@
-//! Finds out which backend each path of a list is, when a node starts.
+//! At startup, determines which backend each path in a node's configured list of disks belongs to.
 //!
-//! The order of a list means nothing. A directory with an identity is the backend that the identity
-//! names. One without is a disk that is not mounted if the catalog misses a disk of its tier, and
-//! otherwise a new one. `survey` looks at the directories, and `assignment` decides.
+//! The order of the list is irrelevant. A directory with an identity file is the backend that the file names. A
+//! directory without one is an unmounted disk if a known disk of its tier is unaccounted for, and otherwise a new disk.
+//! `survey` inspects the directories, and `assignment` matches them with the catalog.
 //!
-//! Once a node has a list, all its disks are recorded in this way, so that devices can be compared
+//! Once a node has a list, the catalog records the path and device of all its disks, so that devices can be compared
 //! across tiers.
 
 mod survey;
@@ -30,14 +30,14 @@ use crate::backends::missing::MissingBackends;
 #[derive(Clone, Debug)]
 pub struct ResolvedBackend {
     pub named: NamedBackend,
-    /// The name of its section.
+    /// The name of its `[backends.NAME]` section.
     pub tier: String,
-    /// What its row is to say. `None`: it is no listed disk, or cannot be examined now.
+    /// The values for its catalog row. `None`: it is not a listed disk, or cannot be examined now.
     pub record: Option<PutDisk>,
 }
 
-/// The backends that the node is to open, in the order of its settings. Disks that are in use and
-/// have no path any more are reported to `absent`.
+/// Returns the backends that the node must open, in configuration order. Active disks that no longer have a configured
+/// path are reported to `absent`.
 pub async fn resolve(
     catalog: &dyn Catalog,
     node: NodeId,
@@ -130,7 +130,7 @@ fn has_listed_rows(rows: &[BackendRow], node: NodeId) -> bool {
     rows.iter().any(|row| is_own(row, node) && row.disk.is_some())
 }
 
-/// Disks from when clusters had one node have no node.
+/// Whether the row is a disk of this node. Rows from releases without multi-node support name no node.
 fn is_own(row: &BackendRow, node: NodeId) -> bool {
     !row.state.is_gone() && row.kind == disk::KIND && row.node.is_none_or(|of| of == node)
 }

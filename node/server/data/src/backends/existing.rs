@@ -1,6 +1,6 @@
-//! Configured disks and stores that hold blobs of this cluster already. After a recovery or restore,
-//! machines join again with their disks, and the catalog may lack backends that were added later.
-//! The stored identity tells which backend each of them is.
+//! Recognizes configured disks and cloud buckets that already hold blobs of this cluster. After a recovery or restore,
+//! machines rejoin with their disks, and the restored catalog may lack recently added backends. The identity file at
+//! each location says which backend it is.
 
 use std::path::Path;
 
@@ -30,7 +30,7 @@ pub async fn stored_identity(
     Ok(any_identity(named).await?.filter(|found| found.cluster() == cluster))
 }
 
-/// The removed or lost backend to which a section still leads.
+/// The removed or lost backend that a configured location still holds, if any.
 pub async fn find_former<'rows>(
     named: &NamedBackend,
     cluster: ClusterId,
@@ -40,7 +40,8 @@ pub async fn find_former<'rows>(
     let owner = named.kind().is_of_node().then_some(node);
     let mut same_name = rows.iter().filter(|row| row.name == named.name && row.node == owner);
 
-    // A former disk in the place of its successor is a mistake. Another node may have replaced a cloud.
+    // A former disk mounted in place of its replacement is an error. A cloud backend, however, may have been replaced
+    // by another node.
     let has_successor =
         owner.is_some() && same_name.clone().any(|row| !row.state.is_gone() && row.settled);
     if has_successor || !same_name.clone().any(|row| row.state.is_gone()) {
@@ -75,8 +76,8 @@ pub async fn read_disk<T: Send + 'static>(
     outcome.unwrap_or_else(|elapsed| Err(Error::file("read", path, elapsed.into())))
 }
 
-/// Gives this node the backend that a location holds, if the catalog lacks that backend or its
-/// former node was removed.
+/// Registers the backend at a configured location for this node, if the catalog lacks that backend or its former node
+/// was removed.
 pub async fn take(
     proposer: &Proposer,
     support: &CommandLevelCheck,
@@ -158,8 +159,8 @@ async fn has_moved(
     Ok(true)
 }
 
-/// Explains a location that holds a lost disk, or the successor of the backend that the catalog knows by
-/// its name.
+/// Explains an identity mismatch in which the location holds a lost disk, or the replacement of the backend that the
+/// catalog has under this name.
 pub async fn explain_mismatch(
     named: &NamedBackend,
     cluster: ClusterId,

@@ -1,5 +1,5 @@
-//! Reports the work that keeps failing on a backend which is otherwise healthy, as it does if a cloud key
-//! lacks one permission. No client request shows such a failure.
+//! Reports background work that keeps failing on an otherwise healthy backend, for example because cloud credentials
+//! lack one permission. No client request reveals such a failure.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,7 +28,7 @@ struct Failure {
 pub struct WorkerFailures(Mutex<BTreeMap<BackendId, Failure>>);
 
 impl WorkerFailures {
-    /// Records why an attempt has failed, or `None` if it has not.
+    /// Records the outcome of an attempt: the reason for its failure, or `None` for a success.
     pub fn record(&self, context: &DataContext, backend: BackendId, why: Option<String>) {
         let Some(why) = why else {
             self.0.lock().remove(&backend);
@@ -47,7 +47,7 @@ impl WorkerFailures {
         self.0.lock().retain(|backend, _| has_work(*backend));
     }
 
-    /// Omits the backends that have a problem of their own.
+    /// The failures as health problems. Omits backends for which another problem is already reported.
     pub fn problems(&self, context: &DataContext, code: Code, effect: &str) -> Vec<Problem> {
         let DataContext { targets, registry, .. } = context;
         let problem = |(id, failure): (&BackendId, &Failure)| {

@@ -1,4 +1,4 @@
-//! The problems of backends.
+//! Finds the health problems of backends: those that this node observes, and those that the catalog shows.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use vaultaire_storage::registry::Registry;
 use super::missing::MissingBackends;
 use crate::stored_operations;
 
-/// The name that a backend has on every node. Another node's disk has its node in its name already.
+/// The cluster-wide name of a backend, such as `hot@3`. The name of another node's disk already includes its node.
 pub fn full_name(backend: &dyn Backend, node: NodeId) -> String {
     if backend.kind().is_of_node() && !backend.is_relayed() {
         return name_with_node(backend.name(), node);
@@ -149,7 +149,8 @@ pub async fn of_unused_clouds(
     Ok(problems.collect())
 }
 
-/// For buckets that need more disks or failure domains than the default, which each node checks itself.
+/// The problems of buckets that need more disks or failure domains than the default. Each node checks the default
+/// itself.
 pub fn of_bucket_policies(
     registry: &Registry,
     targets: &BackendSelector,
@@ -167,7 +168,7 @@ pub fn of_bucket_policies(
     })
 }
 
-/// Adds to the problem of each full disk what uses its space.
+/// Adds a breakdown of the used space to the problem of each full disk.
 pub async fn explain_usage(
     catalog: &dyn Catalog,
     targets: &BackendSelector,

@@ -1,6 +1,6 @@
-//! Configured backends that cannot be reached, most likely because a disk is not mounted. The node
-//! runs without them, reports them, and keeps trying. A path that holds another backend is a
-//! mistake, and fails the start.
+//! Tracks configured backends that cannot be opened, most likely because a disk is not mounted. The node runs without
+//! them, reports them, and keeps retrying. A path that holds a different backend is a configuration error, and fails
+//! startup.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -36,7 +36,7 @@ pub struct MissingBackends {
     data_dir: PathBuf,
     node: NodeId,
     backends: RwLock<BTreeMap<BackendId, MissingBackend>>,
-    /// The full names of active disks that no configured path stands for.
+    /// The cluster-wide names of active disks that match no configured path.
     unlisted: RwLock<BTreeMap<BackendId, String>>,
     /// Backends that were never in use and cannot be opened, each with the reason.
     unusable: RwLock<Vec<(String, String)>>,
@@ -109,7 +109,7 @@ impl MissingBackends {
         }
     }
 
-    /// Why a backend is missing, and how to go on if it stays so.
+    /// Explains why a backend is missing, and what the operator can do if it does not return.
     fn explain(&self, named: &NamedBackend, error: &StorageError) -> String {
         if !named.kind().is_of_node() {
             return error.to_string();
@@ -131,7 +131,7 @@ impl MissingBackends {
         self.unlisted.write().insert(row.id, name);
     }
 
-    /// Reports a new backend. Only a start registers backends, so it is not tried again.
+    /// Reports a new backend that cannot be opened. It is not retried, because backends are registered only at startup.
     pub fn note_unusable(&self, named: &NamedBackend, why: &str) {
         let name = match &named.config {
             BackendConfig::Disk(disk) => format!("{} on node {}", disk.path.display(), self.node),
@@ -152,7 +152,7 @@ impl MissingBackends {
         self.unused.write().push(Problem::with_next_step(Code::PathUnused, &subject, &message));
     }
 
-    /// Reports a section that still leads to a removed backend.
+    /// Reports a configuration section that still points to a removed backend.
     pub fn note_removed(&self, former: &BackendRow) {
         let subject = format!("[backends.{}] on node {}", former.name, self.node);
         let mut message = format!(
@@ -172,7 +172,7 @@ impl MissingBackends {
         self.unlisted.read().contains_key(&id)
     }
 
-    /// Stops reporting and retrying a disk that an operator has given up.
+    /// Stops reporting and retrying a disk that an operator has removed or declared lost.
     pub fn forget(&self, id: BackendId) {
         self.backends.write().remove(&id);
         self.unlisted.write().remove(&id);
@@ -190,7 +190,7 @@ impl MissingBackends {
         }
     }
 
-    /// The name that a backend has on every node.
+    /// The cluster-wide name of a backend, such as `hot@3`.
     fn full_name(&self, named: &NamedBackend) -> String {
         match named.kind().is_of_node() {
             true => name_with_node(&named.name, self.node),
@@ -198,7 +198,7 @@ impl MissingBackends {
         }
     }
 
-    /// Their names on every node, and why each is missing.
+    /// The cluster-wide name of each missing backend, and the reason.
     pub fn all(&self) -> Vec<(String, String)> {
         let backends = self.backends.read();
         let missing = backends.values().map(|one| (self.full_name(&one.named), one.why.clone()));
@@ -250,8 +250,8 @@ fn unlisted_text(name: &str) -> String {
     )
 }
 
-/// Whether the backend is the wrong one, or this node must not use it. After any other error, the cluster
-/// still needs the node's vote and its other backends.
+/// Whether the error means that the location holds the wrong backend, or that this node must not use it. After any
+/// other error the node keeps running, since the cluster needs its vote and its other backends.
 pub fn is_conflict(error: &StorageError) -> bool {
     matches!(
         error,

@@ -1,7 +1,7 @@
-//! Measures how long disks have been unreachable from this node.
+//! Measures how long disks have been unreachable from this node, so that repair rebuilds their copies after a delay.
 //!
-//! Nodes need not agree on that: a rebuild only adds copies, and no copy is dropped in favor of one that
-//! cannot be read.
+//! Nodes need not agree on the result: a rebuild only adds copies, and no copy is dropped in favor of an unreadable
+//! one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -17,7 +17,7 @@ pub const PAUSE: Duration = Duration::from_secs(5);
 /// Providers apply their rules once a day.
 const CHECK_EVERY: Duration = Duration::from_secs(6 * 3600);
 
-/// While a rule is reported, or after a check that got no answer.
+/// The shorter interval that applies while a rule is reported, or after a check that got no response.
 const RECHECK_EVERY: Duration = Duration::from_secs(300);
 const CHECK_MAX: Duration = Duration::from_secs(10);
 
@@ -50,7 +50,7 @@ impl ProviderRules {
                     );
                     RECHECK_EVERY
                 }
-                // A key that is limited to objects cannot read the rules.
+                // Credentials that are limited to object operations cannot read the rules.
                 Ok(Err(error)) if error.class() == Class::Operator => CHECK_EVERY,
                 Ok(Err(_)) | Err(_) => {
                     context.targets.request_probe(id);

@@ -1,4 +1,5 @@
-//! How many copies the disks of a tier can keep apart, and warnings where an operator may expect more.
+//! Counts the failure domains among the disks of a tier, and warns if they give less redundancy than an operator may
+//! expect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,12 +7,12 @@ use vaultaire_proto::NodeId;
 use vaultaire_proto::row::{BackendRow, BackendState, Bucket};
 use vaultaire_runtime::grpc::labels::full_backend;
 
-/// The failure domains of some backends. All are zero for a store.
+/// The number of failure domains among some backends. All counts are zero for a cloud backend.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskCount {
     pub nodes: u32,
     pub devices: u32,
-    /// The most copies that they hold of a blob. A node without a list of paths holds one.
+    /// The most copies of one blob that the backends can hold. A node without a list of paths holds one.
     pub directories: u32,
 }
 
@@ -36,13 +37,13 @@ impl DiskCount {
         }
     }
 
-    /// Of the backends of a tier that take copies.
+    /// Counts the backends of a tier that accept new copies.
     pub fn of_tier(rows: &[BackendRow], tier: &str) -> Self {
         Self::of(rows.iter().filter(|row| row.tier() == tier && row.state == BackendState::Active))
     }
 }
 
-/// A sentence for each device that holds several directories of one tier.
+/// A warning for each device that holds several directories of one tier.
 pub fn shared_devices(rows: &[BackendRow]) -> Vec<String> {
     let mut sharing: BTreeMap<(&str, (NodeId, u32)), Vec<String>> = BTreeMap::new();
     for row in rows.iter().filter(|row| row.state == BackendState::Active) {
@@ -61,7 +62,7 @@ pub fn shared_devices(rows: &[BackendRow]) -> Vec<String> {
     warnings.collect()
 }
 
-/// A sentence if an operator has asked for more copies than the tier for new objects has disks.
+/// A warning if a bucket's replication factor exceeds the number of disks in the tier for new objects.
 pub fn shortfall(rows: &[BackendRow], tier: &str, bucket: &Bucket) -> Option<String> {
     let wanted = bucket.copies?.count;
     let disks = DiskCount::of_tier(rows, tier).devices;
@@ -75,7 +76,7 @@ pub fn shortfall(rows: &[BackendRow], tier: &str, bucket: &Bucket) -> Option<Str
     })
 }
 
-/// A sentence if a tier that had several nodes has disks on only one of the cluster's nodes.
+/// A warning if a tier that spanned several nodes now has disks on only one.
 pub fn last_node(rows: &[BackendRow], tier: &str) -> Option<String> {
     let all_time = DiskCount::of(rows.iter().filter(|row| row.tier() == tier));
     let now = DiskCount::of_tier(rows, tier);
@@ -89,7 +90,7 @@ pub fn last_node(rows: &[BackendRow], tier: &str) -> Option<String> {
     })
 }
 
-/// A sentence if a tier that was able to keep two copies has one disk left.
+/// A warning if a tier that was able to keep two copies has one disk left.
 pub fn last_disk(rows: &[BackendRow], tier: &str) -> Option<String> {
     let all_time = DiskCount::of(rows.iter().filter(|row| row.tier() == tier));
     let has_shrunk = DiskCount::of_tier(rows, tier).directories == 1 && all_time.directories > 1;

@@ -1,6 +1,6 @@
-//! Reports the backends that respond, but refuse to return data: their provider has archived it, denies
-//! reading it, or a limit is reached. The probes of `sync` read only a backend's identity, so this worker
-//! reads one byte of the copies that clients or `verify` could not read. A file keeps them over a restart.
+//! Reports backends that respond but refuse to return data, because the provider has archived it, denies access, or has
+//! reached a limit. The probes of `sync` read only a backend's identity file, so this worker reads one byte of the
+//! copies that clients or `verify` could not read. A file preserves the list of these copies across restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -35,7 +35,7 @@ const CHECK_MAX: Duration = Duration::from_secs(20);
 pub struct RefusedReads {
     problems: BTreeMap<BackendId, Problem>,
     next_checks: BTreeMap<BackendId, Instant>,
-    /// `None`: nothing is saved.
+    /// The file that preserves the failed reads. `None`: they are not saved.
     path: Option<PathBuf>,
     saved: BTreeSet<Location>,
     next_save: Option<Instant>,
@@ -134,7 +134,7 @@ async fn check(context: &DataContext, copy: Location, is_reported: bool) -> Resu
         Class::Archived => {
             ". Then restore the archived data at the provider, and copy it back to a storage class that is read instantly"
         }
-        // The probes of disks cost nothing, and find their outages.
+        // The regular probes detect disk outages, at no cost.
         Class::Transient | Class::Unknown if backend.kind().is_of_node() => {
             return Ok(Access::Resolved);
         }

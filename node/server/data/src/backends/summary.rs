@@ -1,4 +1,4 @@
-//! The redundancy and the fill of disks in words, for the command line and the console alike.
+//! Formats the redundancy and the usage of disks as text, for both the command line and the console.
 
 use vaultaire_runtime::admin;
 

@@ -1,6 +1,6 @@
-//! Keeps the registry and the write targets in line with the backends that the rows name, on this
-//! node and on others. New objects go to backends with the names that this node's configuration
-//! prefers. Unreachable backends are skipped until they answer again.
+//! Keeps this node's registry of open backends and its write targets consistent with the catalog, including the
+//! backends of other nodes. New objects go to the tiers that this node's configuration prefers. Backends are probed,
+//! and unreachable ones are skipped until they respond again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub const PAUSE: Duration = Duration::from_secs(2);
 /// A backend that takes longer than this to identify itself is skipped.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What this worker updates, and the sources that it uses.
+/// The state of the worker: the registry and write targets that it updates, and its inputs.
 #[derive(Debug)]
 pub struct BackendSync {
     pub pool: Arc<PeerPool>,
@@ -45,7 +45,7 @@ pub struct BackendSync {
 }
 
 impl BackendSync {
-    /// Applies the rows, then checks which backends answer.
+    /// Applies the catalog's backend rows, then probes the backends.
     pub async fn step(&self, proposer: &Proposer) {
         let followed = self.follow(proposer.catalog()).await;
         self.probe().await;
@@ -74,23 +74,22 @@ impl BackendSync {
         Ok(())
     }
 
-    /// Applies the rows, and asks again those that failed a moment ago, since a request depends on
-    /// them now.
+    /// Applies the backend rows and probes at once, because a request depends on backends that may have just recovered.
     pub async fn refresh(&self, catalog: &dyn Catalog) -> Result<(), Error> {
         self.follow(catalog).await?;
         self.probe().await;
         Ok(())
     }
 
-    /// Learns how the backends are at this moment, before a request depends on them.
+    /// Like `refresh`, but first waits until this node's catalog is up to date.
     pub async fn catch_up(&self, proposer: &Proposer) -> Result<(), Error> {
         let catalog = proposer.catalog();
-        // From then on this node's rows are as new as the request.
+        // After this linearizable read, the local catalog has every change that preceded the request.
         queries::cluster_status(catalog, Consistency::Linearizable).await?;
         self.refresh(catalog).await
     }
 
-    /// Makes registry and targets match the rows.
+    /// Updates the registry and the write targets from the catalog.
     pub async fn follow(&self, catalog: &dyn Catalog) -> Result<(), Error> {
         let nodes = queries::nodes(catalog, Consistency::Stale).await?;
         let rows = queries::backends(catalog, Consistency::Stale).await?;
@@ -98,7 +97,7 @@ impl BackendSync {
         let (_, tiers) = queries::tiers(catalog, Consistency::Stale).await?;
         let watermarks = queries::cluster_status(catalog, Consistency::Stale).await?.watermarks;
         let pools = Pools::new(&self.write_to, &rows, &tiers);
-        // Numbered first, so that its numbers fit the candidates of the last step too.
+        // This node's zone is numbered first, so that its numbers also match the candidates of the previous step.
         self.targets.locate(zones.home(self.pool.node(), &nodes));
         for row in &rows {
             self.register(row);
@@ -124,7 +123,7 @@ impl BackendSync {
     /// failure is only logged, so that it affects no other backend.
     fn register(&self, row: &BackendRow) {
         if row.state.is_gone() {
-            // A node with a list needs no restart to be healthy without this disk.
+            // A node with a list of disks becomes healthy without this disk, and needs no restart.
             if row.disk.is_some() || self.absent.is_unlisted(row.id) {
                 self.absent.forget(row.id);
             }
@@ -133,12 +132,12 @@ impl BackendSync {
             }
             return;
         }
-        // This node's own backends are opened at its start, or later by `Absent`.
+        // This node's own backends are opened at startup, or later by `MissingBackends`.
         if row.node == Some(self.pool.node()) || self.absent.why(row.id).is_some() {
             return;
         }
         let known = self.registry.get(row.id).ok();
-        // A disk has the name of its node, and may have been moved to another one.
+        // A disk's name includes its node, which changes if the disk is moved to another node.
         let name = row.node.map(|node| name_with_node(&row.name, node));
         let has_moved =
             |known: &Arc<dyn Backend>| name.as_ref().is_some_and(|name| name != known.name());
@@ -174,7 +173,7 @@ impl BackendSync {
         }
     }
 
-    /// Decides what a backend may take: nothing unless all shards know it and its node stays.
+    /// Decides which writes a backend accepts: none unless all shards know it and its node is not leaving.
     fn candidate(
         &self,
         row: &BackendRow,
@@ -206,14 +205,13 @@ impl BackendSync {
         })
     }
 
-    /// Asks the disks of all nodes whether they are well, and how much room they
-    /// have. Stores charge for each request: they are only asked if they failed or take long, so
-    /// that no further request has to find out whether they are down.
+    /// Probes the health and free space of the disks of all nodes. Cloud backends charge for each request, so they are
+    /// probed only after a failed or slow request. Later requests then need not discover the outage themselves.
     async fn probe(&self) {
         let is_of_other_node = |one: &Arc<dyn Backend>| one.is_relayed() && one.kind().is_of_node();
         let is_doubtful = |one: &Arc<dyn Backend>| self.targets.is_doubtful(one.id());
 
-        // A relayed store is unavailable together with the node that relays it.
+        // A cloud backend that is reached through another node is unavailable while that node is.
         let may_lack_node =
             self.registry.all().into_iter().any(|one| is_of_other_node(&one) && is_doubtful(&one));
         let is_asked = |one: &Arc<dyn Backend>| {
@@ -236,7 +234,7 @@ impl BackendSync {
                         WriteTrial::Failed { why, is_proof: true } => {
                             self.targets.set_unwritable(id, Some(why));
                         }
-                        // It stays suspect until there is a proof.
+                        // The backend stays suspect until repeated failures confirm the fault.
                         WriteTrial::Failed { why, is_proof: false } => {
                             self.targets.measured(id, space);
                             return self.targets.suspect(id, &why);
@@ -263,7 +261,7 @@ impl BackendSync {
             }
         }
 
-        // A node does without one of its disks as it does without another node.
+        // An unavailable local disk is treated like the disk of an unreachable node.
         let is_down = |id: &BackendId| self.absent.why(*id).is_some() || self.trials.is_silent(*id);
         let mut away = self.trials.away();
         away.extend(self.targets.own_disks().into_iter().filter(is_down));
@@ -278,12 +276,12 @@ impl BackendSync {
 struct Pools {
     /// The names of all tiers: first those for new objects in order of preference, then the others.
     names: Vec<String>,
-    /// How many of the names are for new objects.
+    /// How many of the leading names accept new objects.
     written: usize,
 }
 
 impl Pools {
-    /// No new object goes to an archive, where nobody could read it.
+    /// Archive tiers never accept new objects, because clients could not read them there.
     fn new(write_to: &WriteTo, rows: &[BackendRow], tiers: &[Tier]) -> Self {
         let archives: Vec<&str> = tiers
             .iter()

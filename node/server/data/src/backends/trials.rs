@@ -1,5 +1,5 @@
-//! What trials have shown of the backends: whose node is away, and which take no writes although they can be
-//! read. One failure proves neither.
+//! Tracks the results of backend probes and test writes. They show which backends are unreachable, and which are
+//! readable but reject writes. A single failure proves neither.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,14 +9,14 @@ use tokio::time::timeout;
 use vaultaire_proto::BackendId;
 use vaultaire_storage::backend::Backend;
 
-/// So many trials in a row have to fail.
+/// The number of consecutive failures that confirms a fault.
 const FAILURES_MIN: u32 = 2;
 
-/// A disk that took the last write is tried again after so many rounds, and so is a store that refuses
-/// writes. Each trial costs a sync or a request.
+/// The number of probe rounds between test writes, to a healthy disk or to a cloud backend that rejects writes. Each
+/// test write costs a sync or a request.
 const ROUNDS_BETWEEN_WRITES: u32 = 5;
 
-/// How long a small write may take.
+/// The timeout of a test write.
 const WRITE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,15 +27,15 @@ struct Record {
     is_of_other_node: bool,
 }
 
-/// What came of a write.
+/// The result of a test write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WriteTrial {
-    /// It was not the disk's turn.
+    /// No test write was due.
     None,
     Good,
     Failed {
         why: String,
-        /// Whether others have failed before it.
+        /// Whether enough consecutive writes have failed to confirm the fault.
         is_proof: bool,
     },
 }
@@ -44,7 +44,7 @@ pub enum WriteTrial {
 pub struct Trials(Mutex<BTreeMap<BackendId, Record>>);
 
 impl Trials {
-    /// Notes whether a backend has answered.
+    /// Records whether a backend has responded to a probe.
     pub fn note_answer(&self, backend: &dyn Backend, answered: bool) {
         let mut records = self.0.lock();
         let record = records.entry(backend.id()).or_default();
@@ -68,7 +68,7 @@ impl Trials {
         self.0.lock().get(&id).is_some_and(|record| record.failed_writes > 0)
     }
 
-    /// Writes to a backend, if it is its turn or if a request has raised doubts.
+    /// Makes a test write if one is due, or if a failed request has made the backend suspect.
     pub async fn try_write(&self, backend: &dyn Backend, is_doubtful: bool) -> WriteTrial {
         let is_due = {
             let mut records = self.0.lock();

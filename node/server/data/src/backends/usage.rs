@@ -1,4 +1,4 @@
-//! How full the disks of a tier are. Directories on one device count once.
+//! Computes how full the disks of a tier are. Directories on the same device count once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ pub struct TierUsage {
 }
 
 impl TierUsage {
-    /// From the last measurements. The free space of a failed disk must not hide that the others are full.
+    /// Sums the last measurements, without failed disks: their free space must not hide that the others are full.
     pub fn of_working_disks(
         rows: &[BackendRow],
         tier: &str,
@@ -50,7 +50,7 @@ impl TierUsage {
         Self { backends, space }
     }
 
-    /// So many percent of the tier's size.
+    /// The given percentage of the tier's capacity, in bytes.
     pub fn bytes_at(&self, percent: u32) -> u64 {
         (self.space.total_bytes / 100).saturating_mul(percent.into())
     }

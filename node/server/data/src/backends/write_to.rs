@@ -1,23 +1,23 @@
-//! Decides which names of backends take new objects: those in the node's configuration, or else a
-//! name that all nodes agree on, and that stays the same when other names appear.
+//! Decides which tiers receive new objects: those that the node's configuration names, or else a default that all nodes
+//! agree on and that does not change when tiers are added.
 
 use std::collections::BTreeSet;
 
 use vaultaire_proto::NodeId;
 use vaultaire_proto::row::{BackendRow, BackendState, CopyPolicy};
 
-/// What a node's configuration says about it.
+/// The node's settings that determine the tiers for new objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WriteTo {
-    /// The configured names, the preferred one first. Empty if nothing is configured.
+    /// The configured tier names, the preferred one first. Empty if nothing is configured.
     pub configured: Vec<String>,
     /// The name of the node's only backend, if it has one.
     pub own: Option<String>,
 }
 
 impl WriteTo {
-    /// Returns the names in order of preference. If none is configured, the node's own backend is
-    /// preferred, unless the cluster's first name has room for more copies.
+    /// Returns the tier names in order of preference. If none is configured, the node's own backend is preferred,
+    /// unless the cluster's oldest tier can hold more copies.
     pub fn names(&self, rows: &[BackendRow]) -> Vec<String> {
         if !self.configured.is_empty() {
             return self.configured.clone();
@@ -62,11 +62,11 @@ fn active(rows: &[BackendRow]) -> impl Iterator<Item = &BackendRow> {
     rows.iter().filter(|row| row.state == BackendState::Active)
 }
 
-/// How many copies of an object a pool has room for, up to the default number of copies.
+/// How many copies of an object a tier can hold, up to the default replication factor.
 fn copies_possible(rows: &[BackendRow], name: &str) -> usize {
     let wanted = usize::try_from(CopyPolicy::default().count).unwrap_or(usize::MAX);
     let of_name = || active(rows).filter(|row| row.tier() == name);
-    // A shared store keeps its bytes safe by itself.
+    // A shared store provides its own redundancy.
     if of_name().any(|row| row.node.is_none()) {
         return wanted;
     }

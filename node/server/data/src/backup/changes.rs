@@ -24,7 +24,7 @@ const SUM_BYTES: usize = 16;
 const ENCRYPTED: &[u8] = b"vaultaire-changes-2\n";
 const SUBJECT: &str = "changes";
 
-/// A backup, or changes, that the cluster has stored.
+/// A full or incremental backup that is stored on a backend.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredObject {
     pub key: BackendKey,
@@ -32,13 +32,13 @@ pub struct StoredObject {
     pub size_bytes: u64,
 }
 
-/// All changes of a cluster. Those of a generation follow: after a recovery, log entries have the numbers
-/// of others.
+/// The key prefix of a cluster's incremental backups. The catalog generation follows it, because log indexes are reused
+/// after a recovery.
 pub fn prefix(cluster: ClusterId) -> String {
     format!("l/{cluster}/")
 }
 
-/// The changes of one generation on a backend, the oldest first.
+/// Lists the incremental backups of one catalog generation on a backend, the oldest first.
 pub async fn stored(
     backend: &Arc<dyn Backend>,
     cluster: ClusterId,
@@ -47,7 +47,7 @@ pub async fn stored(
     list(backend, &format!("{}{generation}/", prefix(cluster))).await
 }
 
-/// What a backend has below a prefix, under names that are times. The oldest comes first.
+/// Lists the backups under a prefix, the oldest first. Their names are timestamps.
 pub async fn list(backend: &Arc<dyn Backend>, prefix: &str) -> Result<Vec<StoredObject>, Error> {
     let mut found: Vec<StoredObject> = Vec::new();
     let mut after: Option<BackendKey> = None;
@@ -79,7 +79,7 @@ pub async fn store(
     Ok(())
 }
 
-/// Reads stored changes. `None`: they are damaged or gone, and asking again is useless.
+/// Reads an incremental backup. `None`: it is corrupt or missing, so a retry is useless.
 pub async fn load(
     backend: &Arc<dyn Backend>,
     key: &BackendKey,

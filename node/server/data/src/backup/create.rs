@@ -1,4 +1,4 @@
-//! Makes a backup while the cluster serves.
+//! Writes a full backup of the catalog and the cluster's keys while the cluster keeps serving requests.
 
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ pub struct BackupSource {
 }
 
 impl BackupSource {
-    /// The rows and keys of this node.
+    /// Backs up from this node's tables and keys.
     pub fn new(
         proposer: &Proposer,
         groups: &Arc<Groups>,
@@ -109,7 +109,7 @@ impl BackupSource {
     }
 }
 
-/// Writes the rows of one group as they are at one moment.
+/// Writes a consistent snapshot of one Raft group.
 async fn write_group(
     replica: &Replica,
     mut cipher: Option<&mut FrameCipher>,

@@ -1,5 +1,6 @@
-//! The body of an encrypted backup: frames of a length and a ciphertext, under a key for this file. Each
-//! frame is bound to its number, and the snapshots within say where they end.
+//! Encrypts and decrypts the body of a full backup. The body is a sequence of frames, each a length and a ciphertext,
+//! under a key specific to the file. Each frame is bound to its sequence number, and the snapshots inside mark their
+//! own end.
 
 use std::io::{self, BufRead, Cursor, Read};
 
@@ -32,7 +33,7 @@ impl FrameCipher {
     }
 }
 
-/// The bytes after their length.
+/// Prefixes the bytes with their length.
 pub fn framed(bytes: &[u8]) -> Vec<u8> {
     let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
     [&length.to_be_bytes(), bytes].concat()

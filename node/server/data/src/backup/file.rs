@@ -1,6 +1,6 @@
-//! The file of a backup: a line of JSON that says what it is, then a snapshot of each group, as nodes
-//! send them to each other. The control group comes last, so that it knows everything that the shards
-//! refer to. In format 2, everything after the first line is encrypted.
+//! The file format of a full metadata backup: a header line of JSON, then a snapshot of each Raft group in the format
+//! that nodes exchange. The control group comes last, so that it contains everything that the shards refer to. In
+//! format 2, everything after the header is encrypted.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -43,7 +43,7 @@ pub struct Header {
     pub chain: ChainLabel,
 }
 
-/// The chain that a stored backup belongs to. Empty for `backup create`.
+/// Identifies the chain (a sequence of full and incremental backups) of a stored backup. Empty for `backup create`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChainLabel {
     pub history: String,
@@ -59,7 +59,7 @@ impl Header {
         serde_json::from_slice(bytes.split(|byte| *byte == b'\n').next()?).ok()
     }
 
-    /// Takes the recovery secret or the passphrase. Blocks for a passphrase.
+    /// Decrypts the cluster's keys with the recovery secret or the passphrase. A passphrase makes this block.
     pub fn open_keys(&self, secret: &Secret) -> Result<ClusterKeys, Error> {
         match (ClusterKeys::open_with_secret(&self.recovery_keys, secret), &self.keys) {
             (Some(keys), _) => Ok(keys),

@@ -1,8 +1,8 @@
-//! Positions in the log that identify their history.
+//! History points: log positions that also identify the timeline of the log.
 //!
-//! After a rollback, new entries get the terms and indexes of abandoned ones. The time of the last command
-//! tells them apart. The log and the tables both have that time, so any full backup, incremental backup or
-//! log can be checked against any other.
+//! After a rollback, new entries reuse the terms and indexes of abandoned ones. A point therefore includes the time of
+//! the last command. The log and the tables both record that time, so any full backup, incremental backup or log can be
+//! checked against any other.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use vaultaire_proto::wire::v1::{GroupChanges, HistoryPoint, LogEntry, LogId};
 /// How many of Raft's own entries, which have no time, may precede a point in the log.
 pub const UNSTAMPED_ENTRIES_MAX: u64 = 4;
 
-/// The most payload of one group in an incremental backup.
+/// The maximum payload of one group in an incremental backup.
 const GROUP_BYTES_MAX: u64 = 8 << 20;
 
 /// One point for each group, the control group first.
@@ -34,7 +34,7 @@ pub fn of_tables(tables: &[Arc<Table>]) -> Result<Points, Error> {
     tables.iter().map(|table| of_table(table)).collect()
 }
 
-/// `None` if the log does not have the entry, or no command shortly before it.
+/// The point at a log index. `None` if the log lacks the entry, or has no command shortly before it.
 pub fn in_log(journal: &Journal, group: u16, index: u64) -> Option<HistoryPoint> {
     let range = index.saturating_sub(UNSTAMPED_ENTRIES_MAX - 1)..index.saturating_add(1);
     let entries = journal.read(group, range, u64::MAX).ok()?;

@@ -1,8 +1,9 @@
-//! The worker that keeps backups of the metadata on the backends that hold the data.
+//! The worker that stores metadata backups on the backends that hold the data.
 //!
-//! `plan` says which backend gets what. Each `destination` runs in its own task, so that a slow cloud holds
-//! up no disk, and writes a `chain`. `retention` deletes old backups, `scrub` finds corrupt ones,
-//! `mirror_disk` chooses the disk for the log mirror, and `health` reports.
+//! `plan` decides which backups each backend gets. Each `destination` runs in its own task, so that a slow cloud delays
+//! no disk, and writes a `chain` of full and incremental backups. `retention` deletes old backups, `scrub` finds
+//! corrupt ones, `mirror_disk` chooses the disk for the log mirror (a synchronous copy of a sole voter's log), and
+//! `health` reports problems.
 
 pub mod plan;
 mod destination;
@@ -45,7 +46,7 @@ pub const PAUSE: Duration = Duration::from_secs(5);
 /// How long a step waits for its destinations. Slower ones continue in the background.
 const STEP_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// How long a start waits for the first backup, which the log mirror needs.
+/// How long startup waits for the first backup, which the log mirror needs.
 const START_WAIT_MAX: Duration = Duration::from_secs(30);
 
 const CONCURRENT_SCANS_MAX: usize = 2;
@@ -125,7 +126,7 @@ impl BackupKeeper {
             }
         }
 
-        // A new passphrase opens no backup until the next full one is stored.
+        // A new passphrase decrypts no backup until the next full backup is stored.
         self.wait_for(|plan| plan.passphrase.is_some(), STEP_WAIT_MAX / 2).await;
     }
 

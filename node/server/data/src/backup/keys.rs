@@ -1,5 +1,5 @@
-//! The keys in a backup. They are encrypted with the recovery secret, which is the content of
-//! `secrets.key`, and also with the passphrase if there is one.
+//! The cluster's keys, as a metadata backup stores them. They are encrypted with the recovery secret, which is the
+//! content of `secrets.key`, and also with the passphrase if there is one.
 
 use std::path::Path;
 
@@ -9,15 +9,15 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::authority::Authority;
 use vaultaire_runtime::passphrase::{Encrypted, Unopened};
 
-/// What the keys are encrypted for.
+/// The purpose to which the encryption of the keys is bound.
 const SUBJECT: &str = "backup";
 
-/// What a restored cluster needs besides its rows.
+/// The keys that a restored cluster needs in addition to its catalog.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct ClusterKeys {
     /// The content of `secrets.key`.
     pub secrets_key: String,
-    /// Certificate and key of the authority; `None` if the cluster has only ever had one node.
+    /// The certificate and key of the cluster's CA. `None` if the cluster has only ever had one node.
     authority: Option<(String, String)>,
 }
 
@@ -50,13 +50,13 @@ impl ClusterKeys {
     }
 }
 
-/// The keys as a backup has them.
+/// The encrypted form of the keys in a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct EncryptedKeys(Encrypted);
 
 impl EncryptedKeys {
-    /// Takes a while, on purpose: call it where blocking is allowed.
+    /// Deliberately slow, so call it where blocking is allowed.
     pub fn encrypt(keys: &ClusterKeys, passphrase: &Secret) -> Result<Self, Error> {
         Encrypted::new(SUBJECT, keys, passphrase).map(Self)
     }

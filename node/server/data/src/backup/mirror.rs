@@ -1,8 +1,9 @@
-//! The files of the log mirror: an incremental backup on a data disk that grows with every commit.
+//! The files of the log mirror. No other node has a sole voter's log, so the journal also syncs each commit to a file
+//! on a data disk. That file is a growing incremental backup.
 //!
-//! A file is a sequence of frames in the format of `changes`, each at the start of a block. The first one
-//! names its predecessor. A file that ends in `.open` has every entry that its node has acknowledged since.
-//! It is renamed to `.ended` before that stops being true, or another disk records its `failure`.
+//! A file is a sequence of block-aligned frames in the format of `changes`. The first frame names the log position that
+//! the file continues. A file that ends in `.open` has every entry that its node has acknowledged since. Before that
+//! stops being true, the file is renamed to `.ended`, or another disk records its `failure`.
 
 pub mod failure;
 
@@ -33,7 +34,7 @@ const ENDED: &str = "ended";
 
 const BLOCK: usize = BLOCK_BYTES as usize;
 
-/// The file grows by zeros in such steps, so that most syncs need not change its size.
+/// The file is extended with zeros in steps of this size, so that most syncs need not change its size.
 const GROWTH_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Debug)]
@@ -43,11 +44,11 @@ pub struct MirrorFile {
     pub began_at: TimeMs,
 }
 
-/// What a file contains.
+/// The decoded content of a mirror file.
 #[derive(Debug)]
 pub struct MirroredLog {
     pub changes: StoredChanges,
-    /// Whether no acknowledged entry follows them.
+    /// Whether the file has every acknowledged entry up to the end of the log.
     pub is_complete: bool,
     /// Whether entries are lost behind a corrupt frame.
     pub is_corrupt: bool,
@@ -95,7 +96,7 @@ impl MirrorFile {
         })
     }
 
-    /// Its name in every state.
+    /// The part of the file name that stays the same when the file is renamed.
     pub fn id(&self) -> String {
         format!("{}-{}", self.generation, self.began_at.0)
     }
@@ -124,7 +125,7 @@ impl MirrorFile {
         if self.is_open() { self.set_state(ENDED) } else { Ok(()) }
     }
 
-    /// Creates the file, and makes it the journal's mirror. `start` has the predecessors, and no entries.
+    /// Creates the file, and makes it the journal's mirror. `start` has the preceding log positions, and no entries.
     pub fn attach(
         self,
         journal: &Journal,
@@ -189,7 +190,7 @@ impl MirrorFile {
 struct FrameWriter {
     name: MirrorFile,
     file: File,
-    /// Taken for the first frame.
+    /// The preceding log positions, which the first frame consumes.
     start: Option<StoredChanges>,
     cipher: Option<Arc<SecretCipher>>,
     end: usize,
@@ -212,7 +213,7 @@ impl FrameWriter {
         let Some(mut first) = self.start.take() else {
             let written =
                 self.write(&StoredChanges { groups: groups.collect(), ..Default::default() });
-            // A full disk still renames a file.
+            // A rename succeeds even on a full disk.
             return written.inspect_err(|_| drop(self.name.end()));
         };
 

@@ -1,4 +1,5 @@
-//! Backups that lie on the cluster's own backends, under keys that no sweep looks at.
+//! Writes, lists and moves the metadata backups on the cluster's own backends. Their keys are outside the prefixes that
+//! garbage collection lists.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use crate::backup::changes::{self, StoredObject};
 use crate::backup::create::{BackupOptions, BackupSource};
 use crate::backup::file::{HEADER_BYTES_MAX, Header};
 
-/// How many pieces of a backup wait for a slow backend.
+/// How many chunks of a backup are buffered for a slow backend.
 const PIECES_MAX: usize = 8;
 
 fn prefix(cluster: ClusterId) -> String {
@@ -73,7 +74,7 @@ pub async fn store(
     let written = async {
         let written = source.write(options, &pieces).await;
         if let Err(error) = written {
-            // So that the backend keeps nothing of it.
+            // Ending the stream with an error makes the backend discard the partial backup.
             let _ = pieces.send(Err(error)).await;
         }
         drop(pieces);
@@ -84,8 +85,8 @@ pub async fn store(
     Ok(StoredObject { size_bytes: stored?.size_bytes, key, taken_at })
 }
 
-/// Moves the backups from one tier to another, with the changes since, and returns the number of backups.
-/// The former one is deleted once the new one is whole.
+/// Moves the full and incremental backups from one tier to another, and returns the number of full backups. Each is
+/// deleted from its source once its copy is complete.
 pub async fn move_all(
     proposer: &Proposer,
     registry: &Registry,
@@ -187,7 +188,7 @@ pub async fn list(
     let mut destinations = ctx.keeper.destinations();
     let mut failures = BTreeMap::new();
     for backend in ctx.registry.all() {
-        // One that does not answer hides no other.
+        // An unresponsive backend must not hide the backups on the others.
         let listed = readable(&backend, cluster).await.unwrap_or_else(|error| {
             failures.insert(format!("{}{}", names::BACKENDS, backend.name()), error.to_string());
             Vec::new()
@@ -202,7 +203,7 @@ pub async fn list(
         }
     }
 
-    // The keeper knows what it has written, not whether that still exists.
+    // The backup worker knows which backups it wrote, but not whether they still exist.
     for destination in destinations.iter_mut().filter(|one| one.restorable_until_ms > 0) {
         if backups.iter().all(|backup| backup.backend != destination.backend) {
             let failure = failures.remove(&destination.backend);
@@ -248,7 +249,7 @@ fn mark_unrestorable(destination: &mut admin::BackupDestination, failure: Option
     }
 }
 
-/// Adds what would be deleted if no backup could refer to it.
+/// Adds the size and cost of the deleted data that is retained only for backups.
 async fn add_kept(
     ctx: &BackupContext,
     mut answer: admin::ListBackupsResponse,

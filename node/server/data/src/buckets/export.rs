@@ -1,4 +1,5 @@
-//! `vaultaire bucket export`: pages of objects, and their bytes as clients get them.
+//! The admin calls behind `vaultaire bucket export`: list a bucket's objects, and stream their data as a GET returns
+//! it.
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -20,7 +21,7 @@ use vaultaire_runtime::{admin, handlers};
 use crate::buckets::BucketsContext;
 use crate::buckets::object_pages::ObjectPages;
 
-/// How many messages wait for a slow caller, and how large they are at most.
+/// The number and the maximum size of the messages that are buffered for a slow caller.
 const MESSAGES_MAX: usize = 4;
 const CHUNK_BYTES_MAX: usize = 1024 * 1024;
 
@@ -28,7 +29,7 @@ handlers! {
     context: BucketsContext;
     ListObjectsRequest => list, reads;
     ListKeyVersionsRequest => list_versions, reads;
-    // It bypasses the bucket's policies, so it is recorded like a change.
+    // This read bypasses the bucket's policies, so it is audited like a change.
     ReadObjectRequest => read, |request| Effect::on(&request.bucket).in_batches();
 }
 
@@ -116,7 +117,7 @@ async fn send(
         headers: headers.into_iter().map(header).collect(),
         chunk: Bytes::new(),
     };
-    // A caller who went away needs no more.
+    // A failed send means that the caller has disconnected.
     if answers.send(Ok(first)).await.is_err() {
         return Ok(());
     }

@@ -1,4 +1,4 @@
-//! The current objects of a bucket, a page at a time.
+//! Iterates over the current objects of a bucket, one page at a time.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ListItem, ListObjects, ListedObject, queries};
@@ -8,7 +8,7 @@ const PAGE: usize = 1000;
 
 #[derive(Clone, Debug)]
 pub struct ObjectPages {
-    /// What to ask next. None: the last page was read.
+    /// The query for the next page. `None`: the last page was read.
     next: Option<ListObjects>,
 }
 
@@ -19,7 +19,7 @@ impl ObjectPages {
         Self { next: Some(list) }
     }
 
-    /// Only those that follow a key. An empty one leaves out nothing.
+    /// Starts the listing after a key. An empty key skips nothing.
     pub fn after(self, after: String) -> Self {
         Self { next: self.next.map(|list| ListObjects { after, ..list }) }
     }

@@ -1,6 +1,6 @@
-//! The safety mass-deletion guard: limits how many bytes each shard may delete on each backend within an hour, so
-//! that a bug, lost tables or a mistake cannot empty a backend before somebody notices. It does not
-//! decide what is garbage, and does not count unfinished uploads.
+//! The mass-deletion guard: limits how many bytes each shard may delete on each backend within an hour, so that a bug,
+//! lost tables or a mistake cannot empty a backend before an operator notices. It does not decide what is garbage, and
+//! does not count unfinished uploads.
 //!
 //! A window starts with the first deletion and records how many live bytes the shard has on the
 //! backend. A percentage of these may be deleted until the hour is over, or the shard's part of a
@@ -9,9 +9,8 @@
 //! backend. Each window admits one blob larger than the whole allowance, which would stay forever
 //! otherwise.
 //!
-//! The account is in the memory of the shard's leader, so it needs no consensus. In return, a
-//! restart or a change of leader starts a new window, which can cost another allowance within the
-//! hour.
+//! The counters are in the memory of the shard's leader, so they need no consensus. As a result, a restart or a change
+//! of leader starts a new window, which can admit a second allowance within the hour.
 
 #[cfg(test)]
 mod tests;
@@ -29,7 +28,7 @@ use vaultaire_storage::backend::Backend;
 
 const WINDOW: Duration = Duration::from_secs(60 * 60);
 
-/// How long a release by an operator lasts.
+/// How long an operator's release suspends the guard.
 pub const RELEASE: Duration = Duration::from_secs(60 * 60);
 
 /// At this percentage the mass-deletion guard is off.
@@ -47,7 +46,7 @@ pub struct DeletionGuard {
     account: Mutex<Account>,
 }
 
-/// The same for the source bucket of a migrating bucket. One node deletes there, so all shards share a window.
+/// The guard for the source bucket of a migration. Only one node deletes there, so all shards share a window.
 #[derive(Debug)]
 pub struct SourceDeletionGuard {
     rule: DeletionGuard,
@@ -71,7 +70,7 @@ struct Window {
     /// Whether a blob larger than the whole allowance was admitted.
     oversize_admitted: bool,
     held: bool,
-    /// Whether the hold was logged: once per window, even if it ends and begins again.
+    /// Whether a refusal was logged. That happens once per window, even if deletions resume and are refused again.
     logged: bool,
 }
 
@@ -87,7 +86,7 @@ pub struct Admitted {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Hold {
-    /// Number of shards with a hold. The sums below are over these shards.
+    /// The number of shards whose deletions the guard is refusing. The sums below are over these shards.
     pub shards: u32,
     pub live_bytes: u64,
     pub allowed_bytes: u64,
@@ -115,7 +114,7 @@ impl DeletionGuard {
         sizes: &[u64],
     ) -> Result<Admitted, Error> {
         let mut fresh = None;
-        // Without an open window, the second attempt brings a new one, and always succeeds.
+        // If no window is open, the second iteration supplies a new one, and always succeeds.
         loop {
             if let Some(admitted) = self.try_admit(shard, backend, sizes, fresh.take()) {
                 return Ok(admitted);
@@ -155,7 +154,7 @@ impl DeletionGuard {
         Some(Admitted { count, window: Some((key, window.ends)) })
     }
 
-    /// Takes back admitted deletions that were not executed. Unknown outcomes are up to the caller.
+    /// Returns admitted deletions that were not executed to the allowance. The caller decides about unknown outcomes.
     pub fn give_back(&self, admitted: &Admitted, sizes: &[u64]) {
         let Some((key, ends)) = admitted.window else { return };
         let mut account = self.account.lock();
@@ -169,8 +168,8 @@ impl DeletionGuard {
         self.account.lock().open_window((backend, shard)).is_some_and(|window| window.held)
     }
 
-    /// Returns the hold on a backend, summed over the shards for which `leads` is true. Windows of
-    /// a former leader do not count.
+    /// Describes the refused deletions on a backend, summed over the shards for which `leads` is true. Windows of
+    /// shards that this node no longer leads do not count.
     pub fn hold(&self, backend: BackendId, leads: impl Fn(GroupId) -> bool) -> Option<Hold> {
         let account = self.account.lock();
         let now = Instant::now();
@@ -209,7 +208,7 @@ impl SourceDeletionGuard {
         Self { rule: DeletionGuard::new(garbage, 1), window: None }
     }
 
-    /// How many deletions of these sizes may happen, from the first on.
+    /// Returns how many deletions of these sizes are admitted, counted from the first.
     pub fn admit(&mut self, live_bytes: u64, sizes: &[u64]) -> usize {
         if self.rule.percent >= ALL_PERCENT {
             return sizes.len();
@@ -276,7 +275,7 @@ impl Window {
     }
 }
 
-/// Reads how many live bytes a shard has on a backend, linearizably since much depends on it.
+/// Reads how many live bytes a shard has on a backend. The read is linearizable, since it sets the allowance.
 async fn live_bytes(
     catalog: &dyn Catalog,
     shard: GroupId,

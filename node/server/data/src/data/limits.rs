@@ -6,7 +6,7 @@ use std::time::Duration;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_runtime::config::settings::TieringSettings;
 
-/// Longer than the pause between two steps of whoever sends objects.
+/// The default of `pack_quiet`. It exceeds the pause between two steps of any worker that queues moves.
 pub const PACK_QUIET: Duration = Duration::from_millis(1500);
 
 /// Rate limits for the node's disks and network, and for commands in the log.
@@ -14,9 +14,9 @@ pub const PACK_QUIET: Duration = Duration::from_millis(1500);
 pub struct MoveLimits {
     pub bytes: Throttle,
     pub commands: Throttle,
-    /// Whether the two also apply to moves out of a source bucket.
+    /// Whether both limits also apply to moves out of a migration's source bucket.
     pub limits_migrations: AtomicBool,
-    /// A pack that is not full leaves when nothing has come for this long.
+    /// A pack that is not full is written once no member has been added for this long.
     pub pack_quiet: Duration,
 }
 
@@ -30,7 +30,7 @@ impl MoveLimits {
         }
     }
 
-    /// Follows changed settings.
+    /// Applies changed settings.
     pub fn follow(&self, tiering: &TieringSettings) {
         self.bytes.set_per_second(tiering.bytes_per_second);
         self.commands.set_per_second(tiering.commands_per_second);

@@ -7,7 +7,7 @@ use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BlobRow, BlobState};
 use vaultaire_proto::{BucketId, Consistency, TimeMs};
 
-/// What backups retain at one moment.
+/// Describes which deleted data the backups retain at one moment.
 #[derive(Clone, Copy, Debug)]
 pub struct Retention {
     /// Garbage that is due up to this time is no longer needed.
@@ -39,7 +39,7 @@ impl Retention {
         !has_expired && row.state.may_hold_deleted_content(copy.key.form)
     }
 
-    /// Whether the bucket belongs to no client.
+    /// Whether this is the cluster's internal bucket.
     pub fn is_internal(self, bucket: Option<BucketId>) -> bool {
         bucket.is_some() && bucket == self.log_bucket
     }

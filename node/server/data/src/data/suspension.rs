@@ -1,5 +1,5 @@
-//! Limits how often a move is tried. Failures are counted in its transition row, so neither a restart nor
-//! a new leader starts over. A suspended object stays readable where it is.
+//! Suspends a move between tiers that keeps failing. Failures are counted in the move's transition row (its entry in
+//! the queue of moves), so the count survives restarts and elections. The object stays readable in its current tier.
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
@@ -12,10 +12,10 @@ use vaultaire_storage::error::Class;
 
 use crate::data::DataContext;
 
-/// Each discarded copy in a store may be billed for the minimum storage duration.
+/// The limit for billed attempts. Each discarded copy in a cloud may be billed for the minimum storage duration.
 pub const PAID_ATTEMPTS_MAX: u32 = 5;
 
-/// About eight hours at the mover's longest pause, so that an ordinary outage parks nothing.
+/// About eight hours at the mover's longest pause, so that an ordinary outage suspends no move.
 pub const ATTEMPTS_MAX: u32 = 100;
 
 /// Together, these bound the size of a command.
@@ -26,7 +26,7 @@ const REASON_CHARS_MAX: usize = 300;
 #[derive(Debug)]
 pub struct AttemptError {
     pub error: Error,
-    /// Whether bytes went to or from a store, and were then discarded.
+    /// Whether the attempt transferred bytes to or from a cloud backend, and then discarded them.
     pub is_paid: bool,
 }
 
@@ -54,7 +54,7 @@ pub async fn was_stored(context: &DataContext, copy: Location, error: &Error) ->
     backend.head(&key).await.is_ok()
 }
 
-/// Counts a failure for each of these transitions, and parks those that reach a limit.
+/// Counts a failure for each of these moves, and suspends those that reach a limit.
 pub async fn record(
     proposer: &Proposer,
     shard: GroupId,
@@ -107,7 +107,7 @@ pub async fn resume(proposer: &Proposer) -> Result<(), Error> {
     Ok(())
 }
 
-/// Fails for a suspended move, which nobody should wait for.
+/// Fails if the move is suspended, so that no caller waits for it.
 pub fn ensure_not_suspended(row: &Transition) -> Result<(), Error> {
     let Transition { key, tier, failures, .. } = row;
     if !failures.is_suspended {

@@ -1,4 +1,4 @@
-//! What scans need to know of a version row.
+//! Helpers for scans over version rows: list a version's blobs, and count each version only once.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ScanPosition, queries};
@@ -14,7 +14,8 @@ pub fn blobs_of(version: &Version) -> Vec<&Blob> {
     }
 }
 
-/// The current version of a key that is or was versioned has two rows, of which one counts.
+/// Whether a scan counts the version at this row. The current version of a key that is or was versioned has two rows,
+/// and only one of them counts.
 pub async fn is_first_row(
     catalog: &dyn Catalog,
     consistency: Consistency,

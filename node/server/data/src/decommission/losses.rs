@@ -1,4 +1,5 @@
-//! Blobs that have no copy outside a backend, and so would be lost with it unless another region has them.
+//! Finds the blobs whose only copies are on a given backend. They would be lost with it, unless another region has
+//! them.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -28,7 +29,7 @@ use crate::region_clients::holders::Holders;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// How many losses wait for a slow caller before the scan waits too.
+/// How many results are buffered for a slow caller before the scan waits.
 const LOSSES_MAX: usize = 1024;
 
 /// How many of the affected objects an error names.
@@ -131,11 +132,11 @@ pub async fn answering(ctx: &DecommissionContext) -> BTreeSet<BackendId> {
 pub struct OnlyCopies {
     pub blobs: u64,
     examples: Vec<String>,
-    /// Further blobs, which other regions have.
+    /// The number of further blobs, which other regions have.
     in_regions: u64,
-    /// Why it is not known of some whether another region has them.
+    /// Why other regions could not be checked for some blobs.
     doubt: String,
-    /// Backends that have other copies of them and cannot be reached.
+    /// Unreachable backends that have other copies of these blobs.
     silent: Vec<String>,
 }
 
@@ -156,7 +157,7 @@ impl fmt::Display for OnlyCopies {
     }
 }
 
-/// Counts the blobs that are on these backends, and on no other that answers, nor in a region that does.
+/// Counts the blobs on these backends that have no copy on another reachable backend or in a reachable region.
 pub async fn only_copies(
     ctx: &DecommissionContext,
     going: &[BackendId],

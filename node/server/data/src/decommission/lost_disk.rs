@@ -34,7 +34,7 @@ const FRESH: Consistency = Consistency::Linearizable;
 
 const ANSWERS_MAX: usize = 64;
 
-/// Each of these blobs may be a pack with a thousand sources.
+/// Small, because each blob may be a pack that holds the old copies of a thousand moved blobs.
 const PAGE: usize = 64;
 
 /// Few, because the disk may be failing.
@@ -44,7 +44,7 @@ type Sender = mpsc::Sender<Result<admin::RecoveredBlob, Error>>;
 
 pub struct LostDiskContext {
     pub data: DataContext,
-    /// The limit of repair.
+    /// The rate limit of repair.
     pub throttle: Arc<Throttle>,
     pub stop: CancellationToken,
 }
@@ -153,7 +153,7 @@ async fn recover_shard(
         let Some((last, _)) = page.last() else { break };
         after = *last;
 
-        // A member would name the sources of its pack again.
+        // Skips pack members, which would repeat the move sources that are found for their pack.
         let stored = page.iter().map(|(copy, _)| *copy).filter(|copy| copy.in_pack().is_none());
         let (_, successors) =
             queries::successors(proposer.catalog(), FRESH, shard, stored.collect()).await?;

@@ -1,5 +1,5 @@
-//! The sources of moves on a backend whose new copies are not intact. Garbage collection would
-//! have checked them, but no longer does once the backend is removed.
+//! Finds the move sources on a backend that are still needed. A move source is the old copy of a moved blob, and is
+//! needed while no new copy is intact. Garbage collection normally checks this, but not for a removed backend.
 
 use vaultaire_cluster::catalog::bulk::{BulkReader, first_location};
 use vaultaire_cluster::error::Error;
@@ -14,7 +14,7 @@ use crate::garbage::successors::copies::CopyChecker;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// Each of these blobs may be a pack with a thousand sources.
+/// Small, because each blob may be a pack that holds a thousand move sources.
 const BLOBS_PER_QUERY: usize = 64;
 
 const LISTED_MAX: usize = 10_000;
@@ -22,7 +22,7 @@ const LISTED_MAX: usize = 10_000;
 #[derive(Debug, Default)]
 pub struct NeededSources {
     pub count: u64,
-    /// The first of them.
+    /// The first few of the needed sources.
     pub listed: Vec<MoveSource>,
 }
 
@@ -33,8 +33,8 @@ impl NeededSources {
         Self::beside(ctx, row, &[]).await
     }
 
-    /// For a backend that is removed together with others. `losses` also counts the blobs that have
-    /// copies only on those.
+    /// Like `on`, for a backend that is removed together with others. `losses` also counts the blobs that have copies
+    /// only on those backends.
     pub async fn beside(
         ctx: &DecommissionContext,
         row: &BackendRow,
@@ -64,7 +64,7 @@ impl NeededSources {
                 let Some((last, _)) = page.last() else { break };
                 after = *last;
 
-                // A live blob is no source, and a member would name the sources of its pack again.
+                // A live blob is not a move source, and a pack member would repeat the sources of its pack.
                 page.retain(|(location, row)| {
                     !matches!(row.state, BlobState::Live(_)) && location.in_pack().is_none()
                 });
@@ -92,7 +92,7 @@ impl NeededSources {
         self.listed.extend(sources.into_iter().take(room).cloned());
     }
 
-    /// Why the backend with this name must stay, and the next step.
+    /// The error message: why the backend cannot be removed, and what to do next.
     pub fn refusal(&self, name: &str) -> String {
         let count = self.count;
         format!(

@@ -1,5 +1,5 @@
-//! Checks the copies that remain when a backend is lost. A copy that cannot be read intact does not
-//! replace the one on that backend.
+//! Before a backend is declared lost, checks the copies of its blobs on other backends. A copy that cannot be read
+//! intact does not count as a replacement.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,11 +15,11 @@ use vaultaire_storage::registry::Registry;
 use crate::backends::blob_check::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
 use crate::backends::condition::is_on_disk;
 
-/// The rebuild starts only after the check, and reads the same copies again. Reading all of a large
-/// disk first would double the time without redundancy.
+/// The size of the sample. The rebuild starts only after the check and reads the same copies again, so reading all of a
+/// large disk first would double the time without redundancy.
 const BYTES_BEFORE_REBUILD: u64 = 1024 * 1024 * 1024;
 
-/// A small copy is charged this much, which also bounds the number of requests.
+/// A small copy counts as this many bytes of the sample, which also bounds the number of requests.
 const BYTES_PER_COPY_MIN: u64 = 64 * 1024;
 
 /// How many of the remaining copies are read.

@@ -1,4 +1,4 @@
-//! Finds out whether the loss of some backends takes deleted data that backups retain.
+//! Determines whether the loss of some backends would also destroy deleted data that is retained for backups.
 
 use std::collections::BTreeSet;
 

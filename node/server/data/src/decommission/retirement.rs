@@ -1,5 +1,5 @@
-//! Draining, losing and removing backends, and the disks of a node that leaves. `repair`
-//! then moves the bytes.
+//! Checks and commits the state changes that retire a backend: draining it, declaring it lost, and removing it. Also
+//! retires the disks of a node that leaves. `repair` then moves the data.
 
 use std::time::{Duration, SystemTime};
 
@@ -104,8 +104,7 @@ pub async fn ensure_allowed(
     }
 }
 
-/// A disk cannot be emptied while a bucket wants copies on more nodes or disks than there are without
-/// it: the drain would wait for ever.
+/// Rejects a drain that could never finish, because a bucket needs copies on more nodes or disks than would remain.
 async fn ensure_room_for_copies(
     ctx: &DecommissionContext,
     row: &BackendRow,
@@ -119,13 +118,13 @@ async fn ensure_room_for_copies(
             && (other.tier() == row.tier() || ctx.targets.takes_new_objects(other.tier()))
     };
     let others: Vec<&BackendRow> = all.iter().filter(takes_copies).collect();
-    // A store that every node reaches keeps its bytes safe by itself.
+    // A shared store provides its own redundancy.
     let has_store = others.iter().any(|other| other.node.is_none());
     if row.node.is_none() || has_store || live_data_of(catalog, FRESH, row.id).await?.0 == 0 {
         return Ok(());
     }
 
-    // The widest failure domain that goes with this disk limits the copies.
+    // The widest failure domain that disappears with this disk limits the number of copies.
     let with = DiskCount::of(others.iter().copied().chain([row]));
     let without = DiskCount::of(others);
     let (left, domain) = if row.disk.is_none() || without.nodes < with.nodes {
@@ -178,7 +177,7 @@ async fn ensure_dispensable(
     ensure_unneeded(ctx, row, name).await
 }
 
-/// Backups may refer to deleted objects on the backend.
+/// Checks that no backup still refers to deleted objects on the backend.
 async fn ensure_unneeded(
     ctx: &DecommissionContext,
     row: &BackendRow,
@@ -214,9 +213,8 @@ async fn is_archive(ctx: &DecommissionContext, row: &BackendRow) -> Result<bool,
     Ok(tiers.iter().any(|tier| tier.name == row.tier() && tier.archive_class().is_some()))
 }
 
-/// A backend that answers is not lost, and a silent one may come back. So one that answers or has
-/// the only copy of something is given up only if the caller accepts the number of blobs that may
-/// be lost.
+/// Checks that a backend may be declared lost. If it still responds, or holds the only copy of a blob, the caller must
+/// accept the number of blobs that may be lost, because even an unreachable backend may return.
 pub async fn ensure_lost(
     ctx: &DecommissionContext,
     row: &BackendRow,
@@ -281,7 +279,7 @@ pub async fn ensure_lost(
     Err(Error::Unmet(format!("backend {name} {seen}; {lost}")))
 }
 
-/// Whether silence means that a backend is gone: it is this node's disk, or known to it.
+/// Whether a lack of response means that a backend is gone: only if it is this node's disk, or this node knows it.
 fn can_judge_silence(ctx: &DecommissionContext, row: &BackendRow) -> bool {
     row.node == Some(ctx.node)
         || ctx.registry.get(row.id).is_ok()
@@ -353,8 +351,8 @@ async fn ensure_empty(
     )))
 }
 
-/// A node that is named by its id is not mistaken for another, so its disks may still answer. But
-/// they must not have the only copy of more blobs than the caller accepts.
+/// Checks that a node's disks hold the only copy of no more blobs than the caller accepts. The disks may still respond,
+/// because a node that is named by its ID is unlikely to be removed by mistake.
 async fn ensure_copied(
     ctx: &DecommissionContext,
     node: NodeId,

@@ -1,4 +1,4 @@
-//! Scans what one shard has on a backend for the blobs that have no other copy.
+//! Scans one shard's blobs on a backend for those that have no other copy, and would be lost with that backend.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +38,7 @@ pub struct SoleCopyScan<'node> {
     after: Location,
 }
 
-/// What losses need to know of their bucket.
+/// The properties of a bucket that the report of a loss needs.
 struct BucketFacts {
     name: String,
     /// Whether other regions may have its objects.
@@ -106,7 +106,7 @@ impl<'node> SoleCopyScan<'node> {
         Ok(Some(found.collect()))
     }
 
-    /// Says of each blob of a page whose it is, and whether another region has it.
+    /// Finds the object of each blob on a page, and whether another region has it.
     pub async fn losses(
         &self,
         holders: &Holders,
@@ -146,7 +146,7 @@ impl<'node> SoleCopyScan<'node> {
         Ok(losses)
     }
 
-    /// Returns `place` with the answer.
+    /// Asks the other regions for a blob. Returns `place` unchanged, so that the caller can order the answers.
     async fn ask_regions(
         &self,
         holders: &Holders,

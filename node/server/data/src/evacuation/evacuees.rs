@@ -1,6 +1,6 @@
-//! Moves everything from one tier to another. The leaders of the
-//! shards move the bytes as always (`tiers::mover`). While the former tier keeps its
-//! garbage, they also read back what they have written, so nothing depends on the new tier alone.
+//! Lists, prices and moves the versions of a tier that is being evacuated. The shard leaders copy the data as for any
+//! move (`tiers::mover`). While the source tier keeps its garbage, they also read back each new copy, so no data
+//! depends on the new tier alone.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,15 +35,14 @@ use crate::tiers::transfer::{TierTransfer, selector};
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// How many rows are read at once, how many of these reads one answer may need, and after how many
-/// versions it is long enough.
+/// The rows per query, the most queries per response, and the number of versions at which a response ends.
 const PAGE: usize = 1000;
 const PAGES_MAX: usize = 50;
 const LISTED_MAX: usize = 1000;
 
 const MOVES_IN_FLIGHT: usize = 128;
 
-/// How long a call waits for versions to arrive, and how often it looks.
+/// How long a call waits for its moves to finish, and how often it polls.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 
@@ -139,7 +138,7 @@ pub async fn list(
         cursor.after = Some(last.clone());
         for (position, entry) in page {
             let VersionEntry::Object(version) = entry else { continue };
-            // The current object of a versioned bucket comes again among the versions.
+            // The scan returns the current object of a versioned bucket again among its versions.
             if position.version.is_none() && !version.null {
                 continue;
             }
@@ -196,7 +195,7 @@ pub async fn former_copies(
     stream::iter(lookups).buffered(MOVES_IN_FLIGHT).try_collect().await
 }
 
-/// Keeps the garbage of a tier, or lets it go.
+/// Stops or resumes the deletion of a tier's garbage.
 pub async fn keep_bytes(control: &ControlPlane, tier: &str, kept: bool) -> Result<(), Error> {
     for id in TierBackends::of(&control.proposer, tier).await?.0.into_keys() {
         let operation = Operation::KeepGarbage { backend: id, kept };
@@ -215,7 +214,7 @@ pub struct NamedVersion {
 }
 
 impl NamedVersion {
-    /// Reads it again, with all its parts. `None`: it was deleted or overwritten.
+    /// Reads the version again, with all its parts. `None`: it was deleted or overwritten.
     async fn current(&self, catalog: &dyn Catalog) -> Result<Option<Version>, Error> {
         let (key, selected) = (self.key.clone(), Some(self.selector));
         let found = queries::version(catalog, FRESH, self.bucket, key, selected).await?;
@@ -223,7 +222,7 @@ impl NamedVersion {
     }
 }
 
-/// Asks the archives for versions that cannot be read. Returns how many there were.
+/// Requests a restore of each archived version that is not readable. Returns their number.
 pub async fn restore_all(
     ctx: &TiersContext,
     versions: Vec<NamedVersion>,
@@ -247,7 +246,7 @@ pub async fn restore_all(
     asked.try_fold(0, |sum: u64, one| std::future::ready(Ok(sum.saturating_add(one)))).await
 }
 
-/// Sends the versions that wait for a move to `to` back to `from`, where they still are, so no data moves.
+/// Cancels the queued moves to `to` by redirecting them to `from`. The versions are still there, so no data moves.
 pub async fn withdraw(
     ctx: &Arc<TiersContext>,
     (backends, from, to): (&TierBackends, &str, &str),
@@ -271,12 +270,12 @@ pub async fn withdraw(
     stream::iter(sends).buffer_unordered(MOVES_IN_FLIGHT).try_collect().await
 }
 
-/// What became of a version that was to move.
+/// The outcome of moving one version.
 pub enum MoveResult {
     Arrived(Box<Evacuee>),
     /// It was deleted or overwritten.
     Gone,
-    /// It is on its way, or something is in its way.
+    /// The move is in progress, or is blocked for the given reason.
     Waits(Option<String>),
 }
 
@@ -290,7 +289,7 @@ pub struct Evacuation {
 impl Evacuation {
     pub async fn move_all(&self, versions: Vec<NamedVersion>) -> Result<Vec<MoveResult>, Error> {
         let there = TierBackends::of(&self.ctx.proposer, &self.to).await?;
-        // All are sent before any is waited for, so that they can fill packs.
+        // All moves are queued before any is awaited, so that small objects can fill packs.
         self.move_until(&there, Instant::now(), &versions).await?;
         self.move_until(&there, Instant::now() + WAIT_MAX, &versions).await
     }
@@ -371,7 +370,7 @@ impl Evacuation {
     }
 }
 
-/// Sums up what has to move, and what that costs.
+/// Totals the data that has to move, and estimates the cost.
 pub async fn plan(
     ctx: &TiersContext,
     (from, to): (&str, &str),
@@ -431,7 +430,7 @@ pub async fn plan(
     Ok(planned)
 }
 
-/// Reading a version where it is, and writing it where it goes.
+/// The cost of reading a version from one tier and writing it to another.
 fn price((book, from, to): (&Book, &Priced, &Priced), size_bytes: u64, blobs: usize) -> i128 {
     let of_bytes = from.retrieval.0.saturating_mul(i128::from(size_bytes));
     let requests = from.requests.get.0.saturating_add(to.requests.put.0);
@@ -439,7 +438,7 @@ fn price((book, from, to): (&Book, &Priced, &Priced), size_bytes: u64, blobs: us
     (of_bytes / i128::from(book.gigabyte.bytes())).saturating_add(requests.saturating_mul(blobs))
 }
 
-/// The section of the configuration that has each backend, for the record.
+/// The name of each backend's configuration section, for the manifest.
 pub async fn backend_names(ctx: &TiersContext) -> Result<BTreeMap<BackendId, String>, Error> {
     let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
     Ok(rows.iter().map(|row| (row.id, row.tier().to_owned())).collect())

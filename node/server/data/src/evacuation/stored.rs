@@ -1,5 +1,5 @@
-//! Begins, reads and ends the stored operation of an evacuation. The source tier keeps its garbage from
-//! before the operation begins until it is finished or cancelled.
+//! Starts, reads and ends the catalog row that tracks an evacuation (the move of all data out of a tier). The source
+//! tier's garbage is kept from before the start until the evacuation is finished or cancelled.
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
@@ -131,7 +131,8 @@ async fn begin(
     get(proposer, id).await
 }
 
-/// Rules may have moved versions into the source tier while nobody fetched the manifest.
+/// Resumes an evacuation. Rules may have moved versions into the source tier while the manifest was waiting to be
+/// fetched.
 async fn resume(proposer: &Proposer, running: Evacuation) -> Result<Evacuation, Error> {
     if is_moving(&running) {
         return Ok(running);

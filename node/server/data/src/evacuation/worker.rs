@@ -1,5 +1,5 @@
-//! Runs each stored evacuation in a task, on the control group's leader. Every step can be repeated, so a
-//! new leader continues from the last checkpoint, and two leaders can overlap.
+//! Runs each evacuation (the move of all data out of a tier) in a task on the control group's leader. Every step is
+//! idempotent, so a new leader continues from the last checkpoint, and two leaders can overlap.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub const PAUSE: Duration = Duration::from_millis(500);
 const RETRY_FOR: Duration = Duration::from_secs(600);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-/// The pause after a pass that has moved nothing, as while an archive restores.
+/// The pause after a pass that moved nothing, for example while archived versions are being restored.
 const PASS_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 #[derive(Debug)]
@@ -150,7 +150,7 @@ async fn advance(
 
     let versions = Vec::from_iter(versions.into_iter().map(Evacuee::named));
 
-    // One restore after the other would take years, so all are requested before anything moves.
+    // Sequential restores would take years, so all are requested before anything moves.
     if evacuation.stage() == EvacuationStage::Restoring {
         evacuees::restore_all(ctx, versions, (saved.restore_days, speed)).await?;
         if next.is_none() {
@@ -171,8 +171,8 @@ async fn advance(
     Ok(saved)
 }
 
-/// Waits for the versions that are on their way, so that the queue of moves stays short. The next pass finds
-/// those with a problem again.
+/// Moves a page of versions and waits for them, so that the queue of moves stays short. The next pass finds the failed
+/// ones again.
 async fn move_page(
     mover: &Evacuation,
     mut versions: Vec<NamedVersion>,

@@ -1,4 +1,5 @@
-//! Sends calls to this node's runner, with their modules if it lacks them.
+//! Sends calls of WebAssembly functions to this node's runner, the process that executes them. A call includes the
+//! module if the runner lacks it.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -20,7 +21,7 @@ use crate::accesses::objects::{InternalBucket, parse_key};
 // The router reserves memory for the largest result that the runner returns.
 const _: () = assert!(functions::DATA_BYTES_MAX == DATA_BYTES_MAX);
 
-/// A plan can wait for readers. The runner lets each attempt wait for some seconds.
+/// Attempts of a placement function while reads keep the runner busy. Each attempt waits some seconds.
 const RULE_ATTEMPTS_MAX: usize = 24;
 
 const BUSY: &str = "busy";
@@ -33,7 +34,7 @@ pub struct FunctionCaller {
     pub metrics: Arc<Metrics>,
 }
 
-/// A function as the learner asks it, from threads that may block.
+/// A function that chooses tiers. The tiering planner calls it from threads that may block.
 #[derive(Debug)]
 pub struct PlacementRule {
     pub runner: Arc<Runner>,
@@ -44,7 +45,7 @@ pub struct PlacementRule {
     pub counted_in: Option<(Arc<Metrics>, BucketName)>,
 }
 
-/// Logs and counts the replacements of this node's runner.
+/// Logs and counts the restarts of this node's runner.
 #[derive(Debug)]
 pub struct RunnerObserver(pub Arc<Metrics>);
 
@@ -200,7 +201,7 @@ fn count(metrics: &Metrics, bucket: &BucketName, function: &str, reply: &Reply, 
     metrics.function_called(bucket.as_str(), function, outcome, has_run.then(|| began.elapsed()));
 }
 
-/// Standard error may quote the object, so only the log has it.
+/// Logs a reply. The function's standard error may quote the object, so it appears only in the log.
 fn log(bucket: &BucketName, key: &str, function: &str, reply: &Reply) {
     let stderr = reply.stderr_excerpt();
 

@@ -1,12 +1,11 @@
-//! Deletes the bytes of garbage, which are blobs that nothing refers to any more. A node does this
-//! only for shards that it leads, at a limited rate, and within what the safety mass-deletion guard
-//! (`deletion_guard.rs`) allows. Which garbage is due comes from a linearizable read. Garbage never becomes live
-//! again, so the answer still holds when the bytes are deleted. Garbage that may be the last intact copy of a moved
-//! blob is postponed (`successors.rs`).
+//! Deletes garbage: blobs that the catalog marks as unreferenced. A node does this only for shards that it leads, at a
+//! limited rate, and within the limit of the mass-deletion guard (`deletion_guard.rs`). A linearizable read finds the
+//! garbage that is due. Garbage never becomes live again, so the result still holds at the time of deletion.
 //!
-//! Backups retain deleted data, but not the source of a move: a restore relinks the new copy.
+//! A move source is the old copy of a moved blob. Its deletion is postponed while it may be the last intact copy
+//! (`successors.rs`). Backups retain deleted data but not move sources, because a restore relinks the new copy.
 //!
-//! Each backend has its own rounds and its own rate limit, so a slow or silent one delays no other.
+//! Each backend has its own rounds and its own rate limit, so a slow or unresponsive one delays no other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -151,7 +150,7 @@ async fn collect_backend(
     }
 }
 
-/// Deletes until a page is not full, nothing of a page was deleted or postponed, or the mass-deletion guard holds.
+/// Deletes pages of garbage until a page is not full or makes no progress, or the mass-deletion guard refuses.
 async fn collect_shard(
     context: &DataContext,
     backend: &Arc<dyn Backend>,
@@ -161,7 +160,7 @@ async fn collect_shard(
     while !context.deletion_guard.is_held(shard, backend.id()) {
         let until = context.collected_until().await?;
         let catalog = context.proposer.catalog();
-        // Mostly there is none, and finding that out should not bother other nodes.
+        // Usually no garbage is due, which a stale read shows without contacting other nodes.
         let stale = Consistency::Stale;
         if queries::garbage(catalog, stale, shard, backend.id(), until, 1).await?.is_empty() {
             break;
@@ -180,8 +179,8 @@ async fn collect_shard(
     Ok(())
 }
 
-/// Deletes retained garbage whose content a live blob still has. A pack stays, since it may also contain
-/// deleted objects. So does the source of a move to an archive, whose blobs a restore cannot examine.
+/// Deletes move sources among the garbage that backups retain. Packs are kept, since they may also contain deleted
+/// objects. Sources of moves to an archive are kept too, since a restore cannot examine archived blobs.
 async fn collect_move_sources(
     context: &DataContext,
     backend: &Arc<dyn Backend>,
@@ -254,7 +253,8 @@ async fn collect_page(
     result.map(|()| deleted.len() + postponed)
 }
 
-/// A store may charge for an early deletion. Call it after the commit, which happens once per blob.
+/// Records deletions for billing, since a cloud may charge for an early one. Call this after the commit, which happens
+/// once per blob.
 fn meter_deletions(backend: &dyn Backend, due: &[Garbage], deleted: &[Location]) {
     if backend.kind().is_of_node() {
         return;
@@ -286,7 +286,7 @@ async fn delete_page(
             Err(error) => return (deleted, Err(error)),
         };
 
-        // Moved blobs live on in another tier, so the mass-deletion guard does not count them.
+        // The data of a moved blob still exists in another tier, so the mass-deletion guard does not count it.
         let charged_bytes = |row: &Garbage| if row.moved { 0 } else { row.size_bytes };
         let sizes: Vec<u64> = chunk.iter().map(Dispensable::row).map(charged_bytes).collect();
         let admitted = match context

@@ -1,5 +1,5 @@
-//! Deletes the bytes of objects. The collector and the sweeps call this with evidence from the
-//! catalog. Moves, compaction, repair and recovery delete nothing: they only change that evidence.
+//! Deletes blobs from backends. The collector and the sweep must pass evidence from the catalog that a blob is
+//! unreferenced. Moves, compaction, repair and recovery delete nothing themselves: they only change the catalog.
 
 use std::sync::Arc;
 
@@ -33,9 +33,9 @@ impl Unreferenced {
     }
 }
 
-/// Deletes a batch concurrently. Returns the outcome of each deletion, in no particular order. The
-/// backend identifies itself first: it may belong to a later generation of the cluster by now, or
-/// the place to another backend, whose keys no row knows.
+/// Deletes a batch concurrently, and returns each outcome in no particular order. The backend's identity is checked
+/// first: a recovered cluster may have taken it over, or the location may now hold another backend, whose keys have no
+/// rows.
 pub async fn delete_all<T: Send + 'static>(
     backend: &Arc<dyn Backend>,
     batch: Vec<(T, Unreferenced)>,

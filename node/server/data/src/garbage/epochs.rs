@@ -1,5 +1,5 @@
-//! Rotates this node's write epochs, so that none stays open longer than its limits allow. The
-//! limits are in the router's `epochs`. Closed epochs are the job of `sweep.rs`.
+//! Rotates this node's write epochs (the spans of uploads whose uncommitted blobs are deleted together), so that none
+//! stays open longer than the limits in the router's `epochs` allow. `sweep.rs` handles closed epochs.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Reports the backends that keep refusing deletions. A failed deletion may be postponed, or be left to
-//! another leader, so the failure ends with its garbage and not with the next round.
+//! Reports the backends that keep refusing deletions. A failed deletion may be postponed or left to another leader, so
+//! the report lasts until that garbage is gone, and not only until the collector's next round.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::data::DataContext;
 #[derive(Debug, Default)]
 pub struct FailedDeletions {
     failures: WorkerFailures,
-    /// The last blob that each backend has not deleted.
+    /// For each backend, the last blob whose deletion failed.
     undeleted: Mutex<BTreeMap<BackendId, Location>>,
 }
 

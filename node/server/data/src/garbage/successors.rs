@@ -1,5 +1,5 @@
-//! Checks a moved blob before the source of its move is deleted. Until then the source may be the
-//! last intact copy: the new one can be corrupt, missing or on a backend that has failed.
+//! Checks the new copies (successors) of a moved blob before its old copy (the move source) is deleted. The source may
+//! be the last intact copy, because the new one can be corrupt, missing or on a failed backend.
 
 pub mod copies;
 
@@ -82,7 +82,7 @@ impl<'page> SuccessorCheck<'page> {
         let (_, successors) =
             queries::successors(catalog, Consistency::Stale, self.shard, garbage).await?;
 
-        // No request is paid for while nothing may be deleted.
+        // Avoids billed requests while deletions are paused.
         if let Some(first) = successors.first() {
             self.context.may_collect(first.source.location.backend).await?;
         }

@@ -1,6 +1,7 @@
-//! Sweeps closed write epochs: finds uploaded bytes that were never committed by listing the
-//! epoch's prefix on every backend. Only here are bytes deleted because no row knows them.
-//! `collector.rs` deletes what rows call garbage, and `deletion_guard.rs` limits how much may be deleted.
+//! Deletes blobs that were uploaded but never committed. Each upload belongs to a write epoch, and none of its blobs
+//! can be committed once that epoch is closed. A sweep lists a closed epoch's key prefix on every backend, and deletes
+//! the blobs without a catalog row. No other code deletes such blobs. `collector.rs` deletes blobs that are marked as
+//! garbage, and `deletion_guard.rs` limits both.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -68,8 +69,8 @@ impl Sweeper {
         }
     }
 
-    /// Waits for one upload grace first, in which an operator can declare a rollback. An epoch's own grace
-    /// is not enough: a node closes its epochs at the time of its log, which may be days behind.
+    /// Like `new`, but first waits for `gc.upload_grace`, so that an operator can declare a rollback. An epoch's own
+    /// grace is not enough: a node closes its epochs at the time of its log, which may be days behind.
     pub fn of_starting_node(deletes_per_second: u32) -> Self {
         Self { started: Some(Instant::now()), ..Self::new(deletes_per_second) }
     }
@@ -143,7 +144,7 @@ impl Sweeper {
                     tracing::debug!(%shard, epoch = %epoch.id, backend = backend.name(), deleted, last, "swept");
                 }
                 Err(error @ (Error::DeletionsHeld { .. } | Error::DeletionsPaused)) => {
-                    // The mass-deletion guard logs a hold once per window, and `vaultaire info` shows a pause.
+                    // The mass-deletion guard logs its refusal once per window, and `vaultaire info` shows a pause.
                     tracing::debug!(%shard, epoch = %epoch.id, %error, "a sweep is postponed");
                 }
                 Err(error) => {
@@ -304,7 +305,7 @@ fn next_sweep(garbage: &GcSettings, closed_at: TimeMs, done: u32) -> (TimeMs, bo
     (at, done >= garbage.resweep_ms.len())
 }
 
-/// Deletes the spent blob rows of a swept epoch page by page, and finally the row of the epoch.
+/// Removes the rows of a swept epoch's deleted blobs page by page, and finally the row of the epoch.
 async fn prune_epoch(context: &DataContext, shard: GroupId, epoch: &Epoch) -> Result<(), Error> {
     let Epoch { generation, node, id: epoch, .. } = *epoch;
     loop {

@@ -1,5 +1,5 @@
-//! Reads the versions and unfinished uploads of a bucket, and finds what its lifecycle rules expire or
-//! send to tiers.
+//! Scans the versions and incomplete uploads of a bucket for those that its lifecycle rules expire or move to another
+//! tier.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,15 +17,15 @@ use vaultaire_proto::row::time_gap::{TimeGap, written_at};
 use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey, TimeMs, VersionId};
 use vaultaire_router::targets::BackendSelector;
 
-/// The rules of a bucket, with the tiers that their storage classes mean.
+/// The rules of a bucket, with the tiers that their storage classes map to.
 #[derive(Clone, Debug, Default)]
 pub struct TieredRules {
     pub rules: Vec<LifecycleRule>,
-    /// When objects were dated too early.
+    /// The periods in which objects received timestamps that were too early.
     gaps: Vec<TimeGap>,
     /// The recovery point of all regions that send to the bucket. None: no region does.
     received: Option<RecoveryPoint>,
-    /// By storage class, as the rules name it. One that means no tier is absent.
+    /// The tier of each storage class in the rules. A class without a tier is absent.
     tiers: BTreeMap<String, String>,
 }
 
@@ -81,7 +81,7 @@ async fn received_recovery_point(
         .reduce(RecoveryPoint::and))
 }
 
-/// An object that rules want in another tier.
+/// An object that a rule moves to another tier.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DueMove {
     pub key: ObjectKey,
@@ -93,18 +93,18 @@ pub struct DueMove {
     /// The tags that the rule asks for.
     pub tags: Vec<(String, String)>,
     pub size_bytes: u64,
-    /// Where its last transition sent it.
+    /// The destination tier of its last transition.
     pub former_tier: Option<String>,
 }
 
-/// What is due on one page.
+/// The actions that are due on one page.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DueChanges {
     pub expired: Vec<Expired>,
     pub moves: Vec<DueMove>,
 }
 
-/// A bucket that is read page by page.
+/// A scan of one bucket, page by page.
 #[derive(Debug)]
 pub struct BucketScan<'a> {
     catalog: &'a dyn Catalog,
@@ -190,7 +190,7 @@ impl<'a> BucketScan<'a> {
         }
     }
 
-    /// What is due on the next page. None: there is no other page.
+    /// Returns the actions that are due on the next page. `None`: the scan is complete.
     pub async fn page(&mut self) -> Result<Option<DueChanges>, Error> {
         match std::mem::replace(&mut self.next, Next::Nothing) {
             Next::Versions(list) => self.page_of_versions(list).await.map(Some),
@@ -236,8 +236,8 @@ impl<'a> BucketScan<'a> {
         Ok(found)
     }
 
-    /// A lone delete marker can overtake the version that it hides. Without the marker, that version
-    /// would become current when it arrives.
+    /// Whether an expired delete marker must be kept. Replication can deliver a marker before the version that it
+    /// hides, and without the marker that version would become current on arrival.
     fn may_hide_a_replica(&self, expired: &Expired) -> bool {
         let Expiring::Marker(marker) = expired.what else { return false };
         let written = marker.time().unwrap_or_default();
@@ -246,7 +246,7 @@ impl<'a> BucketScan<'a> {
         })
     }
 
-    /// Where an object should be, unless it is there or on its way.
+    /// The move that the rules require for an object, unless it is done or queued.
     fn due_move(&self, listed: &ListedVersion) -> Option<DueMove> {
         let DueTransition { due, transition, tags } = self.versions.destination(listed)?;
         let tier = self.rules.tiers.get(&transition.storage_class)?;
@@ -283,7 +283,7 @@ impl<'a> BucketScan<'a> {
     }
 }
 
-/// In order, and without those that another one contains.
+/// The rules' prefixes in order, without those that a shorter prefix covers.
 fn affected_prefixes(rules: &[LifecycleRule]) -> Vec<String> {
     let affecting = rules.iter().filter(|rule| rule.is_enabled && !only_aborts_uploads(rule));
     let mut prefixes: Vec<_> =
@@ -294,7 +294,7 @@ fn affected_prefixes(rules: &[LifecycleRule]) -> Vec<String> {
     prefixes
 }
 
-/// Compares whole rules, so that an action that is added later counts as one for versions.
+/// Compares whole rules, so that any kind of action added in the future counts as affecting versions.
 fn only_aborts_uploads(rule: &LifecycleRule) -> bool {
     let aborting = LifecycleRule {
         id: rule.id.clone(),
@@ -307,7 +307,7 @@ fn only_aborts_uploads(rule: &LifecycleRule) -> bool {
     *rule == aborting
 }
 
-/// Rules count from when something was really written.
+/// Corrects a timestamp that was too early, because rules count from the actual time of the write.
 fn correct_date(entry: &mut VersionEntry, gaps: &[TimeGap]) {
     let modified = match entry {
         VersionEntry::Object(version) => &mut version.modified,
@@ -316,7 +316,7 @@ fn correct_date(entry: &mut VersionEntry, gaps: &[TimeGap]) {
     *modified = written_at(*modified, gaps);
 }
 
-/// The lines of a page. There are no common prefixes without a delimiter.
+/// The entries of a page. There are no common prefixes without a delimiter.
 fn entries<T>(page: &ListPage<T>) -> impl DoubleEndedIterator<Item = &T> {
     page.items.iter().filter_map(|item| match item {
         ListItem::Entry(entry) => Some(entry),
@@ -324,24 +324,24 @@ fn entries<T>(page: &ListPage<T>) -> impl DoubleEndedIterator<Item = &T> {
     })
 }
 
-/// What rules would do to a bucket at once.
+/// The immediate effect that rules would have on a bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Preview {
     /// Everything in the bucket.
     pub all: Amount,
-    /// Versions and delete markers that would be removed for good.
+    /// Versions and delete markers that would be removed permanently.
     pub removed: Amount,
     /// Current objects that would be hidden by a delete marker.
     pub hidden: Amount,
     pub uploads: u64,
     /// Objects that would go to another tier.
     pub moved: Amount,
-    /// The removed bytes by the tiers that objects were sent to. Empty: they were never sent.
+    /// The removed bytes by tier. The empty name stands for objects that were never moved.
     pub by_tier: BTreeMap<String, u64>,
 }
 
 impl Preview {
-    /// Reads the whole bucket. In a versioned one, `keeps_versions`, current objects are hidden.
+    /// Scans the whole bucket. With `keeps_versions` (a versioned bucket), expired current objects count as hidden.
     pub async fn of(mut scan: BucketScan<'_>, keeps_versions: bool) -> Result<Self, Error> {
         let mut preview = Self::default();
         while let Some(page) = scan.page().await? {

@@ -1,8 +1,9 @@
-//! Decides when versions may expire in a bucket that sites share. A client at another site may have set a
-//! legal hold, removed a tag or withdrawn the rule, so this site first needs the changes of all others.
+//! Decides when lifecycle rules may expire versions in a bucket that is replicated between sites. A client at another
+//! site may have set a legal hold, removed a tag or withdrawn the rule, so this site first needs the changes of all
+//! others.
 //!
-//! A bucket waits for the changes up to its *cutoff*, and then expires what was due at that time. The cutoff
-//! is fixed while changes arrive, so steady lag only delays expiration. It follows the clock while a site is
+//! A bucket waits for all changes up to a time, its *cutoff*, and then expires the versions that were due by then. The
+//! cutoff stays fixed while changes arrive, so steady lag only delays expiration. It follows the clock while a site is
 //! silent, so the whole backlog of an outage arrives first.
 
 use std::sync::Arc;
@@ -25,9 +26,9 @@ use vaultaire_router::sites;
 
 use crate::region_clients::{self, RegionClients};
 
-/// All buckets share the answers of the other sites for so long.
+/// How long the answers of the other sites are cached for all buckets.
 const ANSWER_AGE_MAX_MS: u64 = 30_000;
-/// A site that has sent no note for so long is silent.
+/// A site counts as silent if it has sent no progress report for this long.
 const SILENCE_MS: u64 = 60_000;
 
 #[derive(Debug, Default)]
@@ -39,9 +40,9 @@ pub struct SiteCheck {
 
 #[derive(Debug)]
 pub enum Verdict {
-    /// Whatever was due at this time may expire.
+    /// Versions that were due by this time may expire.
     CompleteUntil(TimeMs),
-    /// The changes up to the cutoff are on their way.
+    /// The changes up to the cutoff have not all arrived.
     Behind {
         cutoff: TimeMs,
         why: String,
@@ -54,11 +55,11 @@ pub enum Verdict {
 #[derive(Debug)]
 struct Answers {
     asked_at: TimeMs,
-    /// The errors follow the name of the site.
+    /// The backlog of each site, or an error text that is worded to follow the site's name.
     sites: Vec<(String, Result<Backlog, String>)>,
 }
 
-/// What another site has still to send here.
+/// The changes that another site has not yet sent to this one.
 #[derive(Debug)]
 struct Backlog {
     lags: Vec<RemoteLag>,
@@ -77,7 +78,7 @@ impl SiteCheck {
         self.answers = None;
     }
 
-    /// `cutoff` is that of the bucket's last verdict.
+    /// Decides whether a bucket's versions may expire. `cutoff` comes from the bucket's previous verdict.
     pub async fn judge(
         &mut self,
         proposer: &Proposer,
@@ -97,7 +98,7 @@ impl SiteCheck {
         let answers = self.answers.insert(answers);
         let verdict = answers.judge(bucket, cutoff);
 
-        // It is read again, since it may have arrived while the sites were being asked.
+        // The site entry is read again, since it may have arrived while the sites were being queried.
         let entry = shared_entry(catalog, bucket).await?;
         let Some(entry) = entry.filter(|one| one.is_set(field::SHARES_EXPIRATION)) else {
             return Ok(verdict);
@@ -124,7 +125,7 @@ impl SiteCheck {
         Ok(Answers { asked_at: now, sites })
     }
 
-    /// The outer error is this site's, the inner one that of the other site.
+    /// Queries a site's backlog. The outer error is a local failure, and the inner one concerns the other site.
     async fn ask(
         &self,
         catalog: &dyn Catalog,
@@ -147,7 +148,7 @@ impl SiteCheck {
             return Ok(Err("does not report its backlog".to_owned()));
         };
 
-        // Read after the answer, these are at least as new as its receipts.
+        // The stored progress reports are read after the response, so they are at least as new as the receipts in it.
         let notes = queries::recovery_point_notes(catalog, Consistency::Linearizable).await?;
         let notes: Option<Vec<_>> =
             receipts.iter().map(|one| region_clients::note_of(&notes, one).cloned()).collect();
@@ -196,7 +197,8 @@ impl Answers {
                 return stalled("has failed to send some changes, which may be locks or tags");
             }
 
-            // Versions become due at midnight. Unlike the lag, the recovery point also covers a first copy.
+            // Versions become due at midnight. Unlike the lag, the recovery point also covers a bucket's initial
+            // replication.
             let received = backlog.recovery_points.iter().find(|one| one.bucket == bucket.id);
             let recovery_point = received.and_then(|one| one.until);
             let is_complete = recovery_point.map(day) >= Some(day(cutoff))
@@ -228,7 +230,7 @@ fn why_behind(site: &str, lag: &RemoteLag, recovery_point: Option<TimeMs>) -> St
     }
 }
 
-/// The entry of a bucket that replicates between sites.
+/// The site replication entry of a bucket, if the bucket is shared between sites.
 pub async fn shared_entry(
     catalog: &dyn Catalog,
     bucket: &Bucket,

@@ -1,10 +1,8 @@
-//! Carries out the lifecycle rules of buckets, where this node leads the control group. Things
-//! expire only at midnight, so every bucket is read once a day, and again after a change of its
-//! configuration.
+//! Executes the lifecycle rules of buckets, on the control group's leader. Versions expire only at midnight, so every
+//! bucket is scanned once a day, and again after a change of its configuration.
 //!
-//! New rules are first checked: if they would remove more than `gc.brake_percent` of the bucket at
-//! once, they wait for an operator. The mass-deletion guard on deleted bytes comes too late for that, since the
-//! rows would be gone.
+//! New rules that would remove more than `gc.brake_percent` of the bucket at once are held until an operator confirms
+//! them. The mass-deletion guard on blob deletions would act too late, since the metadata would already be gone.
 
 #[cfg(test)]
 mod tests;
@@ -41,9 +39,9 @@ const COMMANDS_IN_FLIGHT: usize = 32;
 /// At this percentage, rules never wait.
 const ALL_PERCENT: u32 = 100;
 
-/// After so long, transitions and aborts of uploads go ahead of the expirations that wait for other sites.
+/// After this long, transitions and upload aborts proceed without the expirations that wait for other sites.
 const SHORT_WAIT_MS: u64 = 60_000;
-/// A wait for other sites is a problem once a version is overdue by so long.
+/// A wait for other sites is reported as a problem once a version is overdue by this long.
 const LONG_WAIT_MS: u64 = 3_600_000;
 
 #[derive(Debug)]
@@ -63,7 +61,7 @@ struct Wait {
     scanned: Option<(u64, u64)>,
     /// The day and the generation for which the objects that have arrived give no reason to hold the rules.
     checked: Option<(u64, u64)>,
-    /// When the first version that waits was due.
+    /// When the earliest postponed expiration was due.
     due: Option<TimeMs>,
     problem: Option<Problem>,
 }
@@ -83,7 +81,7 @@ enum Progress {
 }
 
 impl LifecycleWorker {
-    /// Removes at most so many versions per second.
+    /// `deletes_per_second` limits the removal of versions.
     pub fn new(deletes_per_second: u32) -> Self {
         Self {
             throttle: Throttle::new(deletes_per_second.into()),
@@ -214,7 +212,7 @@ impl LifecycleWorker {
         now: TimeMs,
         mut expirations: Expirations<'_>,
     ) -> Result<Progress, Error> {
-        // Reading a large bucket for nothing would be repeated for as long as the pause lasts.
+        // Otherwise a large bucket would be scanned repeatedly in vain while deletions are paused.
         context.may_delete().await?;
         let Some(rules) = rules(context, bucket).await? else {
             return Ok(Progress::Again);
@@ -230,7 +228,7 @@ impl LifecycleWorker {
                 page.expired.retain(is_upload);
             }
 
-            // A rule does not fetch back what a watermark has passed on from the rule's tier.
+            // A rule does not move an object back to its tier after a capacity watermark has moved it on from there.
             page.moves.retain(|due| {
                 let is_further = |former: &String| leads_to(&status.watermarks, &due.tier, former);
                 !due.former_tier.as_ref().is_some_and(is_further)
@@ -277,7 +275,7 @@ impl LifecycleWorker {
         }
     }
 
-    /// Lets an object go to another tier. `tiers::mover` moves its bytes.
+    /// Queues the move of an object to another tier. `tiers::mover` copies its data.
     async fn send(
         &self,
         context: &DataContext,
@@ -301,7 +299,7 @@ impl LifecycleWorker {
     }
 }
 
-/// What follows from the refusal of a change that is due.
+/// Decides whether the bucket must be scanned again after an action was rejected.
 fn after(rejection: Rejection) -> Progress {
     match rejection {
         Rejection::NotDue => {
@@ -328,7 +326,7 @@ async fn rules(context: &DataContext, bucket: &Bucket) -> Result<Option<TieredRu
     TieredRules::of(catalog, &context.targets, bucket.id, extras.lifecycle).await.map(Some)
 }
 
-/// What the rules of a bucket would do at a time.
+/// Computes the effect that the rules of a bucket would have at a given time.
 pub async fn preview(
     proposer: &Proposer,
     bucket: &Bucket,
@@ -362,7 +360,7 @@ async fn check(
     Ok(Some(state))
 }
 
-/// Sets whether the rules are carried out that a bucket has at its generation.
+/// Approves or holds the rules that a bucket has at its current generation.
 pub async fn decide(
     proposer: &Proposer,
     bucket: &Bucket,

@@ -1,7 +1,7 @@
-//! Spreads the leaders of the Raft groups over the voters of the cluster's own region, or over all
-//! if it has none: a request there then never travels to a far leader. The group's number determines
-//! its preferred voter. A leader transfers the leadership to that voter if it is healthy and the current leadership
-//! is at least 20 seconds old, so that elections and manual transfers have effect for a while.
+//! Spreads the leaders of the Raft groups over the voters in the cluster's own region, so that requests there need no
+//! distant leader. If that region has no voter, all voters are used. A group's number determines its preferred voter. A
+//! leader transfers the leadership to that voter if it is healthy and the current leadership is at least 20 seconds
+//! old, so that elections and manual transfers last for a while.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -75,7 +75,8 @@ fn eligible(nodes: &[NodeRow], region: &str) -> Vec<NodeId> {
     if at_home.is_empty() { voters } else { at_home }
 }
 
-/// Whom a leader transfers the leadership to. One that is not eligible takes any that is, if the preferred fails.
+/// The node to transfer the leadership to, if any. If the preferred voter is unhealthy, a leader that is not eligible
+/// chooses any healthy eligible voter.
 fn successor(
     group: GroupId,
     leader: NodeId,

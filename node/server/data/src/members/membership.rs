@@ -28,7 +28,7 @@ async fn reconcile(groups: &Groups, proposer: &Proposer, pool: &PeerPool) -> Res
         return Ok(());
     }
     let nodes = queries::nodes(proposer.catalog(), Consistency::Stale).await?;
-    // Mostly there is nothing to do, and finding that out should not bother other nodes.
+    // Usually there is nothing to do, which a stale read shows without contacting other nodes.
     if !nodes.iter().any(is_under_way) && all_groups_have(groups, &wanted(&nodes))? {
         return Ok(());
     }

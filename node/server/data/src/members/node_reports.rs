@@ -1,4 +1,4 @@
-//! What the nodes report about themselves, and how far each is behind the others.
+//! Queries nodes for their state, and computes how many log entries each is behind the others.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +19,7 @@ pub async fn ask_one(ctx: &MembersContext, node: NodeId) -> NodeReply {
     command_level::describe(&ctx.pool, &ctx.about, node).await
 }
 
-/// How many log entries a node is behind the most advanced one, in the group where that is the
-/// most. `None` if it does not answer.
+/// The largest lag of a node in any group, in log entries behind the most advanced node. `None` if it does not respond.
 pub async fn behind(ctx: &MembersContext, node: NodeId) -> Option<u64> {
     let rows = queries::nodes(ctx.proposer.catalog(), Consistency::Stale).await.ok()?;
     let here = rows.iter().filter(|row| row.phase != NodePhase::Removed);
@@ -31,7 +30,7 @@ pub async fn behind(ctx: &MembersContext, node: NodeId) -> Option<u64> {
     entries_behind(&own, &furthest(&all))
 }
 
-/// How many log entries a node is behind, in the group where that is the most.
+/// The largest lag of a node in any group, in log entries.
 pub fn entries_behind(
     report: &wire::DescribeResponse,
     furthest: &BTreeMap<u32, u64>,

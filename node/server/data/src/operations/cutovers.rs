@@ -1,5 +1,6 @@
-//! The cutover of an adopted bucket as an operation. The bucket's rows store its position, and the control
-//! group's leader continues from there, so it needs no row of its own.
+//! Presents the cutover of an adopted bucket (the handover from its source bucket to the cluster) as a long-running
+//! operation. The bucket's rows store the progress, from which the control group's leader continues, so the operation
+//! needs no row of its own.
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
@@ -14,7 +15,7 @@ use vaultaire_runtime::grpc::names;
 
 use crate::buckets;
 
-/// A running cutover changes the bucket too.
+/// A cancellation is retried, because the running cutover changes the bucket concurrently.
 const ATTEMPTS_MAX: usize = 5;
 
 pub async fn all(proposer: &Proposer) -> Result<Vec<admin::Operation>, Error> {
@@ -29,8 +30,8 @@ pub async fn get(proposer: &Proposer, name: &BucketName) -> Result<admin::Operat
     describe(proposer, &find(proposer, name).await?).await
 }
 
-/// The source bucket has every write until the cutover, so only the index is removed. Returns false if no
-/// cutover is running.
+/// Cancels a cutover. The source bucket still has every write, so only the cluster's index of it is removed. Returns
+/// false if no cutover is running.
 pub async fn cancel(proposer: &Proposer, name: &BucketName) -> Result<bool, Error> {
     for _ in 1..ATTEMPTS_MAX {
         match try_cancel(proposer, name).await {
@@ -50,7 +51,7 @@ async fn try_cancel(proposer: &Proposer, name: &BucketName) -> Result<bool, Erro
         return Ok(false);
     }
 
-    // The generation keeps this from following a cutover that has just ended.
+    // The generation makes this command fail if the cutover has just finished.
     let mode = Some(AdoptionMode::Clearing);
     let change = MigrationChange::Mode { generation: bucket.generation, mode };
     let operation = Operation::ChangeMigration { bucket: bucket.id, change };

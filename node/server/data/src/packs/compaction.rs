@@ -1,5 +1,6 @@
-//! Merges what lives in packs that members have left, where that pays or deleted bytes must go. The scan of
-//! repair shows it every pack. Archives are left alone: reading a pack there costs more than it could save.
+//! Compacts packs, which are blobs that hold many small objects (members). After members are deleted or moved, the live
+//! ones are merged into new packs if that saves money or the deleted bytes must be erased. The repair scan supplies the
+//! packs. Packs in archives are skipped, because reading them costs more than compaction could save.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,11 +28,11 @@ use crate::data::DataContext;
 use crate::data::suspension::{AttemptError, is_store};
 use crate::packs::member::NewMember;
 
-/// Every change is a compare-and-set, so old rows do no harm.
+/// Every change is a compare-and-set, so stale reads are safe.
 const STALE: Consistency = Consistency::Stale;
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Within so many months, a compaction must have paid for itself.
+/// A compaction must pay for itself within this many months.
 const PAYBACK_MONTHS: i128 = 3;
 
 /// The scan needs time to reach a pack, so erasure is overdue only this long after it was due.
@@ -66,18 +67,18 @@ struct Merger {
     live_bytes: u64,
 }
 
-/// What the backend of a pack means for compaction.
+/// The kind of backend that holds a pack, as it affects compaction.
 enum Home {
     Archive,
     /// It is being emptied, or is not open here.
     Untouched,
     Disk,
-    /// With its tier in the book, if it has a price.
+    /// A cloud backend, with the price book and its tier's index there if it has a price.
     Store(Option<(Book, usize)>),
 }
 
 impl Compactor {
-    /// Looks at a page of the scan. An empty one ends its pass. The `urgent` packs are compacted at once.
+    /// Processes a page of the scan. An empty page ends the pass. The `urgent` packs are compacted at once.
     pub async fn visit(
         &mut self,
         context: &DataContext,
@@ -156,7 +157,8 @@ impl Compactor {
         self.failed_before = std::mem::take(&mut self.failed);
     }
 
-    /// Returns the merger that has no room for this pack.
+    /// Adds a pack to the pending merge of its backend and bucket. If that merge is full, returns it and starts a new
+    /// one.
     fn add(&mut self, pack: Location, usage: PackUsage) -> Option<((BackendId, BucketId), Merger)> {
         let (place, members) = ((pack.backend, usage.bucket), usage.live_members as usize);
         let merger = self.mergers.entry(place).or_default();
@@ -183,7 +185,7 @@ impl Merger {
     ) -> Result<bool, AttemptError> {
         let catalog = context.proposer.catalog();
         let status = queries::cluster_status(catalog, Consistency::Linearizable).await?;
-        // While unknown bytes are kept, a pack may have members that no row knows yet.
+        // While deletions are paused after a recovery, a pack may have members that the catalog does not know yet.
         let may_run =
             status.transitions_paused_at.is_none() && status.deletions_wait_since().is_none();
         let Some(shard) = self.packs.first().map(|pack| pack.key.shard).filter(|_| may_run) else {
@@ -257,7 +259,7 @@ async fn due_packs(
         let BlobState::Pack(usage @ PackUsage { shrunk: Some(shrunk), .. }) = row.state else {
             continue;
         };
-        // Who has just begun to delete or move its members may well take all.
+        // A pack that has just lost a member may soon lose all of them, which makes compaction unnecessary.
         if now.since_ms(shrunk) < context.garbage.drain_ms && !urgent.contains(pack) {
             continue;
         }
@@ -272,7 +274,7 @@ async fn due_packs(
 
         let erase_within_ms = packing.erase_within_ms.unwrap_or(ERASE_WITHIN_MS);
         let obstacle = match home {
-            // The default time does not apply to archives.
+            // The default erasure deadline does not apply to archives.
             Home::Archive => {
                 packing.erase_within_ms.map(|_| "it is in an archive: move its objects out")
             }

@@ -1,5 +1,6 @@
-//! Members without a good copy. Compaction carries their bytes over as they are, so that deleted neighbours
-//! are erased all the same. Row and envelope keep the checksum of the good bytes, so reads still fail.
+//! Reads corrupt pack members that have no intact copy. Compaction copies their bytes unchanged, so that the deleted
+//! members of the same pack can still be erased. The catalog row and the blob's envelope keep the original checksum, so
+//! reads still fail.
 
 use bytes::Bytes;
 use vaultaire_storage::backend::BlobAttributes;
@@ -11,7 +12,7 @@ use crate::packs::member::NewMember;
 
 /// The unchecked bytes of a member that is compacted. `None`: it has to stay in its pack.
 pub async fn read(context: &DataContext, member: &NewMember) -> Option<(Bytes, BlobAttributes)> {
-    // A move gives up all copies, of which one may be good and out of reach.
+    // A move between tiers releases all copies, one of which may be intact but unreachable.
     let (None, [copy]) = (member.transition, member.from.as_slice()) else { return None };
     let backend = context.registry.get(copy.backend).ok()?;
     let key = copy.key.backend_key(context.proposer.catalog().cluster().cluster);
@@ -22,7 +23,7 @@ pub async fn read(context: &DataContext, member: &NewMember) -> Option<(Bytes, B
     let is_damaged =
         bytes.len() as u64 == size_bytes && pack::crc64nvme(&bytes) != member.blob.crc64nvme;
 
-    // A bit that flipped on the way here must not replace good bytes.
+    // The member is read twice, so that corruption in transit cannot replace intact bytes.
     let is_confirmed = is_damaged && read().await? == bytes;
 
     // Without a name, it is never salvaged as an object.

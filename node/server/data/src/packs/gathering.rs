@@ -1,5 +1,6 @@
-//! Small objects of one shard that wait for others on the same way, so that packs are full although the mover
-//! is faster than who sends them. Their transitions stay in the rows, so nothing is lost with this.
+//! Batches one shard's small objects that move to the same tier, so that packs are full even if the mover is faster
+//! than moves are queued. The batches are only in memory. The queued moves stay in the catalog, so a crash loses
+//! nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,11 +15,11 @@ use crate::data::limits::MoveLimits;
 use crate::data::suspension::AttemptError;
 use crate::packs::member::NewMember;
 
-/// How long a pack waits for members that trickle in.
+/// The longest time that a pack waits for more members.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 const WAYS_MAX: usize = 64;
 
-/// Where the members of a pack go. Packs across buckets would never die whole.
+/// The destination of a pack. A pack holds objects of one bucket, so that its members tend to be deleted together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Destination {
     pub bucket: BucketId,
@@ -41,7 +42,7 @@ pub struct PlannedPack {
 }
 
 impl Gathering {
-    /// Returns a pack that has to leave, to make room.
+    /// Adds a member. Returns a pack that must be written now, because it is full or too many packs are pending.
     pub fn add(
         &mut self,
         transition: u64,
@@ -54,7 +55,7 @@ impl Gathering {
         let place = self.0.iter().position(|pack| is_same(&pack.destination));
         let (now, size_bytes) = (Instant::now(), member.blob.size_bytes);
         if let Some(pack) = place.map(|place| &mut self.0[place]) {
-            // The mover has started its queue over.
+            // The mover has restarted from the beginning of its queue.
             if pack.members.contains_key(&transition) {
                 return None;
             }
@@ -80,7 +81,8 @@ impl Gathering {
         self.0.extract_if(.., |pack| pack.begun.elapsed() >= WAIT_MAX).collect()
     }
 
-    /// For the end of the queue: before it, quiet only means that the mover was busy.
+    /// Takes the packs that have not grown for `quiet`. Call this only at the end of the queue: before that, a pause
+    /// only means that the mover was busy.
     pub fn take_quiet(&mut self, quiet: Duration) -> Vec<PlannedPack> {
         self.0.extract_if(.., |pack| pack.grown.elapsed() >= quiet).collect()
     }
@@ -91,7 +93,7 @@ impl PlannedPack {
         self.members.keys().copied().collect()
     }
 
-    /// Fails unless all members have arrived.
+    /// Writes the pack. Fails unless all members were moved.
     pub async fn send(
         self,
         context: &DataContext,

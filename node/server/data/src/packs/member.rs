@@ -1,4 +1,4 @@
-//! A blob that is about to be written into a pack.
+//! Describes a blob that is about to be written into a pack, which is one stored blob that holds many small ones.
 
 use vaultaire_proto::object::{Blob, Location};
 use vaultaire_storage::backend::BlobAttributes;
@@ -8,7 +8,7 @@ use vaultaire_storage::backend::BlobAttributes;
 pub struct NewMember {
     pub blob: Blob,
     pub attributes: BlobAttributes,
-    /// The copies that it replaces: all that a moving version has, or else one.
+    /// The copies that the member replaces: all of them in a move between tiers, and otherwise one.
     pub from: Vec<Location>,
     pub transition: Option<u64>,
 }

@@ -1,5 +1,6 @@
-//! Compaction of a full disk. The live members go to the same node's disk for new objects, and the mover
-//! brings them back once the old packs are deleted. After a crash in between they stay there, readable.
+//! Compacts packs on a full disk, where no new pack fits. The live members are written to the same node's disk for new
+//! objects, and the mover brings them back once the old packs are deleted. After a crash in between, they stay on that
+//! disk and remain readable.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +37,7 @@ pub async fn write(
     }
     other_copies.remove(&full);
 
-    // On the same node, and on no device with another copy, the copies remain as far apart as they were.
+    // A disk on the same node, and on a device without another copy, preserves the blob's failure domains.
     let backends = queries::backends(catalog, FRESH).await?;
     let full = backends.iter().find(|row| row.id == full).ok_or_else(no_room)?;
     let has_other_copy = |row: &BackendRow| {
@@ -71,7 +72,7 @@ pub async fn write(
     Ok(arrived)
 }
 
-/// Does nothing for a version that was deleted or sent elsewhere meanwhile.
+/// Queues a version's move back to its tier, unless it was deleted or sent elsewhere meanwhile.
 async fn send_back(writer: &PackWriter<'_>, owner: BlobOwner, tier: &str) -> Result<(), Error> {
     let BlobOwner::Version { bucket, key, version: id } = owner else { return Ok(()) };
     let proposer = &writer.context.proposer;

@@ -1,6 +1,7 @@
-//! Makes one pack. K1: read the members and check each. K2: write the pack under a fresh key of this node's
-//! own epoch, synced. K3: `SetPlacement` gives the members their places. After a crash between K2 and K3 the
-//! sweep of the epoch deletes the pack. Stored bytes are copied as they are, so this needs no key.
+//! Writes one pack, which is a blob that holds many small blobs (members). K1: read and verify the members. K2: write
+//! and sync the pack under a new key in this node's write epoch. K3: commit `SetPlacement` with the members' new
+//! locations. After a crash between K2 and K3, the epoch's sweep deletes the pack as an orphan. Stored bytes are copied
+//! unchanged, so no encryption key is needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +33,8 @@ use crate::placement;
 
 const READS_IN_FLIGHT: usize = 16;
 
-/// Where retrieval costs most, a request costs as much as reading so many bytes more.
+/// The unneeded bytes per member that a combined read may include. At the highest retrieval price, they cost one
+/// request.
 const GAP_BYTES_MAX: u64 = 256 << 10;
 
 pub struct PackWriter<'step> {
@@ -42,11 +44,11 @@ pub struct PackWriter<'step> {
     pub bucket: BucketId,
     pub to: &'step [BackendId],
     pub archive: Option<&'step str>,
-    /// Whether the pack is read again before it counts.
+    /// Whether the pack is read back and verified before the commit.
     pub reads_back: bool,
 }
 
-/// Whether so many members with so many bytes together make one pack.
+/// Whether this many members with this total size fit in one pack.
 pub fn fits(members: usize, size_bytes: u64) -> bool {
     members <= MEMBERS_MAX && size_bytes <= PACK_BYTES_MAX
 }
@@ -85,13 +87,14 @@ impl PackWriter<'_> {
         Ok(arrived.map(|(member, _)| member).collect())
     }
 
-    /// A failure after a copy of the pack was stored.
+    /// Wraps a failure that occurred after a copy of the pack was stored.
     fn discarded(&self, error: Error) -> AttemptError {
         let is_store = self.to.iter().any(|id| suspension::is_store(self.context, *id));
         AttemptError { error, is_paid: is_store || self.archive.is_some() }
     }
 
-    /// What was deleted while it waited is still readable, and would stay for as long as the pack.
+    /// Drops the members that were deleted while they waited. They are still readable, and would last as long as the
+    /// pack.
     async fn still_live(&self, members: Vec<NewMember>) -> Result<Vec<NewMember>, Error> {
         let mut live = Vec::new();
         for member in members {
@@ -105,7 +108,7 @@ impl PackWriter<'_> {
         Ok(live)
     }
 
-    /// K1: the bytes and the names of each member.
+    /// K1: reads the bytes and the label of each member.
     async fn read_all(
         &self,
         members: &[NewMember],
@@ -131,7 +134,7 @@ impl PackWriter<'_> {
         Ok(stream::iter(reads.collect::<Vec<_>>()).buffered(READS_IN_FLIGHT).collect().await)
     }
 
-    /// Reads members that come from the same pack with one request. What fails is left to single reads.
+    /// Reads members that come from the same pack with one request. Members for which that fails are read individually.
     async fn read_neighbours(
         &self,
         members: &[NewMember],
@@ -189,7 +192,7 @@ impl PackWriter<'_> {
         Some((start, span.collect(end - start).await.ok()?))
     }
 
-    /// K2.
+    /// K2: writes the pack.
     async fn store(&self, key: BlobKey, bytes: Bytes) -> Result<Blob, AttemptError> {
         let backends = placement::fullest_first(self.context, self.to);
         let copies = backends.into_iter().map(|backend| Location { backend, key }).collect();
@@ -240,7 +243,7 @@ impl PackWriter<'_> {
         }
     }
 
-    /// K3. Returns the extents that are live.
+    /// K3: commits the new locations. Returns the extents that are live.
     async fn commit(
         &self,
         pack: Blob,

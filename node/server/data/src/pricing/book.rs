@@ -1,5 +1,5 @@
-//! The cluster's tiers as a price book. Each tier keeps its name, and costs what the tier assigned
-//! to it in the cluster's price book does.
+//! Builds a price book (a table of provider prices) for the cluster's own tiers. Each tier keeps its name, and has the
+//! prices of the provider's tier that is assigned to it.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Reads the settings that plans follow: prices, and which buckets use tiers under which terms.
+//! Reads the inputs of tiering plans from the catalog: the prices, and the tiering settings of buckets.
 
 use std::collections::BTreeMap;
 
@@ -28,13 +28,13 @@ pub fn hot_tier(objects: &InternalBucket) -> String {
     objects.targets.hot_tier().unwrap_or_default()
 }
 
-/// Reads how many copies the objects of a bucket have in each tier, how fast they are restored, and which
-/// tiers are no disks.
+/// Reads how many copies the objects of a bucket have in each tier, how fast they are restored, and which tiers are not
+/// on disks.
 pub async fn terms(objects: &InternalBucket, bucket: &Bucket) -> Result<Terms, Error> {
     let catalog = objects.proposer.catalog();
     let backends = queries::backends(catalog, FRESH).await?;
     let archive = queries::bucket_extras(catalog, FRESH, bucket.id).await?.archive;
-    // The ledger still prices the past of a removed store, unless disks have taken over its name.
+    // Cost accounting still prices the history of a removed cloud backend, unless disks have taken over its name.
     let is_of_disks = |tier: &str| {
         backends.iter().any(|row| row.tier() == tier && row.node.is_some() && !row.state.is_gone())
     };
@@ -69,7 +69,7 @@ pub async fn tiered_buckets(objects: &InternalBucket) -> Result<TieredBuckets, E
     Ok(planned_buckets(objects, FRESH).await?.0)
 }
 
-/// The same, and apart from them the adopted ones.
+/// Like `tiered_buckets`, and also returns the adopted buckets separately.
 pub async fn planned_buckets(
     objects: &InternalBucket,
     consistency: Consistency,

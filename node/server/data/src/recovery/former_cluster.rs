@@ -1,4 +1,5 @@
-//! What rows say of the cluster that a node is to go on without, and what must be true before it does.
+//! Reads the members and backends of the cluster as it was before a recovery, and checks that one node can safely
+//! continue alone: no other member may still be running.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +33,7 @@ pub struct FormerCluster {
     pub cluster: ClusterRow,
     pub nodes: Vec<NodeRow>,
     pub backends: Vec<BackendRow>,
-    /// When the rows changed last.
+    /// When the metadata last changed.
     pub changed: TimeMs,
 }
 
@@ -66,7 +67,7 @@ impl FormerCluster {
         Ok(Some(former))
     }
 
-    /// What the rows of the control group alone say.
+    /// Reads only the rows of the control group.
     pub fn of_control(control: &impl Reader) -> Option<Self> {
         Some(Self {
             cluster: state::cluster(control)?,
@@ -82,8 +83,8 @@ impl FormerCluster {
         self.nodes.iter().filter(is_other).collect()
     }
 
-    /// Fails if any of these nodes still runs: two halves of a cluster would both go on. Nodes that
-    /// have moved since are looked for at the seeds of the configuration.
+    /// Fails if any of these nodes still runs, which would cause a split brain. Nodes whose address has changed are
+    /// looked up through the configured seeds.
     pub async fn ensure_silent(
         &self,
         authority: Option<&Authority>,
@@ -99,11 +100,11 @@ impl FormerCluster {
         if let Some(peer) = &settings.peer {
             seeds::look(&pool, &peer.seeds).await;
         }
-        // A gateway serves nothing without them.
+        // A gateway cannot serve without the other members, so it may keep running.
         let asked = asked.iter().filter(|row| row.role != NodeRole::Gateway);
         let everything = HeldLog { end: u64::MAX, applied: None };
         let answers = asked.map(|row| async {
-            // A node that refuses this one answers all the same.
+            // A node that rejects this one is still running.
             let runs = pool.describe(row.id, ANSWER_MAX).await.is_ok()
                 || pool.objection(row.id, GroupId::CONTROL, everything, ANSWER_MAX).await.is_some();
             runs.then(|| format!("node {} ({}) at {}", row.id, row.name, row.address))
@@ -119,7 +120,7 @@ impl FormerCluster {
         }
     }
 
-    /// The generation that follows all that have used the configured backends.
+    /// The next catalog generation, which is above every generation recorded on the configured backends.
     pub async fn next_generation(&self, settings: &Settings, node: NodeId) -> Result<u32, Error> {
         let mut newest = self.cluster.generation;
         for named in &settings.backends {
@@ -143,7 +144,7 @@ impl FormerCluster {
             Err(error) => Err(error),
         };
         match identified {
-            // The start explains a backend that was replaced after the backup.
+            // Startup reports a backend that was replaced after the backup.
             Err(StorageError::IdentityMismatch { .. })
                 if let Some(found) =
                     existing::stored_identity(named, self.cluster.cluster).await? =>
@@ -152,7 +153,7 @@ impl FormerCluster {
             }
             Ok(()) => Ok(ours),
             Err(StorageError::Superseded { found, .. }) => Ok(found),
-            // A disk that is lost has no other user. The start says what to do about it.
+            // No other node can be using a lost local disk. Startup reports it.
             Err(_) if named.kind().is_of_node() => Ok(ours),
             Err(error) => Err(Error::Unmet(format!(
                 "backend {} cannot be checked for an earlier recovery of another node: {error}. If no other \
@@ -177,7 +178,7 @@ impl FormerCluster {
     }
 }
 
-/// Without the cluster's authority, a node cannot be asked. An open peer port must then count as a running node.
+/// Without the cluster's CA, other nodes cannot be queried. An open peer port then counts as a running node.
 async fn ensure_ports_closed(asked: &[&NodeRow]) -> Result<(), Error> {
     for row in asked.iter().filter(|row| !row.address.is_empty()) {
         if let Ok(Ok(_)) = timeout(ANSWER_MAX, TcpStream::connect(&row.address)).await {

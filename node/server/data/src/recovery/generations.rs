@@ -1,5 +1,5 @@
-//! Asks the stores that several nodes share whether the cluster has gone on without this node. Other
-//! nodes tell it sooner, but it may be cut off from them.
+//! Checks the identity files of shared stores for a later catalog generation, which means that the cluster was
+//! recovered without this node. Other nodes report that sooner, but this node may be partitioned from them.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ use vaultaire_storage::registry::{self, Registry};
 
 use crate::recovery::former_cluster::FormerCluster;
 
-/// Stores charge for each request, and refuse deletions of such a node at once.
+/// A long interval suffices: stores charge for each request, and deletions by a fenced node are refused anyway.
 pub const PAUSE: Duration = Duration::from_secs(60);
 
-/// Most starts are over by then, and ask the stores when they open them.
+/// The delay before a starting node checks. Most starts finish sooner, and check the stores when they open them.
 const START_PATIENCE: Duration = Duration::from_secs(5);
 
-/// Ends this node if a store belongs to a later generation.
+/// Stops this node if a store belongs to a later generation.
 pub async fn step(registry: &Registry, pool: &PeerPool) {
     for backend in registry.all() {
         if backend.is_relayed() || backend.kind().is_of_node() {
@@ -33,9 +33,8 @@ pub async fn step(registry: &Registry, pool: &PeerPool) {
     }
 }
 
-/// Returns why a start must end, once a store belongs to a later generation than the one that this node
-/// has joined or begins. A start opens its stores when it has a majority, and the last of the former nodes
-/// would wait for one for ever.
+/// Returns the reason to abort startup, once a store belongs to a later generation than this node's. Startup opens the
+/// stores only with a quorum, for which the last of the former nodes would wait forever.
 pub async fn superseded_while_starting(
     directory: &Directory,
     settings: &Settings,
@@ -48,7 +47,7 @@ pub async fn superseded_while_starting(
             continue;
         };
         for named in settings.backends.iter().filter(|named| !named.kind().is_of_node()) {
-            // The rows of a node that still catches up may be of an earlier generation than it is.
+            // The catalog of a node that is still catching up may show an earlier generation than the node has joined.
             let Some(claim) = known.opening(named, node, known.cluster.generation) else {
                 continue;
             };

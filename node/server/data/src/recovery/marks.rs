@@ -1,8 +1,8 @@
-//! Notes on this node's disks how far its shards are. If a start finds a later note than the log, the rows
-//! were rolled back to an earlier moment than the objects (`recovery/rollback.rs`).
+//! Writes a progress mark to each of this node's disks. If startup finds a mark that is ahead of the log, the metadata
+//! was rolled back to an earlier state than the object data (`recovery/rollback.rs`).
 //!
-//! The note is an empty blob whose name is the number of entries that all shards have applied: it can
-//! only rise, unless rows are rolled back.
+//! A mark is an empty blob whose name is the number of log entries that all shards have applied. That number only
+//! rises, unless the metadata is rolled back.
 
 mod outdated;
 
@@ -25,13 +25,13 @@ use vaultaire_storage::error::{Class, Error as StorageError};
 use self::outdated::OutdatedDisks;
 use crate::data::DataContext;
 
-/// Objects that were acknowledged in the last such pause before a loss may not be noticed.
+/// The interval between marks. A rollback that loses only the writes of the last interval may go undetected.
 pub const PAUSE: Duration = Duration::from_secs(10);
 
-/// What the keys of all notes begin with.
+/// The key prefix of all marks.
 pub const FOLDER: &str = "p/";
 
-/// Whose notes these are. A new generation begins anew, since its logs may be shorter.
+/// Identifies the owner of marks. Each catalog generation has its own marks, since its logs may be shorter.
 #[derive(Clone, Debug)]
 pub struct MarkFolder(String);
 
@@ -44,7 +44,7 @@ impl MarkFolder {
         BackendKey::parse(&format!("{}{applied}", self.0)).ok()
     }
 
-    /// All notes on a backend. As a rule there is one.
+    /// Lists the marks on a backend. Usually there is one.
     async fn noted(
         &self,
         backend: &Arc<dyn Backend>,
@@ -63,14 +63,14 @@ impl MarkFolder {
         Ok(!marks.is_empty() && !marks.iter().any(is_own))
     }
 
-    /// How many entries the shards had applied when this was noted last. `None`: nobody knows.
+    /// The number of applied entries in the backend's newest mark. `None`: it is unknown.
     pub async fn newest(&self, backend: &Arc<dyn Backend>) -> Option<u64> {
         let noted = self.noted(backend).await.ok()?;
         noted.into_iter().map(|(applied, _)| applied).max()
     }
 }
 
-/// Writes the notes. Stores in a cloud and archives get none, since they charge for each request.
+/// Writes the marks. Cloud backends and archives get none, since they charge for each request.
 #[derive(Debug)]
 pub struct Marker {
     folder: MarkFolder,
@@ -83,7 +83,7 @@ impl Marker {
         Self { folder, written: BTreeMap::new(), outdated: None }
     }
 
-    /// Also notices disks that return with older content.
+    /// Saves the last marks in the data directory, to detect disks that return with older content.
     pub fn remembering_in(self, data_dir: &Path) -> Self {
         Self { outdated: Some(OutdatedDisks::open(data_dir)), ..self }
     }
@@ -126,7 +126,7 @@ impl Marker {
         disks.retain(|backend| backend.kind().is_of_node() && !backend.is_relayed());
         let Some(outdated) = &mut self.outdated else { return disks };
 
-        // Before the checks, so that repair has had a pause to take the reports of a finished one.
+        // Published before the checks, so that repair has had one interval to process the reports of a finished check.
         outdated.publish(context);
 
         let mut current = Vec::new();
@@ -143,7 +143,7 @@ impl Marker {
         current
     }
 
-    /// The former notes go last, so that there is always one.
+    /// Writes the new mark before it deletes the old ones, so that one always exists.
     async fn write(&self, backend: &Arc<dyn Backend>, applied: u64) -> Result<(), StorageError> {
         let Some(key) = self.folder.key(applied) else { return Ok(()) };
         let body = one_chunk_stream(Bytes::new());

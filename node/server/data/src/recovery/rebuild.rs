@@ -1,4 +1,5 @@
-//! Builds new tables beside those of a stopped node, so that a failed attempt changes nothing.
+//! Builds new metadata tables beside those of a stopped node, for a restore or a self-repair, so that a failed attempt
+//! changes nothing.
 
 use std::fs::File;
 use std::io::{Seek, Write};
@@ -22,7 +23,7 @@ use crate::recovery::sources::{FullBackup, Sources};
 
 const FOLDER: &str = "tables.rebuilt";
 
-/// The first rows of new tables.
+/// The initial content of new tables.
 #[derive(Clone, Copy, Debug)]
 pub enum Base<'found> {
     Empty,
@@ -32,12 +33,13 @@ pub enum Base<'found> {
     File(&'found Path),
 }
 
-/// Its methods block, since nothing else runs on a stopped node. Dropping it removes the directory.
+/// New tables in a temporary directory, which is removed on drop. The methods block, since nothing else runs on a
+/// stopped node.
 #[derive(Debug)]
 pub struct NewTables {
     /// The control group first.
     pub tables: Vec<Arc<Table>>,
-    /// The full backup that they began with.
+    /// The header of the full backup that the tables were built from.
     pub header: Option<Header>,
     store: ClosingStore,
     folder: TemporaryFolder,
@@ -100,7 +102,7 @@ impl NewTables {
         Replay::new(&self.tables, self.header.as_ref(), cipher, scope)?.run(sources).await
     }
 
-    /// Makes them the node's tables. `make_room` moves the former ones away, once these are durable.
+    /// Installs the new tables as the node's own. Once they are durable, `make_room` moves the former ones away.
     pub fn commit(
         self,
         cluster: ClusterId,
@@ -157,7 +159,7 @@ pub fn install(
     Ok(tables)
 }
 
-/// Copies a stored backup into a file without a name.
+/// Downloads a stored backup into an anonymous temporary file.
 pub async fn download(backup: &FullBackup, folder: &Path) -> Result<File, Error> {
     let fail = |source| Error::file("write a backup into", folder, source);
     let mut file = tempfile::tempfile_in(folder).map_err(fail)?;

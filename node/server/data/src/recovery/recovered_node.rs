@@ -1,4 +1,4 @@
-//! `vaultaire cluster recover`: one node goes on with the rows that it has.
+//! `vaultaire cluster recover`: after the quorum is lost, one node continues as the cluster with its own metadata.
 
 use std::path::Path;
 
@@ -18,13 +18,13 @@ use crate::recovery::former_cluster::FormerCluster;
 pub struct RecoveryPlan {
     pub node: NodeId,
     pub generation: u32,
-    /// The nodes that are given up, with their names.
+    /// The nodes that the recovery removes, with their names.
     pub abandoned: Vec<(NodeId, String)>,
     /// When this node received its last change. What the others have acknowledged since is unknown.
     pub changed: TimeMs,
 }
 
-/// A stopped node that can go on alone.
+/// A stopped node that can continue as the cluster alone.
 #[derive(Debug)]
 pub struct QuorumRecovery {
     data_dir: DataDir,
@@ -72,13 +72,13 @@ impl QuorumRecovery {
         Ok(Self { data_dir, plan })
     }
 
-    /// Lets the next start go on alone.
+    /// Records the recovery, which the next start executes.
     pub fn recover_quorum(&self) -> Result<(), Error> {
         self.data_dir.plan_succession(Succession::of_recovered_node(self.plan.generation))
     }
 }
 
-/// Lets the node be started as a member again, as long as no start has gone on alone.
+/// Cancels a recorded recovery that no start has executed yet, so that the node starts as an ordinary member again.
 pub fn cancel(settings: &Settings) -> Result<(), Error> {
     let data_dir = DataDir::lock(&settings.data_dir)?;
     let path = data_dir.path().display();
@@ -97,8 +97,8 @@ pub fn cancel(settings: &Settings) -> Result<(), Error> {
     }
 }
 
-/// Called by each start until the node is alone. Hours may have passed since an operator asked for it:
-/// the nodes that were given up may serve again, or another one of them may have gone on alone.
+/// Repeats the safety checks at each start until the recovery is complete. Hours may have passed since the operator's
+/// command: the other nodes may be serving again, or one of them may have been recovered.
 pub async fn begin(data_dir: &DataDir, settings: &Settings) -> Result<(), Error> {
     let (Some(planned), Some(identity)) = (data_dir.succession()?, data_dir.identity()?) else {
         return Ok(());

@@ -1,6 +1,6 @@
-//! After a recovery, an object whose known copies are all on lost backends may have moved to a backend
-//! that survived. This worker relinks such objects as `cluster reconcile` does, so that they are
-//! readable before an operator has run that command.
+//! After a recovery, an object whose known copies are all on lost backends may have moved to a backend that survived.
+//! This worker relinks such objects (points their metadata at the surviving copy) as `cluster reconcile` does, so that
+//! they are readable before an operator has run that command.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::verify::Options;
 
 pub const PAUSE: Duration = Duration::from_millis(500);
 
-/// A store that keeps no labels must be read. Without `--read-clouds`, this much costs a fraction of a cent.
+/// The read limit without `--read-clouds`, for stores that keep no blob labels. It costs a fraction of a cent.
 const CLOUD_READ_BYTES_MAX: u64 = 16 << 20;
 
 #[derive(Debug, Default)]

@@ -1,7 +1,9 @@
-//! Brings restored tables up to date with incremental backups and the log mirror.
+//! Brings restored metadata tables up to date with incremental backups and the log mirror (the second copy of a sole
+//! voter's log).
 //!
-//! An increment is applied only where it continues the history of the tables. All backends are combined, so
-//! one can fill a gap of another. Whatever is newer than the result and could not be applied is a gap.
+//! An incremental backup is applied only if it continues the tables' own history, and not one that a rollback
+//! abandoned. The backups of all backends are combined, so one can supply entries that another lacks. A newer backup
+//! that cannot be applied is reported as a gap.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -24,7 +26,7 @@ use crate::backup::history::{self, Points, index_of};
 use crate::backup::mirror::{MirrorFile, MirroredLog};
 use crate::recovery::sources::Sources;
 
-/// The names of backups come from the clocks of different nodes.
+/// Backup names are timestamps from different nodes, whose clocks may differ by this much.
 const CLOCK_SKEW_MAX_MS: u64 = 10 * 60 * 1000;
 
 /// Which incremental backups may be applied.
@@ -59,7 +61,7 @@ pub struct Replay<'run> {
     scope: Scope,
     /// The chains that are known to have the history of the tables.
     histories: BTreeSet<String>,
-    /// The name of the newest backup that the tables contain.
+    /// The timestamp of the newest backup that the tables contain.
     reached: TimeMs,
     /// Where a complete mirror ends.
     mirror_end: Option<Vec<u64>>,
@@ -134,7 +136,8 @@ impl<'run> Replay<'run> {
         self.conclude(sources, unapplied)
     }
 
-    /// Backend by backend, the most recent one first, so that the others need hardly any reading.
+    /// Orders the incremental backups by backend, the most recent backend first, so that the others need little
+    /// reading.
     fn increments<'found>(&self, sources: &'found Sources) -> Vec<Increment<'found>> {
         let Some(cluster) = state::cluster(&self.tables[0].view()) else { return Vec::new() };
         let prefix = format!("{}{}/", changes::prefix(cluster.cluster), cluster.generation);
@@ -157,7 +160,7 @@ impl<'run> Replay<'run> {
         all
     }
 
-    /// Returns why the tables may still lack some of its entries.
+    /// Tries to apply one incremental backup. Returns the reason if the tables may still lack some of its entries.
     async fn try_increment(&mut self, increment: Increment<'_>) -> Result<Option<String>, Error> {
         let time = increment.time();
         let is_mirror = matches!(increment, Increment::Mirror(_));
@@ -178,7 +181,7 @@ impl<'run> Replay<'run> {
             && !is_scheduled
             && !self.histories.contains(&changes.history)
         {
-            // A mirror is named after its beginning.
+            // A mirror's name is the time at which it began.
             let last_change = changes
                 .groups
                 .iter()
@@ -229,7 +232,7 @@ impl<'run> Replay<'run> {
             return Ok(Some(GAP));
         }
 
-        // Entries that the tables have passed prove nothing about their history.
+        // Entries that precede the tables' position do not prove a shared history.
         if fits.contains(&Fit::Continues) {
             let until = if history.is_empty() { time } else { TimeMs(complete_until_ms) };
             self.outcome.complete_until = self.outcome.complete_until.max(until);

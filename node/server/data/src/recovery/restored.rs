@@ -1,4 +1,5 @@
-//! `vaultaire cluster restore`: a node continues the cluster alone, from the best metadata that it can find.
+//! `vaultaire cluster restore`: one node continues as the cluster, from the newest metadata that it can find in backups
+//! or in its data directory.
 //!
 //! The new tables are built and checked beside the data directory's files, so a refusal changes nothing.
 
@@ -38,13 +39,13 @@ const REPLACED: [&str; 7] =
 /// Stands for stdin in place of a file.
 pub const STDIN: &str = "-";
 
-/// What was restored, and what the backends have of it.
+/// The result of a restore, and of its survey of the backends.
 #[derive(Debug)]
 pub struct Restored {
     pub node: NodeId,
     pub generation: u32,
     pub taken_at: TimeMs,
-    /// When the rows changed last. Later changes are lost.
+    /// When the restored metadata last changed. Later changes are lost.
     pub changed: TimeMs,
     pub replay: ReplayOutcome,
     /// The reasons for which the operator has accepted an incomplete restore.
@@ -58,7 +59,7 @@ pub struct Restored {
     pub backends: Vec<BackendSurvey>,
 }
 
-/// What an operator says.
+/// The operator's arguments to the restore.
 #[derive(Clone, Debug)]
 pub struct RestoreRequest {
     /// `None`: the best metadata on the backends and in the data directory.
@@ -70,11 +71,11 @@ pub struct RestoreRequest {
     pub skips_incrementals: bool,
     /// Which node of the backup this one is, if its configuration has another name.
     pub name: Option<String>,
-    /// The shared stores that the former cluster loses.
+    /// The shared stores that the restored cluster may take over from the former one.
     pub taken_over: Vec<String>,
 }
 
-/// Makes the data directory that of the restored node. Boxed, so that it is compiled in this crate.
+/// Restores the node into its data directory. Boxed, so that it is compiled in this crate.
 pub fn restore<'run>(
     settings: &'run Settings,
     request: &'run RestoreRequest,
@@ -94,7 +95,7 @@ pub fn restore<'run>(
     })
 }
 
-/// A chosen file may be older than the metadata that it would replace.
+/// Requires an unused data directory, because a chosen backup file may be older than the metadata it would replace.
 fn ensure_unused(data_dir: &DataDir) -> Result<(), Error> {
     data_dir.ensure_unused()?;
 
@@ -109,7 +110,7 @@ fn ensure_unused(data_dir: &DataDir) -> Result<(), Error> {
     Ok(())
 }
 
-/// A backup is opened twice, so one that comes as a stream is written beside the rows first.
+/// Saves a streamed backup to a temporary file in the data directory, because it must be opened twice.
 async fn receive(data_dir: &Path) -> Result<NamedTempFile, Error> {
     let folder = data_dir.to_owned();
     let received = Executor::Threads.run_aside(move || {
@@ -244,7 +245,7 @@ impl Metadata {
         FormerCluster::of_tables(&self.new.tables)?.ok_or_else(empty)
     }
 
-    /// A reinstalled machine may have another name, but its disks still say which node it was.
+    /// Finds this node's ID. A reinstalled machine may have another name, but its disks still identify the node.
     fn node(&self, settings: &Settings, request: &RestoreRequest) -> Result<NodeId, Error> {
         let former = self.former()?;
         let is_here = |id| self.sources.examined.iter().any(|source| source.backend.id() == id);
@@ -322,8 +323,8 @@ impl Metadata {
         }
         data_dir.plan_succession(Succession::of_backup(restored.generation))?;
 
-        // Written last, as it says that everything else is there. A cluster that had no peers makes its
-        // authority when it gets some.
+        // Written last, because it marks the restore as complete. A cluster that had no peers creates its CA when it
+        // gets some.
         data_dir.finish_restore(
             cluster,
             restored.node,
@@ -382,7 +383,8 @@ async fn first_usable(
     Err(first_error.unwrap_or_else(|| Error::Found("no backup was found".to_owned())))
 }
 
-/// A cluster that still runs where this machine does not reach it would end with its stores.
+/// Requires `--take-over` for all shared stores. The original cluster may still be running out of this machine's reach,
+/// and would stop once its stores are taken over.
 fn ensure_meant(
     former: &FormerCluster,
     settings: &Settings,
@@ -406,7 +408,8 @@ fn ensure_meant(
     )))
 }
 
-/// The node of the backup that this one is: its disks belong to it. Another machine may be any.
+/// Chooses the node in the backup whose ID and disks this one takes: the one with its name, or else the first, unless
+/// the operator has named a node.
 fn chosen(nodes: &[NodeRow], settings: &Settings, said: Option<&str>) -> Result<NodeId, Error> {
     let name = said.unwrap_or(&settings.node_name);
     let can_continue =

@@ -1,9 +1,9 @@
-//! Finds out at a start whether the rows were rolled back to an earlier moment than the stores: from a
-//! snapshot of the machine, say, while the objects are on other disks. Objects that were acknowledged
-//! since have no row then, and a sweep would take them for unfinished uploads.
+//! Detects at startup that the metadata was rolled back to an earlier state than the backends, for example by a machine
+//! snapshot that does not cover the data disks. Objects that were acknowledged since then have no row, and garbage
+//! collection would delete them as unfinished uploads.
 //!
-//! Each disk has a note of how far the shards were a few seconds ago. In clouds, every key tells a log index
-//! that was acknowledged before it was given out, so a list is enough.
+//! Each disk has a mark with the shards' log position of a few seconds ago. In clouds a listing is enough, because
+//! every blob key encodes a log index that was acknowledged before the key was issued.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use vaultaire_storage::registry::Registry;
 
 use crate::recovery::marks::MarkFolder;
 
-/// Most keys of an epoch tell the same, so a few pages of a store are enough.
+/// Most keys of a write epoch encode the same log index, so a few pages of a listing are enough.
 const PAGES_MAX: usize = 10;
 
 /// Where the log of each group ended.
@@ -36,11 +36,11 @@ pub type LogEnds = BTreeMap<GroupId, u64>;
 pub struct Start<'a> {
     pub node: NodeId,
     pub groups: &'a Groups,
-    /// As they were before this start added anything.
+    /// The log ends before this start appended any entries.
     pub log_ends: &'a LogEnds,
 }
 
-/// Tells the write epochs of a node how far it is, since `check` holds their keys against its own log.
+/// Supplies this node's applied log indexes for new blob keys, which `check` later compares with the node's own log.
 #[derive(Debug)]
 pub struct AppliedEntries(BTreeMap<GroupId, Arc<Table>>);
 
@@ -62,8 +62,8 @@ impl OwnLog for AppliedEntries {
     }
 }
 
-/// Lets all deletions wait if a store has seen more than the log. It has to come before this node closes its
-/// former epochs, since sweeps follow.
+/// Pauses all deletions if a backend shows a later position than the log. This must run before the node closes its
+/// former write epochs, because closed epochs are swept.
 pub async fn check(
     proposer: &Proposer,
     support: &CommandLevelCheck,
@@ -98,8 +98,8 @@ pub async fn keep_unknown(proposer: &Proposer, support: &CommandLevelCheck) -> R
     close_all_epochs(proposer).await
 }
 
-/// Unknown bytes in an open epoch are taken for uploads in progress, and offered to nobody. A gateway that
-/// ran all the time would not close its epochs for minutes.
+/// Closes every write epoch. Unknown blobs in an open epoch count as uploads in progress, and are not offered for
+/// salvage. A gateway that kept running would not close its epochs for minutes.
 async fn close_all_epochs(proposer: &Proposer) -> Result<(), Error> {
     for shard in proposer.shards() {
         let epochs = queries::epochs(proposer.catalog(), Consistency::Linearizable, shard).await?;
@@ -113,7 +113,7 @@ async fn close_all_epochs(proposer: &Proposer) -> Result<(), Error> {
     Ok(())
 }
 
-/// A store that knows of later entries than the log has.
+/// Evidence of a rollback: a backend that shows later entries than the log has.
 struct Proof {
     backend: String,
     log_end: u64,
@@ -136,7 +136,8 @@ async fn later_note(
     None
 }
 
-/// Looks at the open epochs of this node, and at those of gateways, which have no log of their own.
+/// Searches for a blob key that is ahead of the log, in the open write epochs of this node and of gateways, which have
+/// no log of their own.
 async fn later_key(
     proposer: &Proposer,
     stores: &[Arc<dyn Backend>],
@@ -163,7 +164,7 @@ async fn later_key(
             for store in stores {
                 let acknowledged = newest_acknowledged(proposer, store, &any).await.unwrap_or(0);
                 let log_end = match acknowledged > end_at_start && node != start.node {
-                    // The gateway may have gone on with other nodes while this one was down.
+                    // The gateway may have kept writing through other nodes while this one was down.
                     true => caught_up(proposer, shard).await?,
                     false => end_at_start,
                 };
@@ -180,14 +181,14 @@ async fn later_key(
     Ok(None)
 }
 
-/// How far a shard is, once this node has applied everything that was acknowledged until now.
+/// The applied index of a shard, once this node has applied everything that was acknowledged until now.
 async fn caught_up(proposer: &Proposer, shard: &Replica) -> Result<u64, Error> {
     queries::epochs(proposer.catalog(), Consistency::Linearizable, shard.id).await?;
     Ok(shard.table.applied().map_or(0, |applied| applied.index))
 }
 
-/// The newest change that the keys of an epoch tell of. `None`: there are none, or the store does not
-/// answer, and nothing is deleted there either.
+/// The highest log index that the keys of a write epoch encode. `None`: there are no keys, or the store does not
+/// respond, in which case nothing is deleted there either.
 async fn newest_acknowledged(
     proposer: &Proposer,
     backend: &Arc<dyn Backend>,

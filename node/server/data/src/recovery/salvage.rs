@@ -1,6 +1,6 @@
-//! `vaultaire cluster salvage`: recreates objects from blobs that no row knows. A label cannot tell an
-//! acknowledged object from one that was deleted later, or whose upload was refused. So no object is
-//! recreated or overwritten unless an operator asks.
+//! `vaultaire cluster salvage`: re-creates objects from blobs that have no catalog row, using the label stored with
+//! each blob. A label cannot distinguish an acknowledged object from one that was deleted later, or whose upload was
+//! refused. So no object is re-created or overwritten unless an operator asks.
 
 mod access;
 mod candidates;
@@ -28,13 +28,13 @@ use crate::recovery::RecoveryContext;
 use crate::verify::tally::Tally;
 use crate::verify::{Event, Finding, Options, Verifier};
 
-/// How many answers wait for a slow caller before the next object is made.
+/// How many responses are buffered for a slow caller before salvaging waits.
 const ANSWERS_MAX: usize = 64;
 
-/// How many findings wait while others are looked at.
+/// How many findings are buffered while earlier ones are processed.
 const EVENTS_MAX: usize = 64;
 
-/// The most objects that one run recreates. A longer prefix names fewer.
+/// The most objects that one run re-creates. An operator can narrow a run with a longer prefix.
 const OBJECTS_MAX: usize = 1_000_000;
 
 /// The most blobs that one run remembers.

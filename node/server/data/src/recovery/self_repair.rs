@@ -1,5 +1,5 @@
-//! Repairs the journal and tables of a starting node, if that loses nothing. Otherwise the start is refused,
-//! and both are unchanged.
+//! Repairs the journal (write-ahead log) and metadata tables of a starting node, if no data is lost by that. Otherwise
+//! startup is refused, and both stay unchanged. The log mirror is a sole voter's second copy of its newest log entries.
 //!
 //! | Problem | Source of the new tables | The journal |
 //! |---|---|---|
@@ -46,7 +46,7 @@ struct Repair<'start> {
     settings: &'start Settings,
     cipher: Arc<SecretCipher>,
     found: Diagnosis,
-    /// The new tables must reach this end of the mirror.
+    /// The end of the log mirror, which the new tables must reach.
     mirror_end: Option<Points>,
 }
 
@@ -236,7 +236,8 @@ impl Repair<'_> {
         Ok(new)
     }
 
-    /// A crash leaves the journal or the tables missing, and the next start repairs that.
+    /// Installs the new tables. A crash meanwhile leaves the journal or the tables missing, which the next start
+    /// repairs.
     async fn commit(&self, new: NewTables) -> Result<(), Error> {
         let journal = self.data_dir.join("journal");
         let new_journal = self.found.journal.is_err().then(|| journal.with_extension("rebuilt"));

@@ -1,5 +1,5 @@
-//! Finds the backups on the configured backends of a stopped node. Only their stored identities say which
-//! cluster they belong to, so this needs no metadata.
+//! Finds the metadata backups on the configured backends of a stopped node. The backends' identity files say which
+//! cluster they belong to, so no metadata is needed.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ pub struct Sources {
 pub struct Source {
     pub backend: Arc<dyn Backend>,
     pub backups: Vec<FullBackup>,
-    /// Of all generations, the oldest first.
+    /// The incremental backups of all catalog generations, the oldest first.
     pub increments: Vec<StoredObject>,
     pub mirrors: Vec<MirrorFile>,
     /// The IDs of mirrors that have failed on other disks.
@@ -66,7 +66,7 @@ impl Sources {
         sources
     }
 
-    /// The newest first. Of two from the same time, the one on a disk costs less to read.
+    /// All full backups, the newest first. At equal times, one on a disk comes first, since it costs less to read.
     pub fn backups(&self) -> Vec<&FullBackup> {
         let mut all = Vec::from_iter(self.examined.iter().flat_map(|source| &source.backups));
         all.sort_by_key(|backup| {
@@ -78,7 +78,7 @@ impl Sources {
 }
 
 impl Source {
-    /// Lists the backups of an open backend. The mirror is not among its blobs.
+    /// Lists the backups on an open backend, except the log mirror, which is not stored as a blob.
     pub async fn of(backend: Arc<dyn Backend>, cluster: ClusterId) -> Result<Self, Error> {
         let mut backups = Vec::new();
         for object in stored::stored(&backend, cluster).await?.into_iter().rev().take(BACKUPS_MAX) {
@@ -141,7 +141,7 @@ pub async fn ensure_unclaimed(data_dir: &DataDir, settings: &Settings) -> Result
         return Ok(());
     }
 
-    // The start reports a backend that cannot be read, and a restore can still follow that.
+    // Startup reports an unreadable backend later, and a restore is still possible then.
     let Some((cluster, place)) = owners(settings).await.0.pop_first() else { return Ok(()) };
     let join = if settings.peer.is_some() {
         " If other nodes of that cluster still serve, run `vaultaire cluster remove NODE --keep-disks --wait` on \

@@ -1,5 +1,5 @@
-//! Compares restored rows with the backends, before the node serves. `vaultaire verify` names each
-//! difference later; here they are only counted.
+//! Compares restored metadata with the blobs on the backends before the node serves, and counts the differences.
+//! `vaultaire verify` lists them later.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::recovery::former_cluster::FormerCluster;
 const REPLACED: &str = "holds another backend of this cluster, such as a replacement made after the \
     backup; keep its data, and follow the steps that `vaultaire server` prints";
 
-/// What a backend has of what the rows say.
+/// The result of comparing one backend with the metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackendSurvey {
     pub name: String,
@@ -31,13 +31,13 @@ pub struct BackendSurvey {
     pub found: u64,
     /// Blobs that objects refer to, and that are not there.
     pub missing: u64,
-    /// Blobs that no row knows.
+    /// Blobs without a catalog row.
     pub unknown: u64,
-    /// Why it could not be read. Empty: it was.
+    /// Why the backend could not be read. Empty if it could.
     pub problem: String,
 }
 
-/// Looks through every configured backend that the rows know.
+/// Surveys every configured backend that the catalog knows.
 pub async fn of(
     tables: &[Arc<Table>],
     former: &FormerCluster,
@@ -85,7 +85,7 @@ async fn look_through(
             match state(shards, Location { backend: backend.id(), key: blob }) {
                 Some(BlobState::Live(_)) => survey.found += 1,
                 Some(BlobState::Pack(usage)) => survey.found += u64::from(usage.live_members),
-                // What is garbage or was deleted already is no object of anybody.
+                // Garbage and deleted blobs belong to no object.
                 Some(BlobState::Garbage { .. } | BlobState::Spent) => {}
                 None => survey.unknown += 1,
             }

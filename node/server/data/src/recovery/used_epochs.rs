@@ -1,5 +1,5 @@
-//! Finds the write epochs that were used before the metadata was rolled back. New keys in such an epoch
-//! could equal those of objects that await salvage.
+//! Finds the write epochs (spans of uploads that share a blob key prefix) that were already used before the metadata
+//! was rolled back. New blob keys in such an epoch could collide with those of objects that await salvage.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use vaultaire_proto::{BlobKey, Catalog, Consistency};
 use vaultaire_router::epochs::FormerUse;
 use vaultaire_storage::registry::Registry;
 
-/// An upload waits for the answer. If a backend gives none, the search for unknown blobs still finds its
-/// former blobs, by their time (`verify/orphans.rs`).
+/// Short, because an upload waits for the answer. If a backend does not respond, the search for unknown blobs still
+/// finds its former blobs by their time (`verify/orphans.rs`).
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 pub struct UsedEpochs {
@@ -29,7 +29,7 @@ impl std::fmt::Debug for UsedEpochs {
 
 #[async_trait]
 impl FormerUse for UsedEpochs {
-    /// No backend is asked unless blobs without a row are being kept.
+    /// Backends are queried only while blobs without a row are being kept after a recovery.
     async fn is_used(&self, key: &BlobKey) -> bool {
         let status =
             timeout(ANSWER_MAX, queries::cluster_status(&*self.catalog, Consistency::Stale));

@@ -1,5 +1,5 @@
-//! Other regions as holders of bytes that are lost here: which may have a blob, whether they do, and its
-//! plain bytes. `repair/fetch.rs` makes a copy of those.
+//! Locates a locally lost blob in other regions: lists the remotes that may have it, asks them, and reads its
+//! plaintext. `repair/fetch.rs` writes the new copy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,15 +24,15 @@ use vaultaire_storage::region::{Region, RegionError};
 use crate::region_clients::{self, RegionClients};
 
 const STALE: Consistency = Consistency::Stale;
-/// No version has so many parts. A region that has the version refuses this place as `InvalidPartNumber`,
-/// which costs no bytes.
+/// A part index that no version has. A region that has the version rejects it with `InvalidPartNumber`, which shows
+/// that the version exists without transferring data.
 const NO_PLACE: u32 = u32::MAX;
-/// How long a region may take until its answer begins. Other repairs wait meanwhile.
+/// The timeout for the start of a region's response. Other repairs wait meanwhile.
 const ANSWER_MAX: Duration = Duration::from_secs(15);
-/// How long a region is left alone that does not answer, doubled each time.
+/// The backoff for a region that does not respond, doubled after each failure.
 const REST_MIN: Duration = Duration::from_secs(4);
 const REST_MAX: Duration = Duration::from_secs(120);
-/// The most things that rest. Others are tried with every pass.
+/// The most entries in a backoff table. Further ones are retried in every pass.
 const RESTING_MAX: usize = 10_000;
 
 /// A blob of a version that other regions may have.
@@ -42,9 +42,9 @@ pub struct SharedBlob {
     pub version: Version,
     /// The index of its part.
     place: u32,
-    /// In the order in which they are asked.
+    /// The remote buckets that may have the blob, in the order in which they are asked.
     pub sources: Vec<Source>,
-    /// A region that may have it and cannot be asked, and what to do about that.
+    /// Advice for the operator about a region that may have the blob but cannot be asked.
     pub unasked: Option<String>,
 }
 
@@ -52,21 +52,21 @@ pub struct SharedBlob {
 pub struct Source {
     pub remote: Remote,
     bucket: RemoteBucket,
-    /// Otherwise the bucket is only a guess, and need not exist.
+    /// Whether a replication rule names the bucket. Otherwise the name is a guess, and the bucket need not exist.
     is_of_rule: bool,
 }
 
-/// What a region says of a blob.
+/// A region's answer to whether it has a blob.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Holding<T> {
     Has(T),
     Lacks,
-    /// Why nobody can tell at the moment.
+    /// The answer is currently unknown, for the given reason.
     Unknown(String),
 }
 
 impl SharedBlob {
-    /// Asks no region. `None`: the blob of this copy has never been in another one.
+    /// Describes the blob of this copy, without contacting any region. `None`: it was never replicated.
     pub async fn of(
         catalog: &dyn Catalog,
         copy: Location,
@@ -103,7 +103,7 @@ impl SharedBlob {
         Ok(Some(Self { key: key.clone(), version, place, sources, unasked }))
     }
 
-    /// Where its bytes may come from, for people. `None`: from nowhere.
+    /// A message for operators that says where the blob may be fetched from. `None`: from nowhere.
     pub fn prospect(&self) -> Option<String> {
         let names: Vec<&str> = self.sources.iter().map(|one| one.remote.name.as_str()).collect();
         match names.is_empty() {
@@ -119,7 +119,7 @@ impl SharedBlob {
 fn may_have_crossed(version: &Version) -> bool {
     match version.replication.status {
         ReplicationStatus::Unasked | ReplicationStatus::Local => false,
-        // It may wait for one region and be in another, or wait with its tags only.
+        // A pending version may already be in one of several regions, or may have only its tags left to send.
         ReplicationStatus::Pending
         | ReplicationStatus::Failed
         | ReplicationStatus::Completed
@@ -127,8 +127,8 @@ fn may_have_crossed(version: &Version) -> bool {
     }
 }
 
-/// The destinations of a bucket's rules, then its own name at every other remote. A region that sends here
-/// knows which of its buckets is meant by that.
+/// The remote buckets to ask: the destinations of the bucket's rules, then the bucket's own name at every remote. A
+/// region that replicates to this bucket maps that name to its own source bucket.
 async fn sources(
     catalog: &dyn Catalog,
     bucket: BucketId,
@@ -153,7 +153,7 @@ async fn sources(
     Ok(sources)
 }
 
-/// A region that only sends here needs no remote here, until something has to come back.
+/// Advice about a region that replicates to this cluster but is not configured as a remote, which fetching requires.
 async fn unknown_sender(
     catalog: &dyn Catalog,
     bucket: BucketId,
@@ -170,7 +170,8 @@ async fn unknown_sender(
     }))
 }
 
-/// A cluster that is restored on trial has its remotes paused, and must not download all that they have.
+/// Why a remote must not be asked. A cluster that is restored for a test has its remotes paused, and must not download
+/// all their data.
 fn hindrance(Remote { name, is_paused, foreign_region, .. }: &Remote) -> Option<String> {
     match (foreign_region, is_paused) {
         (Some(_), _) => Some(format!("{name} may have it: copy it back with any S3 client")),
@@ -181,11 +182,11 @@ fn hindrance(Remote { name, is_paused, foreign_region, .. }: &Remote) -> Option<
     }
 }
 
-/// Things that have failed, and are left alone for longer each time.
+/// A table of exponential backoffs, one for each item that has failed.
 #[derive(Debug)]
 pub struct Rests<K> {
     pause_max: Duration,
-    /// Until when, for how long, and why.
+    /// The end of each backoff, its length, and the failure that caused it.
     resting: Mutex<BTreeMap<K, (Instant, Duration, String)>>,
 }
 
@@ -194,13 +195,13 @@ impl<K: Ord> Rests<K> {
         Self { pause_max, resting: Mutex::default() }
     }
 
-    /// Why it rests, if it does.
+    /// The failure for which the item is backing off, if it is.
     pub fn why(&self, name: &K) -> Option<String> {
         let resting = self.resting.lock();
         resting.get(name).filter(|(until, ..)| *until > Instant::now()).map(|(.., why)| why.clone())
     }
 
-    /// Returns whether a rest begins. Attempts that ran side by side count as one.
+    /// Records a failure, and returns whether a backoff begins. Concurrent attempts count as one.
     pub fn failed(&self, name: K, why: &str) -> bool {
         let (mut resting, now) = (self.resting.lock(), Instant::now());
         resting.retain(|_, (until, ..)| *until + self.pause_max > now);
@@ -253,7 +254,7 @@ impl Holders {
         }
     }
 
-    /// `Has(None)`: the version is there, and has no such place.
+    /// `Has(None)`: the region has the version, but not the requested part.
     async fn ask(
         &self,
         blob: &SharedBlob,
@@ -297,7 +298,7 @@ impl Holders {
         }
     }
 
-    /// One blob that a region cannot give must not keep the others waiting, so a greeting decides.
+    /// Backs off from a region only if it also fails a ping, so that one unavailable blob does not delay the others.
     async fn rest_if_silent(&self, name: &str, region: &dyn Region) {
         let Err(error) = region_clients::ask(region, RegionRequest::Greet).await else { return };
         if self.silent.failed(name.to_owned(), &format!("{name} may have it, but {error}")) {

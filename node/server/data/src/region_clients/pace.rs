@@ -1,4 +1,4 @@
-//! Lets bytes cross between regions no faster than a limit allows.
+//! Limits the rate at which data streams between regions.
 
 use std::sync::Arc;
 
@@ -7,10 +7,10 @@ use futures::{StreamExt, stream};
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_storage::backend::ByteStream;
 
-/// The rate of a throttle that holds nothing back.
+/// The rate that means no limit.
 pub const UNLIMITED: u64 = u64::MAX;
-/// Hundreds of transfers may share a low limit, and each is given up after a minute without a byte. So they
-/// take turns in slices that are short in time, whatever the size of a chunk.
+/// Hundreds of transfers may share a low limit, and each times out after a minute without data. So they take turns in
+/// short time slices, whatever the size of a chunk.
 const SLICES_PER_SECOND: u64 = 256;
 
 pub fn paced(bytes: ByteStream, limit: Arc<Throttle>) -> ByteStream {

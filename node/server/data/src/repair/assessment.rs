@@ -1,4 +1,4 @@
-//! Counts the redundancy of the blobs in one page of a scan, and selects those that need a change.
+//! For one page of the repair scan, counts the redundancy of the blobs and selects those whose copies must change.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +34,8 @@ pub struct Assessment<'step> {
     scope: Scope,
     balances: Vec<Balance>,
     policies: Policies,
-    /// Blobs of a bucket with copies on the same backends are alike, except for rebalancing.
+    /// Cached findings. Blobs of one bucket with copies on the same backends need the same change, except for
+    /// rebalancing.
     known: BTreeMap<(BucketId, Vec<BackendId>), Finding>,
     lost_keys: BTreeMap<(BucketId, u32), bool>,
 }
@@ -130,7 +131,8 @@ impl<'step> Assessment<'step> {
             return Ok(*known);
         }
 
-        // No operator could delete the cluster's own objects. The outage of a key manager is another problem.
+        // Internal objects are not counted, because no operator could delete them. A key manager's outage is a separate
+        // problem.
         let catalog = self.repair.context.proposer.catalog();
         let is_lost = fetcher.keys.is_lost(number).await.unwrap_or(false)
             && queries::cluster_status(catalog, Consistency::Stale).await?.log_bucket
@@ -162,8 +164,8 @@ impl<'step> Assessment<'step> {
         // The planner keeps a blob that already has as many copies as the remaining disks allow.
         let is_rebuild_due = is_degraded && held.iter().any(|id| targets.down().contains(id));
         let is_blocked = match step {
-            // With all its copies, a blob only waits to be spread over the node or disk that is out. One
-            // that is leaving will never take a copy.
+            // A blob with all its copies only waits to be spread onto the unavailable node or disk, which is no problem
+            // unless that backend is being drained and will never take a copy.
             Step::Wait(_) => {
                 reachable < copies.count as usize
                     || targets.out().is_subset(&self.repair.states.leaving)

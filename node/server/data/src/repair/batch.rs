@@ -1,4 +1,4 @@
-//! Plans and executes the changes of many blobs of a shard, and commits them with one command.
+//! Repairs a batch of one shard's blobs: plans and writes their new copies, and commits all changes with one command.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -34,14 +34,14 @@ const SMALL_BYTES_MAX: u64 = 256 << 10;
 /// All leaders rebalance at once, so a batch moves only a part of the uneven bytes.
 const UNEVEN_BYTES_DIVISOR: u64 = 16;
 
-/// What the repairs of one shard have in common.
+/// The context that the repairs of one shard share.
 #[derive(Clone, Copy)]
 pub struct ShardRepair<'step> {
     pub context: &'step DataContext,
     pub throttle: &'step Throttle,
     pub fetcher: Option<&'step Fetcher>,
     pub move_sources: &'step MoveSources,
-    /// The copies whose removal has failed after a paid read.
+    /// The backoffs of copies whose removal failed after a billed read.
     pub paid_removals: &'step Rests<Location>,
     pub shard: GroupId,
     pub states: &'step BackendStates,
@@ -57,10 +57,10 @@ pub struct Task {
     pub size_bytes: u64,
 }
 
-/// Numbers of blobs.
+/// The outcomes of a batch, in numbers of blobs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BatchResults {
-    /// Includes those that somebody else has changed, which is progress too.
+    /// Includes blobs that were changed concurrently, which also counts as progress.
     pub repaired: u64,
     pub rebalanced: u64,
     pub unreadable: u64,
@@ -88,7 +88,7 @@ impl Policies {
 }
 
 impl<'step> ShardRepair<'step> {
-    /// Every change is a compare-and-set, so stale rows do no harm.
+    /// A reader of stale rows, which is safe because every change is a compare-and-set.
     pub fn reader(self) -> BulkReader<'step> {
         BulkReader {
             proposer: &self.context.proposer,
@@ -190,7 +190,7 @@ impl<'step> ShardRepair<'step> {
         preparation
     }
 
-    /// For a blob whose copies were all on lost backends.
+    /// Tries to recover a blob whose copies were all on lost backends.
     async fn recover_lost(
         self,
         repair: &BlobRepair<'_>,
@@ -210,7 +210,8 @@ impl<'step> ShardRepair<'step> {
         Ok(RepairOutcome::NothingToDo)
     }
 
-    /// Readers of the access log skip a lost part, and no operator could upload or delete it.
+    /// Whether the blob is in the internal bucket. Readers of the access log skip a lost part, and no operator could
+    /// upload or delete it.
     pub async fn is_internal(self, copy: Location) -> Result<bool, Error> {
         let catalog = self.context.proposer.catalog();
         let row = queries::blob_row(catalog, Consistency::Stale, copy).await?;

@@ -1,4 +1,5 @@
-//! Carries out one planned change of a blob within its tier, from the best source that is left.
+//! Executes one planned change of a blob's copies within its tier, from the best remaining source. The steps are those
+//! of `placement`: P1 reads and verifies, P2 writes the new copy, and P3 commits.
 
 use std::collections::BTreeSet;
 
@@ -109,7 +110,8 @@ impl BlobRepair<'_> {
         };
 
         if removes(&self.states.gone) {
-            // The size of an archived copy is no reason to forget one that `backend recover` may still read.
+            // An archived copy can be checked only by size, which does not justify dropping a copy that `backend
+            // recover` may still read.
             RemovalProof::One
         } else if removes(&self.states.leaving) || blob.copies.iter().any(stays_in_cloud) {
             RemovalProof::OneOrArchived
@@ -119,7 +121,7 @@ impl BlobRepair<'_> {
         }
     }
 
-    /// For a blob without an intact copy among those of `readable`.
+    /// Prepares a new copy when none of the `readable` copies is intact.
     async fn reconstruct(
         &self,
         blob: &Blob,
@@ -146,7 +148,7 @@ impl BlobRepair<'_> {
         })
     }
 
-    /// P1 and P2 for bytes that ordinary reads do not reach: `source` is read through `sources`.
+    /// P1 and P2 from a copy that ordinary reads cannot reach: `source` is read through the registry `sources`.
     pub async fn copy_from(
         &self,
         sources: &Registry,
@@ -219,7 +221,7 @@ impl BlobRepair<'_> {
     }
 }
 
-/// P3, with one command for all.
+/// P3 for all prepared changes, in one command.
 pub async fn commit(
     context: &DataContext,
     shard: GroupId,
@@ -270,7 +272,7 @@ impl PreparedRepair {
         }
     }
 
-    /// A planted fault: gives the new copy to whichever version is current.
+    /// A deliberate bug that tests can enable: gives the new copy to whichever version is current.
     async fn redirect_to_current_version(&mut self, context: &DataContext) -> Result<(), Error> {
         let BlobOwner::Version { bucket, key, .. } = &self.owner else { return Ok(()) };
         let catalog = context.proposer.catalog();

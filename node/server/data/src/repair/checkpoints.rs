@@ -1,5 +1,5 @@
-//! Saves the positions of the scans that are changing copies, so that a restart does not return them to the
-//! first blob. A whole pass follows a resumed one, so a lost or outdated file only costs time.
+//! Saves the positions of the repair scans that are changing copies, so that they resume after a restart. A complete
+//! pass follows a resumed one, so a lost or outdated file only costs time.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use super::assessment::Scope;
 const FILE: &str = "scan.json";
 const SAVE_EVERY: Duration = Duration::from_secs(10);
 
-/// The last rows before the page that a pass works on.
+/// A scan position: the last rows before the current page.
 #[derive(Clone, Debug, Default)]
 pub struct Checkpoint {
     pub scope: Scope,
@@ -30,7 +30,7 @@ pub struct Checkpoint {
 pub struct CheckpointFile {
     /// `None`: nothing is saved.
     path: Option<PathBuf>,
-    /// By shard: what the former process has saved, and this one has not resumed.
+    /// The positions that the previous process saved and this one has not yet resumed, by shard.
     inherited: BTreeMap<u16, Saved>,
     written: BTreeMap<u16, Saved>,
     written_at: Option<Instant>,

@@ -1,4 +1,4 @@
-//! Checks the bytes of a retained copy, for the scrub, for `verify` and for reports of damage.
+//! Verifies a stored copy of deleted data that backups retain, for the scrub, for `verify` and for reports of damage.
 
 use vaultaire_proto::ClusterId;
 use vaultaire_proto::id::form::{BlobForm, PACK_BYTES_MAX};
@@ -10,7 +10,7 @@ use vaultaire_storage::registry::Registry;
 
 use crate::backends::blob_check::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
 
-/// Leaves room for the table, and for the longest label of each member.
+/// The largest stored pack. It allows for the pack's index, and for the longest label of each member.
 const STORED_PACK_BYTES_MAX: u64 = 10 * PACK_BYTES_MAX;
 
 /// With `checksums` it reads all bytes.
@@ -34,8 +34,8 @@ pub async fn check(
     }
 }
 
-/// The row of a pack that a restore has relinked has no checksum, and the size only up to its last known
-/// member. Such a pack is read, and checked against its own table.
+/// The size and checksum that a copy should have. The row of a pack that a restore has relinked has no checksum, and a
+/// size only up to its last known member. Such a pack is read, and checked against its own index.
 pub async fn expected_content(
     registry: &Registry,
     cluster: ClusterId,

@@ -14,7 +14,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub struct CopyPolicies {
-    /// Only of the buckets that do not use the default.
+    /// The policies of the buckets that do not use the default.
     known: BTreeMap<BucketId, CopyPolicy>,
     checked_at: Option<Instant>,
 }

@@ -1,6 +1,6 @@
-//! Keeps the records of damaged copies that repair could not replace (`state/damage.rs`). A shard's leader
-//! counts them for the cluster's health, removes those of released copies, and has the others tried again.
-//! The scan replaces and counts the damaged copies of retained data.
+//! Maintains the catalog's records of damaged copies that repair could not replace (`state/damage.rs`). A shard's
+//! leader counts them for the cluster's health, removes the records of copies that are no longer referenced, and
+//! retries the others. Damaged copies of deleted data that backups retain are handled by the repair scan instead.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
@@ -25,7 +25,7 @@ const PAGE: usize = 128;
 /// Each attempt reads the copies whole.
 const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(60), PAID_RETRY_AFTER_MAX);
 
-/// The recorded copies from this one on.
+/// Reads a page of the recorded copies, starting at this one.
 pub async fn page(
     catalog: &dyn Catalog,
     shard: GroupId,
@@ -38,7 +38,7 @@ pub async fn page(
     Ok(queries::damaged_copies(catalog, Consistency::Stale, shard, from, limit).await?)
 }
 
-/// Commits nothing if the record agrees already.
+/// Records whether a copy is damaged. Commits nothing if the record already agrees.
 pub async fn set(proposer: &Proposer, copy: Location, is_damaged: bool) -> Result<(), Error> {
     let catalog = proposer.catalog();
     if !catalog.supports(PLACEMENT_LEVEL) || is_recorded(catalog, copy).await? == is_damaged {
@@ -61,7 +61,7 @@ pub struct DamageReview {
     last: RepairCounts,
     is_retrying: bool,
     retry_rest: Option<Rest>,
-    /// A digest of the retained copies among the records, in this pass and in the last. `None`: there are none.
+    /// A hash of the recorded copies that backups retain, in this pass and in the last. `None`: there are none.
     retained: Option<DefaultHasher>,
     last_retained: Option<u64>,
     has_retained_change: bool,
@@ -72,7 +72,7 @@ impl DamageReview {
         self.last.max(self.current)
     }
 
-    /// Whether other retained copies are damaged than at the last call.
+    /// Whether the set of damaged retained copies has changed since the last call.
     pub fn take_retained_change(&mut self) -> bool {
         std::mem::take(&mut self.has_retained_change)
     }
@@ -154,7 +154,7 @@ impl DamageReview {
                 counts.corrupt += blobs;
             }
 
-            // Without a source, reading a copy in a cloud again would only cost money.
+            // Without another copy to repair from, reading a copy in a cloud again would only cost money.
             if self.is_retrying && (has_other_copy || !is_in_cloud(registry, copy)) {
                 targets.damaged.request_repair(copy);
             }

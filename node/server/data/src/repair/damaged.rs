@@ -1,7 +1,7 @@
-//! Replaces damaged copies. Reads, `vaultaire verify` and the scrub report them, on whichever node they
-//! run. Each report is checked against the rows and the bytes first, and `replacement` then writes
-//! a new copy. Without a good copy, the bytes come from the intact blocks of all copies,
-//! from another region or from the source of a move. Otherwise all copies stay, and the damage is recorded.
+//! Replaces corrupt or missing copies. Reads, `vaultaire verify` and the scrub report them, on whichever node they run.
+//! Each report is confirmed against the catalog and the stored bytes, and `replacement` then writes a new copy. If no
+//! copy is intact, the data comes from the intact blocks of all copies, from another region, or from the old copy of a
+//! moved blob. If that fails too, all copies stay and the damage is recorded.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,27 +35,27 @@ use crate::repair::retries::PAID_RETRY_AFTER_MAX;
 use crate::repair::suspects::note_condition;
 use crate::repair::{COPIES_IN_FLIGHT, PAGE, copy_checks, damage_records, for_at_most, originals};
 
-/// How long a copy waits that could not be replaced, as when the others do not answer.
+/// The delay before a failed replacement is retried, for example because the other copies were unreachable.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// For this long, reports of a copy in a cloud are ignored once it was found to be beyond repair.
 const IGNORED_FOR: Duration = Duration::from_secs(3600);
 
-/// After so many attempts, a copy that its disk does not give out counts as damaged.
+/// After this many failed reads, a copy on a disk counts as damaged.
 const UNREADABLE_MIN: u32 = 3;
 
-/// The most copies that wait for another attempt. Later reports bring back the others.
+/// The most copies that wait for a retry. Others are retried only when they are reported again.
 const POSTPONED_MAX: usize = 10_000;
 
 /// A step begins no further attempt after this time, since each read of a failing disk may time out.
 const STEP_MAX: Duration = Duration::from_secs(10);
 
-/// The reported copies that still have to be looked at.
+/// The reported copies that still have to be checked.
 #[derive(Debug, Default)]
 pub struct DamagedCopyQueue {
-    /// `None`: the originals of migrated objects are not used.
+    /// `None`: repair does not fall back to the source bucket of a migration.
     pub migrator: Option<Migrator>,
-    /// With the number of failed attempts.
+    /// The queued copies, each with its number of failed attempts.
     waiting: BTreeMap<Location, u32>,
     postponed: BTreeMap<Location, (Instant, u32)>,
     /// Copies in clouds that are beyond repair, and until when they are not read again.
@@ -66,7 +66,7 @@ pub struct DamagedCopyQueue {
 }
 
 impl DamagedCopyQueue {
-    /// Looks after a page of the reported copies. Returns how many were replaced.
+    /// Processes a page of the reported copies. Returns how many were replaced.
     pub async fn step(
         &mut self,
         context: &DataContext,
@@ -96,7 +96,7 @@ impl DamagedCopyQueue {
             }
 
             let outcome = outcome.unwrap_or_else(|error| {
-                // Nothing is known yet, and there may be thousands of them.
+                // Logged at debug level, because the damage is unconfirmed and there may be thousands of reports.
                 tracing::debug!(?copy, %error, "a copy that may be corrupt is checked again later");
                 RepairOutcome::Failed
             });
@@ -159,7 +159,7 @@ impl DamagedCopyQueue {
         replaced
     }
 
-    /// Beyond a page, reports wait where they are, and are bounded there.
+    /// Takes new reports unless a page is already queued. Until then they stay in the bounded queue of reports.
     fn take_reports(&mut self, context: &DataContext) {
         if self.waiting.len() >= PAGE {
             return;
@@ -172,7 +172,8 @@ impl DamagedCopyQueue {
         self.waiting.extend(news.map(|copy| (copy, 0)));
     }
 
-    /// Other copies whose first attempt has failed are reported by `damage_records`, or by their backends.
+    /// Reports the copies that await their first attempt. After a failed attempt, `damage_records` or the backend
+    /// reports them.
     fn publish(&self, context: &DataContext) {
         let unattempted = self.waiting.values().filter(|attempts| **attempts == 0).count();
         let unattempted = unattempted + self.packs.unchecked();
@@ -197,7 +198,8 @@ fn has_copy_in_cloud(context: &DataContext, copies: &[Location]) -> bool {
     copies.iter().any(|one| is_in_cloud(&context.registry, *one))
 }
 
-/// Each attempt reads the copies whole. Only an outage of a disk, which may end soon, keeps the wait short.
+/// The delay before the next attempt, each of which reads the copies whole. It stays short only during a disk outage,
+/// which may end soon.
 fn retry_after(context: &DataContext, copies: &[Location], attempts: u32) -> Duration {
     let DataContext { targets, registry, .. } = context;
     let backoff = Backoff::new(RETRY_AFTER, PAID_RETRY_AFTER_MAX);
@@ -252,7 +254,7 @@ async fn replace(
         && attempts < UNREADABLE_MIN
         && is_on_disk(&context.registry, copy)
     {
-        // The error may pass, but neither health nor a restart may forget it meanwhile.
+        // The error may be transient, but is recorded so that health reports it, also after a restart.
         damage_records::set(&context.proposer, copy, true).await?;
     }
 
@@ -263,7 +265,7 @@ async fn replace(
             return Ok(RepairOutcome::NothingToDo);
         }
         CopyCondition::Archived => {
-            // Its size cannot refute what a read has found during a restore.
+            // A correct size does not refute the damage that a read found while the copy was restored.
             let sources = sources_of(catalog, copy).await?;
             if !sources.iter().any(|source| source.corrupt_copies.contains(&copy)) {
                 return Ok(RepairOutcome::NothingToDo);
@@ -280,7 +282,7 @@ async fn replace(
     };
     note_condition(&context.proposer, copy, true).await?;
 
-    // It may have been replaced and collected while its bytes were looked at.
+    // The copy may have been replaced and deleted while it was being checked.
     let row = queries::blob_row(catalog, fresh, copy).await?;
     let Some(BlobState::Live(owner)) = row.map(|row| row.state) else {
         return Ok(RepairOutcome::NothingToDo);

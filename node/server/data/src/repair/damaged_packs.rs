@@ -1,5 +1,5 @@
-//! Finds the other damaged members of a pack. The members share a file, so one fault often affects
-//! them all. Without this check, health would be clean once the one reported member is replaced.
+//! Finds the other damaged members of a pack, which is one file that holds many small blobs. One fault often affects
+//! all members. Without this check, health would show no problem once the one reported member is replaced.
 //!
 //! Packs in clouds are left to the scrub, since their providers charge for each read.
 
@@ -117,7 +117,7 @@ async fn damaged_members(
     Ok(damaged)
 }
 
-/// Equal for all members of one pack.
+/// The location of the pack that holds a copy. It is equal for all members of one pack.
 pub fn pack_of(copy: Location) -> Location {
     match copy.key.form {
         BlobForm::Single => with_number(copy, pack::counts(copy.key.seq).start),
@@ -134,7 +134,7 @@ fn with_number(copy: Location, seq: u64) -> Location {
     Location { key: BlobKey { seq, form: BlobForm::Single, ..copy.key }, ..copy }
 }
 
-/// The count of a key in the epoch of `copy`. None: the key has another epoch or backend.
+/// The sequence number of `other` in the write epoch of `copy`. `None`: it is in another epoch or on another backend.
 fn count_in_epoch(copy: Location, other: Location) -> Option<u64> {
     (with_number(copy, 0) == with_number(other, 0)).then(|| BlobKey::count_in(other.key.seq))
 }
@@ -172,7 +172,8 @@ async fn members(catalog: &dyn Catalog, copy: Location) -> Result<Vec<(Location,
     }
 }
 
-/// Rows can be read only forwards, and an epoch may have 100,000. So this steps back by growing distances.
+/// Finds a scan position before the pack's members. Rows can be read only forwards, and a write epoch may have 100,000,
+/// so this steps back by growing distances.
 async fn position_before(
     catalog: &dyn Catalog,
     copy: Location,

@@ -1,6 +1,6 @@
-//! Disks that respond and accept writes, but do not keep data intact. No probe finds them, so repair
-//! draws the conclusion from the damage that it sees. The disk's row records it until an operator acts,
-//! and the planner meanwhile rebuilds its copies elsewhere.
+//! Detects failing disks, which respond and accept writes but do not keep data intact. Probes cannot find them, so
+//! repair infers the failure from the damage that it sees. The disk's catalog row stays marked until an operator acts,
+//! and repair meanwhile rebuilds its copies elsewhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,7 +26,8 @@ pub enum DiskError {
 }
 
 impl DiskError {
-    /// A missing file is no such error: a healthy disk lacks many after it was restored from a snapshot.
+    /// The disk error that a check shows. A missing file is none: a healthy disk lacks many after it was restored from
+    /// a snapshot.
     pub fn of(status: &CopyStatus) -> Option<Self> {
         match status {
             CopyStatus::WrongSize { .. } | CopyStatus::WrongChecksum { .. } => Some(Self::Corrupt),
@@ -47,7 +48,8 @@ impl DiskError {
     }
 }
 
-/// A host that is out of memory or file descriptors cannot read any disk.
+/// Whether an error is the host's and not the disk's. A host that is out of memory or file descriptors cannot read any
+/// disk.
 pub fn is_of_host(why: &str) -> bool {
     const ENOMEM: i32 = 12;
     const ENFILE: i32 = 23;
@@ -88,7 +90,7 @@ impl DiskErrors {
         record(context, copy.backend, &evidence).await
     }
 
-    /// The count begins again at the limit, so a disk that an operator trusts again has a clean record.
+    /// The count restarts at the limit, so a disk that an operator trusts again starts from zero.
     fn reaches_limit(&self, file: Location, error: DiskError) -> bool {
         let mut disks = self.0.lock();
         disks.retain(|_, damaged| damaged.since.elapsed() < COUNTED_FOR);

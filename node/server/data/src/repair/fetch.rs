@@ -1,6 +1,7 @@
-//! The sources for a blob without an intact copy: the intact blocks of its copies, and other regions. Both give the
-//! plain bytes. They are compressed again if the blob is, and encrypted with its own key and salt, which gives the very
-//! bytes that its row describes. An SSE-C object has the same stored bytes in every region, and arrives as those.
+//! Rebuilds a blob that has no intact copy, from the intact blocks of its copies or from another region. Both yield
+//! plaintext. It is compressed and encrypted again as the blob was, with the blob's own key and salt, which reproduces
+//! exactly the bytes that its row describes. An SSE-C object has the same stored bytes in every region, and is
+//! transferred as stored.
 
 use std::sync::Arc;
 
@@ -60,7 +61,7 @@ impl BlobRepair<'_> {
         }
     }
 
-    /// Replaces this copy, which was on a lost backend like all others of its blob.
+    /// Replaces this copy from another region, when all copies of its blob were on lost backends.
     pub async fn fetch_lost(&self, blob: &Blob) -> Result<RepairOutcome, Error> {
         let Some((fetcher, shared)) = self.shared().await? else {
             return Ok(RepairOutcome::Unreadable);
@@ -74,8 +75,8 @@ impl BlobRepair<'_> {
         })
     }
 
-    /// Writes a copy from another region, if all that are `left` here are damaged. One whose node is only away
-    /// is waited for.
+    /// Writes a copy from another region if all local copies (`left`) are damaged. If one is merely unreachable, repair
+    /// waits for it.
     pub async fn fetch_damaged(
         &self,
         left: &Blob,
@@ -102,8 +103,8 @@ impl BlobRepair<'_> {
         Ok(shared.filter(|shared| !shared.sources.is_empty()).map(|shared| (fetcher, shared)))
     }
 
-    /// A backend of the lost one's tier, or else one for new objects. What its row calls archived waits for
-    /// an archive.
+    /// Chooses the backend for a fetched copy: in the tier of the lost backend, or else in the tier for new objects. An
+    /// archived version waits until an archive is available.
     pub async fn place_for(
         &self,
         blob: &Blob,
@@ -138,7 +139,7 @@ impl BlobRepair<'_> {
         )
     }
 
-    /// P1 and P2, from the first region that gives the right bytes.
+    /// Fetches, verifies and writes the blob (P1 and P2), from the first region that returns the right bytes.
     async fn fetch(
         &self,
         fetcher: &Fetcher,
@@ -212,7 +213,7 @@ impl BlobRepair<'_> {
     }
 }
 
-/// The bytes that a backend gets. With other plain bytes than the recorded ones, the stream ends in an error
+/// Converts plaintext to the stored form. If the plaintext differs from the recorded one, the stream ends in an error
 /// before the last frame is encrypted.
 fn as_stored(blob: &Blob, master: Option<&MasterKey>, plain: ByteStream) -> ByteStream {
     let expected = |size_bytes, crc64nvme| ExpectedBlob {

@@ -1,4 +1,5 @@
-//! The other regions from which repair can fetch a blob.
+//! The state that repair needs to fetch lost blobs from other regions: their clients, the encryption keys, and
+//! backoffs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use vaultaire_storage::pipeline::encrypt::MasterKey;
 use crate::region_clients::RegionClients;
 use crate::region_clients::holders::{Holders, Rests};
 
-/// Bytes that are damaged over there too show that only at their end, and each attempt is paid for.
+/// The longest backoff. Corruption in the remote copy shows only at the end of a transfer, and each attempt is billed.
 const BROKEN_REST_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 #[derive(Debug)]
@@ -22,7 +23,7 @@ pub struct Fetcher {
     pub holders: Holders,
     pub keys: Arc<KeyRing>,
     pub throttle: Arc<Throttle>,
-    /// Copies whose bytes have not arrived whole from a remote.
+    /// The backoffs of copies whose transfer from a remote has failed.
     pub broken: Rests<(Location, String)>,
 }
 

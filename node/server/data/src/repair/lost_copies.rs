@@ -1,6 +1,6 @@
-//! Repairs a blob from a lost disk that can be read after all: from its copy there, or from the source of
-//! its move. The metadata keeps both until another copy is known to be intact, so declaring a disk lost
-//! destroys nothing.
+//! Repairs a blob from a disk that was declared lost but is readable after all. The disk may hold a live copy, or the
+//! old copy of a moved blob (the source of its move). The metadata keeps both until another copy is known to be intact,
+//! so declaring a disk lost destroys nothing.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
@@ -36,7 +36,7 @@ pub enum Recovery {
 pub struct LostCopies<'call> {
     pub context: &'call DataContext,
     pub throttle: &'call Throttle,
-    /// Holds only the lost disk, so that nothing else can use it.
+    /// A separate registry with only the lost disk, so that no other code can use that disk.
     pub disk: &'call Registry,
 }
 
@@ -157,7 +157,7 @@ impl LostCopies<'_> {
                 CopyCondition::Archived if size_suffices(other) => return Ok(None),
                 CopyCondition::Unknown(_) => {}
                 _ if states.leaving.contains(&other.backend) => {}
-                // It is replaced in place: its backend may be the only one left, and takes no second copy.
+                // This copy is replaced in place: its backend may be the only one left, and cannot hold a second copy.
                 CopyCondition::Archived
                 | CopyCondition::Damaged(_)
                 | CopyCondition::Unreadable(_) => {
@@ -188,7 +188,7 @@ impl LostCopies<'_> {
         let is_archived = version.is_some_and(|version| version.archived.is_some());
         let fallback = targets.hot_tier().filter(|_| !is_archived);
 
-        // Among one more backend than the blob has copies, one is free. A small tier has fewer.
+        // Asking for one backend more than the blob has copies yields a free one, unless the tier is too small.
         let held: Vec<BackendId> = wanted.blob.copies.iter().map(|copy| copy.backend).collect();
         let count_max = u32::try_from(held.len()).unwrap_or(0).saturating_add(1);
         let mut candidates = tier.iter().chain(&fallback).flat_map(|tier| {

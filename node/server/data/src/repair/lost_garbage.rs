@@ -1,7 +1,7 @@
-//! Forgets the garbage of lost and removed backends, where nothing can be deleted.
+//! Removes the garbage rows of lost and removed backends, whose blobs cannot be deleted.
 //!
-//! A lost disk may be read again (`lost_copies.rs`). So the source of a move on it is kept, like any other
-//! source, until its blob has an intact copy or is deleted. Until then the disk is not removed.
+//! A lost disk may become readable again (`lost_copies.rs`). So the row of a move source (the old copy of a moved blob)
+//! on it is kept until the blob has an intact copy or is deleted. Until then the disk is not removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ const ANY_TIME: TimeMs = TimeMs(u64::MAX - 1);
 /// The most blobs with sources that one step checks, because the rebuild waits meanwhile.
 const CHECKS_PER_STEP: usize = 64;
 
-/// Garbage behind so many kept blobs waits until they are recovered or deleted.
+/// The most kept blobs that a pass skips. Garbage behind them waits until they are recovered or deleted.
 const KEPT_MAX: usize = 10_000;
 
 #[derive(Debug, Default)]
@@ -86,7 +86,7 @@ impl LostGarbage {
 }
 
 impl Pass {
-    /// Leaves in `blobs` only those that may be forgotten. Returns whether any copy was checked.
+    /// Leaves in `blobs` only those whose rows may be removed. Returns whether any copy was checked.
     async fn keep_needed(
         &mut self,
         context: &DataContext,
@@ -119,7 +119,7 @@ impl Pass {
         Ok(has_checked)
     }
 
-    /// Only kept blobs are left. They are checked again after a pause.
+    /// Ends a pass in which only kept blobs are left. They are checked again after a pause.
     fn rest(&mut self) {
         let now = Instant::now();
         if *self.resumes.get_or_insert(now + BACKOFF.nth(self.count)) <= now {
@@ -128,7 +128,7 @@ impl Pass {
     }
 }
 
-/// Whether this is a lost disk whose garbage is not all forgotten.
+/// Whether this is a lost disk that still has garbage rows.
 pub async fn remains(context: &DataContext, row: &BackendRow) -> Result<bool, Error> {
     if !is_lost_disk(row) {
         return Ok(false);

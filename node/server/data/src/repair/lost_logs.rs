@@ -13,7 +13,7 @@ use crate::backends::blob_label::version_of;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// The owner must be in the internal bucket.
+/// Deletes the lost object if it is a file of the access log. `owner` must be in the internal bucket.
 pub async fn delete(proposer: &Proposer, shard: GroupId, owner: &BlobOwner) -> Result<(), Error> {
     let catalog = proposer.catalog();
     let BlobOwner::Version { bucket, key, .. } = owner else { return Ok(()) };

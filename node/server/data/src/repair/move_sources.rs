@@ -1,5 +1,5 @@
-//! Repairs a blob that has no intact copy from the source of its move. Garbage collection keeps the
-//! source until the blob has an intact copy again (`garbage/successors.rs`).
+//! Repairs a blob that has no intact copy from its move source, which is the old copy that a move has released. Garbage
+//! collection keeps that source until the blob has an intact copy again (`garbage/successors.rs`).
 //!
 //! Garbage never becomes live again: the bytes are copied under a new key, as in every repair.
 
@@ -18,7 +18,7 @@ use crate::region_clients::holders::Rests;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
 use crate::repair::retries::PAID_RETRY_AFTER_MAX;
 
-/// The sources of the blob that has this live copy.
+/// The move sources of the blob that has this live copy.
 pub async fn sources_of(catalog: &dyn Catalog, copy: Location) -> Result<Vec<MoveSource>, Error> {
     // A gateway may ask a node of an earlier release, which does not know the query.
     if queries::cluster_status(catalog, Consistency::Stale).await?.command_level
@@ -31,7 +31,7 @@ pub async fn sources_of(catalog: &dyn Catalog, copy: Location) -> Result<Vec<Mov
 
 #[derive(Debug)]
 pub struct MoveSources {
-    /// Each attempt may pay for reading such a source whole.
+    /// The backoffs of corrupt sources, because each attempt may pay for reading one whole.
     corrupt: Rests<Location>,
 }
 

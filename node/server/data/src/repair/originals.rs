@@ -1,5 +1,5 @@
-//! The last resort of a repair: a migrated object without an intact copy reverts to its original, if
-//! its former store still has that.
+//! The last resort of a repair: a migrated object without an intact copy is pointed back at the source bucket of its
+//! migration, if that bucket still has the object.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Consistency;

@@ -1,4 +1,5 @@
-//! Rebalances tier packs. The members of a pack move together, because only that frees its space.
+//! Rebalances the packs of a tier between its disks. A pack holds many small blobs (members), which move together
+//! because only that frees its space.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +49,7 @@ impl ShardRepair<'_> {
         let failure_domain = Policies::default().of(context, bucket).await?.failure_domain;
         let from = [pack.backend];
 
-        // Most packs stay, which shows without reading their members.
+        // Most packs stay where they are, which can be decided without reading their members.
         if balance.clone().plan(&from, &from, failure_domain, live_bytes).is_none() {
             return Ok(0);
         }

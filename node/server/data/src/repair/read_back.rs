@@ -1,4 +1,4 @@
-//! Reads the copies that repair has written, before they count.
+//! Reads back and verifies each copy that repair has written, before the copy is committed.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::object::{Blob, Location};
@@ -8,7 +8,7 @@ use crate::backends::condition::{CopyCondition, inspect_unthrottled, is_on_disk}
 use crate::data::DataContext;
 use crate::repair::failing_disks;
 
-/// One failed read of a new copy may be a passing fault.
+/// A failed read of a new copy is retried, because the fault may be transient.
 const ATTEMPTS: usize = 3;
 
 /// Marks the disk as failing if the copy is not intact. The rate limit has already counted the write.

@@ -19,7 +19,7 @@ use crate::garbage::successors::track_sources;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
 
-/// Every move is a compare-and-set, so old rows do no harm.
+/// Every move is a compare-and-set, so stale reads are safe.
 const STALE: Consistency = Consistency::Stale;
 
 /// Publishes the bytes that are still to move.
@@ -38,9 +38,9 @@ pub(super) async fn is_any_uneven(context: &DataContext) -> Result<bool, Error> 
     Ok(measure(context).await?.iter().any(|(_, balance)| balance.uneven_bytes() > 0))
 }
 
-/// The tiers in which a shard is to move copies now.
+/// The tiers in which a shard should rebalance now.
 pub(super) async fn due(context: &DataContext, shard: GroupId) -> Result<Vec<Balance>, Error> {
-    // While nothing may be deleted, a move would only take more space.
+    // While deletions are paused, a move would only use more space.
     let status = queries::cluster_status(context.proposer.catalog(), STALE).await?;
     if status.transitions_paused_at.or(status.deletions_wait_since()).is_some() {
         return Ok(Vec::new());

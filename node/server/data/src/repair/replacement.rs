@@ -1,5 +1,5 @@
-//! Writes the copy that replaces a damaged one. It goes to the same backend if that still works: where
-//! every node has a copy already, there is no other place for it.
+//! Writes the copy that replaces a corrupt or missing one. It goes to the same backend if that still works, because
+//! there is no other place if every node already has a copy.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::BackendId;

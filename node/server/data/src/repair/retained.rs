@@ -1,6 +1,7 @@
-//! Keeps two separate copies of the deleted data that backups retain on disks. The scan finds it, the scrub
-//! checks it, and the planner of live blobs places it. Intact copies are never removed, because backups refer
-//! to them. No backup knows the location of a new copy, so a restore relinks it, as it does after a move.
+//! Keeps two separate copies of retained data: deleted blobs on disks that are kept because backups refer to them. The
+//! repair scan finds them, the scrub checks them, and the planner for live blobs places new copies. Intact copies are
+//! never removed, because backups refer to them. No backup knows the location of a new copy, so a restore relinks it,
+//! as it does after a move.
 
 pub mod blobs;
 
@@ -27,10 +28,10 @@ use crate::data::DataContext;
 use crate::placement;
 use crate::repair::copy_checks;
 
-/// The rest of each disk is left to new objects.
+/// Retained data is copied only to disks with this much free space, which is reserved for new objects.
 const FREE_PERCENT_MIN: u64 = 10;
 
-/// What the retained data in one page of the scan needs.
+/// The repairs that the retained data in one page of the scan needs.
 #[derive(Debug, Default)]
 pub struct Findings {
     /// One copy of each blob that needs another.
@@ -42,7 +43,7 @@ pub struct Findings {
 
 enum Verdict {
     Keep,
-    /// Its tier offers no safer place.
+    /// The blob lacks redundancy, but its tier offers no safer placement.
     Exposed,
     CopyTo(BackendId),
     Short,
@@ -195,7 +196,8 @@ impl<'step> RetainedRepair<'step> {
         if is_disk && !is_filled { Verdict::CopyTo(target) } else { blocked }
     }
 
-    /// The planner rebuilds only what a failed disk has held, and retained data forgets its copies on lost ones.
+    /// Adds failed copies to the blob for planning. The planner rebuilds only copies that a failed disk held, and the
+    /// rows of retained data omit copies on lost disks.
     fn with_failed_copy(&self, intact: &Blob, down: &[Location], policy: CopyPolicy) -> Blob {
         let mut blob = intact.clone();
         blob.copies.extend(down);
@@ -208,7 +210,8 @@ impl<'step> RetainedRepair<'step> {
         blob
     }
 
-    /// For a row that names no bucket. Neither do the labels of packs and of encrypted blobs.
+    /// Finds the copy policy from the blob's label, if its row names no bucket. The labels of packs and of encrypted
+    /// blobs name none either.
     async fn policy_by_label(&self, copy: Location) -> Result<Option<CopyPolicy>, Error> {
         if copy.key.form == BlobForm::Pack {
             return Ok(None);
@@ -225,7 +228,7 @@ impl<'step> RetainedRepair<'step> {
         Ok(row.and_then(|row| row.copies))
     }
 
-    /// The blob is judged again, since it may have waited for long.
+    /// Repairs one blob. It is assessed again, since it may have been queued for long.
     async fn reconcile(&self, copy: Location) -> Result<(), Error> {
         let ShardRepair { context, shard, .. } = self.repair;
         let row = queries::blob_row(context.proposer.catalog(), Consistency::Stale, copy).await?;

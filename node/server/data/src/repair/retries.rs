@@ -1,4 +1,4 @@
-//! The delays between the attempts of repair.
+//! The exponential backoff between repair attempts. A `Rest` is one such pause.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ impl Rest {
         Self { until: Instant::now() + pause, pause }
     }
 
-    /// The next rest is still longer than this one.
+    /// Ends the pause now, but keeps its length so that the next one is still longer.
     pub fn ended(self) -> Self {
         Self { until: Instant::now(), ..self }
     }

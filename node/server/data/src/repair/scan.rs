@@ -1,6 +1,6 @@
-//! The repeated scan over all blobs of a shard, and its pace. A pass is *urgent* after a change of the
-//! backends, of a replication factor or of the leader, and while copies change or fail. Other passes read at most
-//! one page in each turn, so that an idle node uses little processor time however many objects it has.
+//! The repair worker's repeated scan over all blobs of a shard, and its pacing. A pass is *urgent* after a change of
+//! the backends, of a replication factor or of the leader, and while copies change or fail. Other passes read at most
+//! one page in each turn of the worker, so that an idle node uses little CPU however many objects it has.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -66,7 +66,7 @@ struct Pass {
     queue: VecDeque<Task>,
     retained_queue: Vec<Location>,
     checkpoint: Checkpoint,
-    /// Whether it has skipped the blobs before a checkpoint.
+    /// Whether this pass resumed at a checkpoint, and so skipped the blobs before it.
     is_partial: bool,
     tally: Tally,
     turns: u64,
@@ -89,7 +89,8 @@ enum Cursor<T> {
 }
 
 impl Scan {
-    /// Has every blob examined soon, including those that the current pass has left behind.
+    /// Makes the scan urgent until every blob is examined again, including those that the current pass has already
+    /// seen.
     fn hurry(&mut self) {
         self.rest = None;
         self.balance_rest = None;
@@ -97,7 +98,7 @@ impl Scan {
         self.urgent_passes = 1 + u8::from(self.pass.turns > 0);
     }
 
-    /// After a change of the backends or of a replication factor, which outdates the counts.
+    /// Restarts the counting after a change of the backends or of a replication factor.
     pub fn count_again(&mut self) {
         self.last.is_outdated = true;
         self.pass.tally.is_outdated = self.pass.turns > 0;
@@ -110,7 +111,7 @@ impl Scan {
         self.hurry();
     }
 
-    /// Continues the pass of a former process, unless the last copies must come first.
+    /// Resumes the pass of a previous process, unless the blobs with only one copy left must come first.
     pub fn resume(&mut self, checkpoint: Checkpoint) {
         if self.pass.scope == Scope::LastCopies && checkpoint.scope == Scope::All {
             return;
@@ -132,7 +133,7 @@ impl Scan {
         (self.pass.is_partial || self.pass.tally.progress() > 0).then_some(&self.pass.checkpoint)
     }
 
-    /// For when an obstacle may have gone, such as a full disk or a damaged copy.
+    /// Retries failed repairs, because an obstacle such as a full disk or a damaged copy may be gone.
     pub fn retry(&mut self) {
         self.is_retry_wanted = self.last.has_work_left() || self.balance_rest.is_some();
     }
@@ -205,7 +206,7 @@ impl Scan {
         Ok(self.pass.tally.progress() > changed_before)
     }
 
-    /// Whether a change of the backends is still being worked off. Retries of failed copies do not count.
+    /// Whether repair is still handling a change of the backends. Retries of failed copies do not count.
     fn is_rebuilding(&self) -> bool {
         self.last.is_outdated || self.last.results.repaired + self.pass.tally.results.repaired > 0
     }
@@ -335,7 +336,7 @@ impl Pass {
         }
     }
 
-    /// What counts as in repair causes another pass.
+    /// Adds the findings about data that backups retain. Any that count as in repair cause another pass.
     fn add_retained(&mut self, mut found: retained::Findings) {
         found.problems.retained_in_repair += found.unprotected_packs.len() as u64;
         match self.scope {

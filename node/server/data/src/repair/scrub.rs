@@ -1,8 +1,8 @@
-//! Looks at every copy at leisure, so that damage is found while another copy is good. What is wrong is
+//! The scrub: a slow background check of every copy, so that damage is found while another copy is intact. Damage is
 //! reported to the repair worker.
 //!
-//! Each node reads its own disks. For stores in the cloud, the leader of the control group compares
-//! lists with rows: reading them would cost more than storing them, and they keep checksums of their own.
+//! Each node reads its own disks. For cloud backends, the control group's leader only compares listings with the
+//! catalog: reading the data would cost more than storing it, and providers keep their own checksums.
 
 mod pages;
 pub mod passes;
@@ -60,7 +60,7 @@ impl Scrubber {
         }
     }
 
-    /// Looks at one page of each backend that is due.
+    /// Checks one page of each backend that is due.
     pub async fn step(&mut self, context: &DataContext) {
         let now = context.proposer.clock().now();
         for disk in context.targets.own_disks() {

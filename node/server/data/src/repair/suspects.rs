@@ -1,6 +1,6 @@
-//! Records in the catalog which copies in clouds are corrupt or suspected to be. Garbage collection
-//! does not read those copies and may run on another node, so it would otherwise delete their sources
-//! while the reports wait for repair. Repair withdraws the record if a copy proves to be intact.
+//! Records in the catalog which copies in clouds are corrupt or suspected to be. Garbage collection does not read those
+//! copies and may run on another node, so it would otherwise delete the old copy of a moved blob while the report about
+//! the new one waits for repair. Repair withdraws the record if a copy proves to be intact.
 //!
 //! For a disk, the catalog records only the time of the last report, after which its node checks a sample.
 
@@ -60,7 +60,7 @@ async fn note_disk_damage(proposer: &Proposer, backend: BackendId) -> Result<boo
     Ok(true)
 }
 
-/// Commits nothing for a blob without sources.
+/// Records whether a copy is corrupt. Commits nothing for a blob that has no old copies from a move.
 pub async fn note_condition(
     proposer: &Proposer,
     copy: Location,

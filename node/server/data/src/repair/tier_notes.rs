@@ -1,5 +1,5 @@
-//! Tells the access log when a drain or a repair takes an object to another tier. The ledger would
-//! otherwise go on pricing the object in a tier that no longer holds it.
+//! Records in the access log that a drain or a repair has taken an object to another tier. Cost accounting would
+//! otherwise keep pricing the object in a tier that no longer holds it.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
@@ -29,7 +29,7 @@ pub async fn note_replacement(
         return Ok(());
     };
 
-    // The log knows only current versions, and one note stands for all parts.
+    // The access log covers only current versions, and one record stands for all parts.
     let current =
         queries::version(catalog, Consistency::Linearizable, *bucket, key.clone(), None).await?;
     let Some(version) = current.and_then(VersionEntry::object) else { return Ok(()) };

@@ -1,12 +1,11 @@
-//! Moves objects between tiers. The command `SendToTier` only records where an object should go;
-//! the shard's leader then moves its bytes, oldest request first. The rows say what is left to do,
-//! so nothing is lost if the worker restarts or if two of them do the same.
+//! Moves objects between tiers. The command `SendToTier` only queues a move, as a *transition* row. The shard's leader
+//! then copies the data, oldest request first. All pending work is in the catalog, so the worker can restart, and two
+//! can overlap.
 //!
-//! `placement` copies each blob to as many backends of the tier as it needs there. Then one
-//! command gives the blobs their new copies and turns the former ones into garbage, for many parts
-//! at once. So a blob is never in two tiers, and never on fewer backends than it should be. Reads
-//! of the former copies can finish, since garbage stays readable for a while. Small objects
-//! of some buckets take both steps together, in `packs`.
+//! `placement` copies each blob to as many backends of the tier as it needs there. One command then gives the blobs
+//! their new copies and turns the former ones into garbage, for many parts at once. So a blob is never in two tiers,
+//! and never has too few copies. Reads of the former copies can finish, since garbage stays readable for a while. In
+//! some buckets, small objects are moved together in `packs`.
 
 pub mod lane;
 pub mod version_move;
@@ -63,10 +62,10 @@ const BACKOFF: Backoff = Backoff::new(REST_MIN, REST_MAX);
 #[derive(Debug)]
 pub struct Mover {
     limits: Arc<MoveLimits>,
-    /// None: it leaves the originals of owned buckets where they are.
+    /// `None`: objects that are still in the source bucket of a migration are not moved.
     migrator: Option<Migrator>,
     lane: Lane,
-    /// What selected the moves before the position of each shard.
+    /// The filter with which each shard's queue was read up to its current position.
     filter: Option<LaneFilter>,
     shards: BTreeMap<GroupId, ShardProgress>,
 }
@@ -77,7 +76,7 @@ struct ShardProgress {
     after: u64,
     /// Why an object before this position could not be moved.
     blocked: Option<String>,
-    /// When the queue is started over to retry those objects.
+    /// When the queue is read from its start again, to retry those objects.
     retry_at: Option<Instant>,
     retry_pause: Duration,
     gathering: Gathering,
@@ -124,7 +123,7 @@ impl Mover {
         }
     }
 
-    /// Returns before `until` only if no shard can go on.
+    /// Runs one round. Returns before `until` only if no shard can make progress.
     async fn round(&mut self, context: &DataContext, until: Instant) {
         self.shards.retain(|shard, _| (context.leads)(*shard));
         for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
@@ -280,7 +279,8 @@ impl ShardProgress {
         for pack in packs {
             let transitions = pack.transitions();
             if let Err(failure) = pack.send(context, limits, shard).await {
-                // Members that have arrived have no row left to count in.
+                // The failure is counted only for members that did not move, since the others have no transition row
+                // left.
                 let failed: Vec<_> =
                     transitions.into_iter().map(|number| (number, &failure)).collect();
                 self.record_failures(context, shard, &failed).await;

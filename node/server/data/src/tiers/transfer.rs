@@ -1,5 +1,5 @@
-//! `vaultaire tier move`: objects that an operator sends to a tier. This only commits the request: the
-//! leaders of the shards move the bytes (`mover`), whether or not the caller waits.
+//! `vaultaire tier move`: queues the moves of the objects that an operator selects. Each queued move is a numbered
+//! *transition* row. The shard leaders copy the data (`mover`), whether or not the caller waits.
 
 mod arrival;
 
@@ -30,12 +30,12 @@ use crate::buckets::object_pages::ObjectPages;
 use crate::data::source_buckets;
 use crate::tiers::TiersContext;
 
-/// How many messages wait for a slow caller.
+/// How many response messages are buffered for a slow caller.
 const MESSAGES_MAX: usize = 4;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// How many objects are sent at the same time.
+/// How many moves are queued concurrently.
 const IN_FLIGHT: usize = 64;
 
 /// Attempts per object. One fails if the object or its bucket changes at the same time.
@@ -52,7 +52,7 @@ handlers! {
     };
 }
 
-/// Checks the request, and sends the objects in a task of its own.
+/// Validates the request, and queues the moves in a separate task.
 async fn stream(
     ctx: &Arc<TiersContext>,
     request: admin::SendToTierRequest,
@@ -138,12 +138,12 @@ pub struct TierTransfer {
     pub dry_run: bool,
 }
 
-/// What became of one object.
+/// The outcome of queuing one object's move.
 pub enum SendOutcome {
     AlreadyThere,
-    /// An earlier request has sent it, as this transition, which may not have ended.
+    /// An earlier request queued the move as this transition, which may not have ended.
     AlreadySent(GroupId, u64),
-    /// It moves, as the transition of this number in this shard.
+    /// The move is queued in this shard, as the transition with this number.
     Moves(GroupId, u64),
     WouldMove,
     /// It was deleted meanwhile.
@@ -152,7 +152,7 @@ pub enum SendOutcome {
 
 type ProgressSender = mpsc::Sender<Result<admin::SendToTierResponse, Error>>;
 
-/// What this request has done so far.
+/// The progress of this request.
 #[derive(Default)]
 struct Tally {
     counts: admin::SendToTierResponse,
@@ -160,7 +160,7 @@ struct Tally {
     ranges: BTreeMap<GroupId, (u64, u64)>,
     /// Whether the caller waits for the moves.
     waits: bool,
-    /// Only then: the fingerprint of each selected version.
+    /// The fingerprint of each selected version, collected only if the caller waits.
     selected: Vec<u64>,
 }
 
@@ -265,7 +265,7 @@ impl TierTransfer {
         Target { bucket, bucket_generation, key: key.clone() }
     }
 
-    /// Sends one version, unless it is there already.
+    /// Queues the move of one version, unless it is already in the tier.
     pub async fn send(&self, key: ObjectKey, mut version: Version) -> Result<SendOutcome, Error> {
         let shards = self.ctx.proposer.catalog().cluster().shards;
         let shard = shard_of(self.bucket.id, &key, shards);
@@ -332,7 +332,7 @@ impl TierTransfer {
         let held = backends_of(&version.body);
         match &version.tiered {
             Some(tiered) if tiered.tier != self.tier => Ok(false),
-            // The bytes are not there: they are still on their way, or the tier was drained later.
+            // The data is not in the tier: either the move is still pending, or the tier was drained later.
             Some(tiered) if held.as_ref().is_some_and(|held| !self.holds(held, copies)) => {
                 let catalog = self.ctx.proposer.catalog();
                 let after = tiered.transition.saturating_sub(1);
@@ -352,8 +352,7 @@ impl TierTransfer {
         }
     }
 
-    /// Whether the tier would keep every blob where it is. The parts of one object may lie on
-    /// different disks of the tier.
+    /// Whether every blob already has a valid placement in the tier. The parts of one object may be on different disks.
     fn holds(&self, blobs: &[Vec<BackendId>], copies: CopyPolicy) -> bool {
         let TiersContext { targets, registry, .. } = &*self.ctx;
         blobs.iter().all(|held| {

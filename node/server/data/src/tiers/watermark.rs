@@ -1,4 +1,5 @@
-//! Sets and removes watermarks. The worker that follows them is `capacity` in the planning crate.
+//! Admin calls that set and remove watermarks. A watermark is the fill level above which objects move from a tier to
+//! another one. The worker `capacity` in the planning crate queues those moves.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Operation;
@@ -75,7 +76,7 @@ async fn ensure_possible(ctx: &TiersContext, watermark: &Watermark) -> Result<()
     let policies = buckets.iter().filter_map(|bucket| bucket.copies);
     let least = policies.chain([CopyPolicy::default()]).min_by_key(|copies| copies.count);
 
-    // A destination that is away or full now may be well when it is needed.
+    // A destination that is unreachable or full now may be available when it is needed.
     match ctx.targets.choose_in_tier(&ctx.registry, to, &[], least.unwrap_or_default()) {
         Ok(_) | Err(TierError::Away { .. }) => Ok(()),
         Err(unfit) => Err(Error::Unmet(unfit.to_string())),

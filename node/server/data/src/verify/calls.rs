@@ -12,7 +12,7 @@ use crate::verify::compare::{GroupComparison, ReplicaDigest};
 use crate::verify::run::Run;
 use crate::verify::{VerifyContext, stored};
 
-/// How many events wait for a slow caller before the check waits too.
+/// How many events are buffered for a slow caller before the check waits.
 const EVENTS_MAX: usize = 64;
 
 handlers! {

@@ -1,5 +1,5 @@
-//! The position of a check, and its results up to there. A check that continues from a checkpoint counts
-//! and reports everything once.
+//! Checkpoints of a verification: its position, and its results up to there. A verification that resumes from a
+//! checkpoint counts and reports everything exactly once.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::BackendId;
@@ -60,7 +60,7 @@ fn unreadable(why: &str) -> Error {
 }
 
 impl Verifier {
-    /// The check continues from this checkpoint, and sends new ones.
+    /// Makes the check resume from this checkpoint, and emit new ones.
     pub(super) fn continuing(mut self, saved: &VerifyCheckpoint) -> Result<Self, Error> {
         let progress = saved.progress.unwrap_or_default();
         let last_blob = match saved.last_blob.as_slice() {
@@ -82,7 +82,7 @@ impl Verifier {
         Ok(self)
     }
 
-    /// Call it when everything before this position is counted and reported.
+    /// Emits a checkpoint. Call this only when everything before this position is counted and reported.
     pub(super) async fn checkpoint(
         &self,
         phase: VerifyPhase,

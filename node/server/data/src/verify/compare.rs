@@ -1,9 +1,9 @@
-//! Checks that all replicas have the same rows. The command `CompareRows`, which changes nothing,
-//! is appended to each group's log. Each node digests its rows as they are after exactly that
-//! entry, and the digests are compared. A difference means a broken disk or a bug. It is only
-//! reported, since nothing but the majority tells which rows are right.
+//! Checks that all replicas of each Raft group have the same metadata. The command `CompareRows`, which changes
+//! nothing, is appended to each group's log. Each node hashes its rows as of exactly that entry, and these digests are
+//! compared. A difference means a faulty disk or a bug. It is only reported, since only the majority suggests which
+//! replica is right.
 //!
-//! `vaultaire cluster compare` asks for it, and the leader of the control group does it once a day.
+//! `vaultaire cluster compare` runs the comparison, and the control group's leader runs it once a day.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -60,7 +60,7 @@ pub struct GroupComparison {
     pub replicas: Vec<ReplicaDigest>,
 }
 
-/// The rows of one node.
+/// The result of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaDigest {
     pub node: NodeId,

@@ -19,7 +19,7 @@ use crate::verify::unknown_blob::UnknownBlob;
 /// Each batch takes one pass over the rows of all blobs.
 const BATCH_MAX: usize = 200_000;
 
-/// What a label tells about the blob that it may duplicate. Either name or checksum can be missing.
+/// The fields of a blob's label that identify the known blob it may duplicate. Either name or checksum can be missing.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Signature {
     shard: GroupId,
@@ -159,7 +159,7 @@ impl Verifier {
         let backends = (&*self.registry, &*self.unresponsive);
         let status = check_copy(backends, copy.backend, &key, recorded, true).await;
 
-        // No byte of an archived copy is checked.
+        // An archived copy does not count, because none of its bytes are checked.
         status == CopyStatus::Intact { checked_bytes: blob.size_bytes }
     }
 }

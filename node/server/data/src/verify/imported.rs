@@ -1,4 +1,4 @@
-//! Compares a blob without a row with a version that a migration has imported.
+//! Decides whether a blob without a catalog row may be newer than a version that a migration has imported.
 //!
 //! Their dates cannot order them. The version's date is from the source's clock, and a delete marker
 //! that the source does not list has the date at which it was found.

@@ -45,7 +45,7 @@ impl Verifier {
             return *is_lost;
         }
 
-        // In other clusters, no key manager has to be asked.
+        // Unless the cluster has lost keys, no key manager has to be asked.
         let is_lost = keys.has_lost_keys().await && keys.get(number).await.is_err();
         self.lost_keys.insert(number, is_lost);
         is_lost

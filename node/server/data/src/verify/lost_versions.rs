@@ -1,4 +1,5 @@
-//! Finds unknown blobs of versioned buckets whose content no version has.
+//! After a recovery, finds the lost versions of versioned buckets: blobs without a catalog row whose content matches no
+//! existing version.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +21,7 @@ use crate::verify::unknown_blob::UnknownBlob;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// Further blobs count as not salvaged.
+/// The most matches that are remembered. Further blobs count as not salvaged.
 const MATCHES_MAX: usize = 4_000_000;
 
 /// The upload that each recovered multipart version accounts for. Several uploads can have parts in common.
@@ -130,7 +131,8 @@ impl Verifier {
         Ok(read.ok().flatten())
     }
 
-    /// Only a label tells a salvaged version from a client's later upload, and only until its blob moves.
+    /// Only the blob's label distinguishes a salvaged version from a client's later upload, and only until the blob
+    /// moves.
     async fn is_from_salvage(&self, version: &Version) -> bool {
         let Some(blob) = blobs_of(version).into_iter().next() else { return false };
 
@@ -184,7 +186,7 @@ fn may_contain(version: &Version, label: &BlobAttributes, envelope: &Envelope) -
     label.size_bytes.is_none_or(|size| size == version.size_bytes)
 }
 
-/// Salvage encrypts a content again, so this never holds for an encrypted one.
+/// Whether the version has the blob's stored bytes. Salvage encrypts anew, so this never holds for encrypted content.
 pub fn is_equal(version: &Version, envelope: &Envelope, now: TimeMs) -> bool {
     matches!(&version.body, Body::Whole(blob) if envelope.crc64nvme == Some(blob.crc64nvme))
         && keeps_lock(version, envelope, now)

@@ -1,8 +1,9 @@
-//! A copy that a row refers to and that cannot be used, and the evidence that other bytes are the same.
+//! Describes a referenced copy that is missing or unusable, and decides whether a blob without a row is identical to
+//! it.
 //!
-//! Anybody can make an object with the size and the checksum of another one, so those two prove
-//! nothing for a plain blob. A proof is the version in the label, the MD5, or for an encrypted blob
-//! its random bytes or its checksum, which no client knows.
+//! Anybody can craft an object with the size and the checksum of another, so those prove nothing for an unencrypted
+//! blob. Valid proofs are the version in the blob's stored label, the MD5, and for an encrypted blob its salt or its
+//! checksum, which no client knows.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
@@ -22,7 +23,7 @@ const FRESH: Consistency = Consistency::Linearizable;
 pub(super) enum Loss {
     /// Its backend does not have it.
     Absent,
-    /// An operator has given its backend up.
+    /// An operator has declared its backend lost or removed it.
     WithBackend,
     /// It is corrupt or unreadable. Only a copy whose bytes were verified may replace it.
     Doubtful,
@@ -89,7 +90,7 @@ impl MissingCopy {
         Ok(Some(Self { copy, loss, blob, md5, label, created, bucket, key }))
     }
 
-    /// Whether an examined blob of the same size is this one. `None`: only its bytes can tell.
+    /// Whether an examined blob of the same size is this one. `None`: its bytes must be read to decide.
     pub fn is(&self, found: &Examination) -> Option<bool> {
         if found.crc64nvme().is_some_and(|checksum| checksum != self.blob.crc64nvme) {
             return Some(false);

@@ -1,5 +1,5 @@
-//! Stores the copies that checks have found missing or truncated. Their rows stay until an operator
-//! deletes the objects, and scans of the rows would otherwise count savings for bytes that no longer exist.
+//! Records the copies that verifications have found missing or truncated. Their rows stay until an operator deletes the
+//! objects, so the tiering savings would otherwise include data that no longer exists.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;

@@ -1,5 +1,5 @@
-//! Checks bytes against rows: every key under our prefix is known to a row, or belongs to a write
-//! epoch that a sweep will still clean up (I4). Any other key is an orphan, which only costs money.
+//! Checks stored blobs against the catalog: every key under the cluster's prefix must have a row, or belong to a write
+//! epoch whose uncommitted blobs a sweep will still delete (I4). Any other key is an orphan, which only costs money.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -111,7 +111,7 @@ impl Verifier {
         let current = catalog.cluster().generation;
         let (generation, node, id) = epoch;
         let Options { unswept, adopts, .. } = self.options;
-        // Only nodes that are lost since have heard of it, or only rows that were rolled back since.
+        // The epoch may be known only to nodes that have since been lost, or to metadata that was rolled back.
         let is_forgotten = generation == current && (self.keeps_unknown || adopts);
         let is_lost = view.epoch.is_none() && (generation < current || is_forgotten);
         if is_lost && adopts && blobs.iter().any(|(blob, _)| !view.kept.contains(blob)) {
@@ -164,8 +164,8 @@ impl Verifier {
         Ok(())
     }
 
-    /// The listed blob if it has no row. A search for objects gets the members of a pack instead, and
-    /// an obstacle if the pack may have more.
+    /// Returns the listed blob if it has no row. When searching for objects to salvage, returns a pack's members
+    /// instead, and the reason if some could not be listed.
     async fn unknown_of(
         &self,
         listed: UnknownBlob,
@@ -188,7 +188,7 @@ impl Verifier {
         let (backend, key) = self.place(location)?;
         let index = match PackIndex::read(&*backend, &key).await {
             Ok(index) => index,
-            // Its other members were accepted as lost when deletions began.
+            // The loss of the pack's other members was accepted when deletions resumed.
             Err(_) if whole.is_empty() && !self.keeps_unknown => return Ok((whole, None)),
             Err(error) => return Ok((Vec::new(), Some(error.into()))),
         };
@@ -206,7 +206,8 @@ impl Verifier {
         Ok((members, (!index.is_complete).then_some(corrupt)))
     }
 
-    /// What cannot be adopted yet stays an orphan, which is no reason to keep all deletions waiting.
+    /// Registers an unknown write epoch. If not all nodes support that yet, its blobs stay orphans, which must not keep
+    /// all deletions paused.
     async fn adopt(&self, shard: GroupId, adopt: Operation) -> Result<(), Error> {
         match self
             .proposer
@@ -251,7 +252,7 @@ impl Verifier {
         let mut obstacle = examined.obstacle.take();
         let (backend, key) = self.place(location)?;
 
-        // While deletions wait, nothing explains why a listed blob would be gone.
+        // While deletions are paused, a listed blob cannot legitimately disappear.
         let is_gone =
             matches!(&obstacle, Some(Obstacle::Unreadable(error)) if error.is_not_found());
         if is_gone && !self.keeps_unknown {
@@ -344,7 +345,7 @@ impl Verifier {
             {
                 false
             }
-            // The source may be gone, and then this is the only copy.
+            // The object in the migration's source bucket may be gone, and then this blob is the only copy.
             VersionEntry::Object(version) if version.is_original() => version.modified <= written,
             VersionEntry::Object(_) | VersionEntry::DeleteMarker(_) => current.modified() < written,
         })
@@ -370,7 +371,7 @@ impl Verifier {
     }
 }
 
-/// Whether a sweep will still delete what nothing refers to in this epoch.
+/// Whether a sweep will still delete the unreferenced blobs of this write epoch.
 fn awaits_sweep(epoch: Option<&Epoch>) -> bool {
     match epoch.map(|row| &row.state) {
         Some(EpochState::Open | EpochState::Closed { .. }) => true,

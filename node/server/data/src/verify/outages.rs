@@ -8,16 +8,16 @@ use vaultaire_proto::BackendId;
 
 pub const PAUSE: Duration = Duration::from_secs(2);
 
-/// A shorter check is quickly repeated.
+/// Only a check that has run this long waits. A shorter one is quickly repeated.
 const LONG_CHECK: Duration = Duration::from_secs(5);
 
-/// The total for each backend, so that one which keeps failing cannot hold up the check.
+/// The total wait for each backend, so that one which keeps failing cannot hold up the check.
 const WAIT_MAX: Duration = Duration::from_secs(300);
 
 #[derive(Debug)]
 pub struct Outages {
     began: Instant,
-    /// Which backends have answered is then unknown.
+    /// Whether the check was resumed, in which case it is unknown which backends have responded before.
     is_resumed: bool,
     answered: BTreeSet<BackendId>,
     silent_since: BTreeMap<BackendId, Instant>,
@@ -43,7 +43,8 @@ impl Outages {
         }
     }
 
-    /// Notes that the backend has not answered. One that was down from the start is not awaited.
+    /// Records that the backend has not responded, and returns whether to wait. One that was down from the start is not
+    /// awaited.
     pub fn waits_for(&mut self, backend: BackendId) -> bool {
         let was_up = self.answered.contains(&backend) && self.began.elapsed() >= LONG_CHECK;
         if !self.is_resumed && !was_up {

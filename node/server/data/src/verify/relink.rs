@@ -1,5 +1,5 @@
-//! Builds the command that replaces a missing copy by one that was found, perhaps in another tier.
-//! The caller proves that the bytes are the same.
+//! Builds the command that replaces a missing copy in the metadata with an identical blob that was found elsewhere,
+//! perhaps in another tier. The caller must prove that the bytes are the same.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
@@ -25,7 +25,7 @@ pub async fn command(
         tiers.push(BackendTier { backend: backend.id, tier: backend.tier().to_owned(), archive });
     }
 
-    // Within an instant tier only the location changes, which older releases can apply too.
+    // Within a tier that is not an archive, only the location changes, which older releases can apply too.
     let tier_of = |copy: &Location| tiers.iter().find(|tier| tier.backend == copy.backend);
     if let Some(from) = tier_of(&missing)
         && let Some(to) = tier_of(&found)

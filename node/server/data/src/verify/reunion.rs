@@ -28,10 +28,10 @@ use crate::verify::{Verifier, relink};
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// The missing copies that are remembered. The next run finds the places of the others.
+/// The most missing copies that one run remembers. The next run handles the others.
 const MISSING_MAX: usize = 1_000_000;
 
-/// What the read of a small blob counts against `Options::cloud_read_bytes`.
+/// The minimum that one read counts against `Options::cloud_read_bytes`.
 const READ_BYTES_MIN: u64 = 4096;
 
 const UNREAD: Obstacle =
@@ -46,10 +46,10 @@ const REFUSED: Obstacle = Obstacle::Undecided(
     "it is a missing copy, but can be relinked only after a recovery and on an active backend",
 );
 
-/// What two copies of a blob have in common, and a list of a backend tells: the shard and the size.
+/// The shard and the size, which all copies of a blob share and which a backend's listing shows.
 type Likeness = (GroupId, u64);
 
-/// The copies that are missing, and the bytes that may be theirs.
+/// The missing copies, and the blobs without a row that may match them.
 #[derive(Debug, Default)]
 pub(super) struct Reunion {
     pub lost_backends: BTreeSet<BackendId>,
@@ -74,7 +74,7 @@ impl Reunion {
         self.missing_count > MISSING_MAX
     }
 
-    /// Remembers unknown bytes that may be one of the missing copies. Returns false if they are not.
+    /// Remembers a blob without a row if it may be one of the missing copies. Returns false otherwise.
     pub fn finds(&mut self, unknown: &UnknownBlob) -> bool {
         let likeness = (unknown.location.key.shard, unknown.size_bytes);
         let is_like = self.missing.contains_key(&likeness);
@@ -85,7 +85,7 @@ impl Reunion {
     }
 }
 
-/// The missing copies of one likeness.
+/// The missing copies with the same shard and size.
 #[derive(Default)]
 struct Wanted {
     /// By checksum, since the parts of large objects all have one size.
@@ -115,7 +115,7 @@ impl Wanted {
     }
 }
 
-/// The version or part, the checksum and the random bytes that a blob says it has.
+/// The version or part, the checksum and the encryption salt that a blob claims to have.
 type Claim = (String, Option<u64>, Option<[u8; 32]>);
 
 fn claim(found: &Examination) -> Claim {
@@ -130,7 +130,7 @@ enum Verdict {
 }
 
 impl Verifier {
-    /// Relinks the blobs that can be proved, and reports the rest as missing and unknown.
+    /// Relinks the blobs that are proven identical, and reports the rest as missing or unknown.
     pub(super) async fn reunite(&mut self) -> Result<(), Error> {
         let Some(reunion) = &mut self.reunion else { return Ok(()) };
         let missing = std::mem::take(&mut reunion.missing);
@@ -150,7 +150,7 @@ impl Verifier {
         self.check_duplicates().await
     }
 
-    /// Puts each blob in the place of one of these copies, if its bytes prove that it is the same.
+    /// Relinks each blob to one of these copies if it is proven identical, and reports it otherwise.
     pub(super) async fn relink_or_report(
         &mut self,
         blobs: Vec<(UnknownBlob, Examination)>,
@@ -254,7 +254,7 @@ impl Verifier {
         // Where there is a choice, a corrupt copy must not displace an intact one.
         let is_only = all.claims.get(&claim(examined)) == Some(&1);
 
-        // A blob has one copy on a backend, so there the candidate can replace only the doubtful one.
+        // A blob has at most one copy per backend, so on that backend the candidate can replace only the damaged copy.
         let meets_doubtful = wanted.iter().any(|one| {
             one.loss == Loss::Doubtful
                 && one.copy.backend == unknown.location.backend
@@ -306,7 +306,7 @@ impl Verifier {
         Ok(proved)
     }
 
-    /// Puts proved bytes in the place of the missing copy at this position.
+    /// Replaces the missing copy at this position with a blob that was proven identical.
     async fn relink(
         &mut self,
         unknown: &UnknownBlob,
@@ -319,13 +319,13 @@ impl Verifier {
             return Ok(Verdict::Unreferenced);
         };
 
-        // A blob has one copy on a backend. If that one is missing too, it has its own turn.
+        // A blob has at most one copy per backend. If its copy there is missing too, that copy is relinked separately.
         let is_there = |copy: &Location| copy.backend == unknown.location.backend;
         if blob.copies.iter().any(|copy| *copy != missing && is_there(copy)) {
             return Ok(Verdict::Unreferenced);
         }
 
-        // Unless deletions wait, a sweep may be deleting the bytes.
+        // Unless deletions are paused, a sweep may be deleting the blob.
         if queries::cluster_status(catalog, FRESH).await?.unreconciled_since.is_none() {
             return Ok(Verdict::Unexamined(NOT_PAUSED));
         }

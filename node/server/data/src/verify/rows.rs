@@ -1,6 +1,5 @@
-//! Checks rows against bytes: every live blob is on its backend as its row says, and every version
-//! refers to live blobs. Rows are read again before a problem is reported, as they may have
-//! changed.
+//! Checks the catalog against the stored data: every live blob is on its backend with the recorded size and checksum,
+//! and every version refers to live blobs. Rows are read again before a problem is reported, as they may have changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -86,7 +85,8 @@ impl Verifier {
         }
     }
 
-    /// Damage to retained data affects no existing object, so it goes to repair and health, and is no finding.
+    /// Checks deleted data that backups retain. Damage there affects no existing object, so it is reported to repair
+    /// and health, and not as a finding.
     async fn check_retained(&self, page: &[(Location, BlobRow)]) -> Result<(), Error> {
         let Some(retention) = Retention::current(&self.proposer, 0).await? else { return Ok(()) };
         let cluster = self.proposer.catalog().cluster().cluster;
@@ -241,7 +241,8 @@ impl Verifier {
         if kind == FindingKind::Unreadable {
             self.targets.damaged.report_refusal(blob.location);
         } else {
-            // Collection must keep the sources of the blob before an operator sees the finding.
+            // Garbage collection must learn to keep the blob's old copies (move sources) before an operator sees the
+            // finding.
             note_condition(&self.proposer, blob.location, true).await?;
         }
         if is_damaged {
@@ -261,7 +262,8 @@ impl Verifier {
         self.report_blob(kind, blob.location, Some(&blob.owner), detail).await
     }
 
-    /// Only an archived copy is intact without having been read.
+    /// Whether the provider has archived a copy outside an archive tier. Only an archived copy passes a checksum check
+    /// unread.
     async fn is_archived_by_provider(
         &self,
         blob: &LiveBlob,
@@ -275,8 +277,8 @@ impl Verifier {
         Ok(!archives.contains(&blob.location.backend))
     }
 
-    /// Whether a finding must be recorded, so that repair and health keep it after a restart. A search for
-    /// missing copies may still find their data.
+    /// Whether a finding must be recorded as damage, so that repair and health keep it after a restart. Not during
+    /// relinking, which may still find the data of missing copies.
     fn shows_damage(&self, copy: Location, found: &CopyStatus) -> bool {
         let is_certain = match found {
             CopyStatus::Unreadable { why } => {

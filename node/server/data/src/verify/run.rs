@@ -1,5 +1,5 @@
-//! Runs one check, and passes its events to the caller. A check that lasts becomes a stored operation, and
-//! then continues without its caller.
+//! Runs one verification, and passes its events to the caller. A long one becomes a stored operation (a catalog row
+//! with a checkpoint), and then continues even if its caller disconnects.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ const SAVE_PAUSE: Duration = Duration::from_secs(5);
 /// The pause is longer for large checkpoints, so that they add no more than this to the log.
 const SAVED_BYTES_PER_SECOND: u64 = 1024;
 
-/// Later findings are only counted in the stored result.
+/// The size limit for stored findings. Later ones are only counted.
 const FINDINGS_BYTES_MAX: usize = 64 * 1024;
 
 pub type Caller = mpsc::Sender<Result<VerifyResponse, Error>>;
@@ -45,7 +45,7 @@ pub struct Run {
     may_be_stored: bool,
     cancelled: CancellationToken,
     began: Instant,
-    /// The duration before the checkpoint from which this run has begun.
+    /// How long the check had run before the checkpoint from which this run resumed.
     earlier_ms: u64,
 }
 
@@ -113,7 +113,7 @@ impl Run {
 
         let checking = async {
             Box::pin(verifier.run()).await?;
-            // Its last events are still to be handled.
+            // The check has finished, but its last events are still to be handled.
             std::future::pending::<Result<Infallible, Error>>().await
         };
         tokio::select! {
@@ -186,7 +186,7 @@ impl Run {
         self.checkpoint.findings.append(&mut self.later_findings);
     }
 
-    /// Returns the size of the checkpoint. The check continues if the log does not accept it now.
+    /// Saves a checkpoint, and returns its size. The check continues if the commit fails.
     async fn save(&mut self, caller: Option<&Caller>) -> Result<u64, Error> {
         let checkpoint = encode(&self.checkpoint).to_vec();
         let size_bytes = checkpoint.len() as u64;
@@ -286,7 +286,7 @@ pub async fn end(ctx: &VerifyContext, id: u32, outcome: &Result<(), Error>) {
     ctx.running.remove(id);
 }
 
-/// A collision is refused in `apply`. 0 stands for no operation.
+/// The error with which a cancelled verification ends.
 pub fn cancellation() -> Error {
     Error::Unmet("the verification was cancelled".to_owned())
 }

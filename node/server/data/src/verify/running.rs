@@ -1,4 +1,4 @@
-//! The stored checks that this node is running.
+//! Tracks the stored verifications (long checks with a checkpoint in the catalog) that this node is running.
 
 use std::collections::BTreeMap;
 

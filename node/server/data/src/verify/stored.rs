@@ -1,4 +1,5 @@
-//! Stored checks without their first caller: resumes and cancels those of this node, and reports on any.
+//! Manages stored verifications, which have a checkpoint in the catalog and outlive their caller: resumes and cancels
+//! those of this node, and reports the progress of any.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,7 @@ pub const PAUSE: Duration = Duration::from_secs(2);
 
 const KIND: StoredOperationKind = StoredOperationKind::Verification;
 
-/// A check fails if it is resumed so often without advancing.
+/// A check fails if it is resumed this many times without advancing.
 const ATTEMPTS_MAX: u32 = 10;
 
 const REPORT_PAUSE: Duration = Duration::from_secs(1);
@@ -169,6 +170,6 @@ async fn send_result(caller: &Caller, row: &StoredOperation) -> Result<(), Error
 }
 
 async fn send(caller: &Caller, answer: Answer) {
-    // A caller who went away needs no answer.
+    // A failed send means that the caller has disconnected.
     let _sent = caller.send(Ok(VerifyResponse { event: Some(answer) })).await;
 }

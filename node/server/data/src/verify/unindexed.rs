@@ -1,5 +1,5 @@
-//! Reports packs on disks whose index has lost members. These members have no keys, so no list of
-//! blobs shows them, and no sweep deletes them.
+//! Reports packs (files that hold many small blobs) on disks whose index has lost entries. The affected blobs have no
+//! keys, so no listing shows them, and garbage collection never deletes them.
 
 use std::sync::Arc;
 

@@ -2,11 +2,11 @@
 
 use vaultaire_proto::object::Location;
 
-/// Bytes that no row knows.
+/// A stored blob without a catalog row.
 #[derive(Clone, Copy, Debug)]
 pub struct UnknownBlob {
     pub location: Location,
     pub size_bytes: u64,
-    /// Whether a sweep will look at their epoch again.
+    /// Whether a sweep of its write epoch will still delete it.
     pub awaits_sweep: bool,
 }

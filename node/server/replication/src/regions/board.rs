@@ -1,5 +1,6 @@
-//! Which rows of a link are sent next. A board is only the memory of one shipment: what it forgets is read
-//! from the rows again, and sent once more.
+//! Schedules the replication backlog of one link (a bucket and one destination). The backlog is catalog rows in
+//! separate queues (lanes), such as those for new, existing and failed versions. A `Board` tracks in memory which rows
+//! are queued, in flight or backing off. If it is lost, the rows are read and sent again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -15,10 +16,10 @@ const BACKOFF: Backoff = Backoff::new(REST_MIN, Duration::from_secs(60));
 /// How soon a lane is read from its start again, for rows that have failed or changed.
 const REREAD: Duration = Duration::from_secs(1);
 const REREAD_FAILED: Duration = Duration::from_secs(10 * 60);
-/// So many rows that have failed are remembered. Others are tried again sooner than they need be.
+/// The most failed rows whose backoff is remembered. Others are retried sooner than necessary.
 const RESTING_MAX: usize = 10_000;
 
-/// A row, and where it waits.
+/// A backlog row, and the lane that holds it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Parcel {
     pub lane: Lane,
@@ -32,20 +33,20 @@ pub enum Job {
     Send(Parcel),
 }
 
-/// What has become of a row.
+/// The outcome of sending a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransferOutcome {
-    /// It is there, or there is nothing to send.
+    /// The destination has the change, or there is nothing to send.
     Arrived,
     /// The destination lacks an old version, and may have removed it.
     Missing,
-    /// The destination lacks it.
+    /// The destination lacks the offered version, so it must be sent.
     Wanted,
-    /// This version will not be taken until somebody does something.
+    /// The destination refuses this version until an operator intervenes.
     Refused(String),
-    /// The destination takes no version for now.
+    /// The destination currently accepts no versions.
     Blocked(String),
-    /// The destination is full. Changes that need no space still go, since deletions may free some.
+    /// The destination is full. Changes that need no space are still sent, since deletions may free some.
     Full(String),
     /// Another attempt may succeed.
     Failed(String),
@@ -77,7 +78,7 @@ impl Room {
         self.full.is_some_and(|rest| rest.until > now)
     }
 
-    /// Whether a write may go. After each pause, one finds out whether the destination is still full.
+    /// Whether a write may be sent. After each pause, one write tests whether the destination is still full.
     fn admit(&mut self, now: Instant) -> bool {
         if self.is_resting(now) {
             return false;
@@ -98,7 +99,7 @@ fn needs_space(row: &Unsent) -> bool {
     row.is_whole && !row.hides
 }
 
-/// Where a lane is read.
+/// The read position in a lane.
 #[derive(Clone, Copy, Debug)]
 struct Cursor {
     next: u64,
@@ -111,13 +112,13 @@ struct Cursor {
 pub struct Board {
     cursors: BTreeMap<Lane, Cursor>,
     new: VecDeque<Job>,
-    /// Of the other lanes, which wait behind new versions.
+    /// The jobs of the other lanes, which wait behind new versions.
     old: VecDeque<Job>,
-    /// The numbers of rows from when they were read until the shard knows what has become of them.
+    /// The numbers of the rows that were read, and whose outcome the shard has not yet recorded.
     busy: BTreeSet<u64>,
     resting: BTreeMap<u64, Rest>,
     running: usize,
-    /// While the destination is blocked, one row at a time finds out whether it still is.
+    /// The backoff while the destination is blocked. One row at a time tests whether it still is.
     blocked: Option<Rest>,
     room_for_new: Room,
     room_for_old: Room,
@@ -126,7 +127,7 @@ pub struct Board {
 }
 
 impl Board {
-    /// From which number a lane should be read now.
+    /// The row number from which a lane should be read now, if any.
     pub fn wants(&mut self, link: &Link, lane: Lane, now: Instant) -> Option<u64> {
         let backlog = link.backlog(lane);
         let jobs = if lane == Lane::New { &self.new } else { &self.old };
@@ -137,7 +138,7 @@ impl Board {
         let cursor = self.cursors.entry(lane).or_insert(start);
         let is_failed = lane == Lane::Failed;
         let pause = if is_failed { REREAD_FAILED } else { REREAD };
-        // The rows that were passed over are writes, and none of those may go yet.
+        // The skipped rows are writes, and none may be sent yet.
         let is_resting = lane == Lane::New && self.room_for_new.is_resting(now);
         if cursor.is_at_end && now >= cursor.began + pause && !is_resting {
             *cursor = start;
@@ -146,7 +147,7 @@ impl Board {
         has_more.then_some(cursor.next.max(backlog.first))
     }
 
-    /// Takes a page that was read. A short one ends its lane.
+    /// Queues the rows of a page that was read. A short page is the end of its lane.
     pub fn take(&mut self, lane: Lane, page: Vec<Unsent>, is_at_end: bool, now: Instant) {
         if let Some(cursor) = self.cursors.get_mut(&lane) {
             cursor.next = page.last().map_or(cursor.next, |row| row.number + 1);
@@ -159,7 +160,7 @@ impl Board {
             if is_resting || self.busy.contains(&row.number) {
                 continue;
             }
-            // Writes that cannot go are passed over, so that the deletions behind them are found.
+            // Writes that cannot be sent are skipped, so that the deletions behind them are found.
             if lane == Lane::New && needs_space(&row) && !self.room_for_new.admit(now) {
                 continue;
             }
@@ -174,7 +175,7 @@ impl Board {
         }
     }
 
-    /// The next job of new versions, or else of the others.
+    /// Starts the next job for new versions, or else for the other lanes.
     pub fn start(&mut self, of_new: bool, now: Instant) -> Option<Job> {
         if self.blocked.is_some_and(|rest| rest.until > now || self.running > 0) {
             return None;
@@ -187,7 +188,7 @@ impl Board {
         Some(job)
     }
 
-    /// Takes the outcomes of a job.
+    /// Records the outcomes of a job.
     pub fn finish(&mut self, outcomes: Vec<(Parcel, TransferOutcome)>, now: Instant) {
         self.running -= 1;
         for (parcel, outcome) in outcomes {
@@ -205,7 +206,7 @@ impl Board {
                     continue;
                 }
                 TransferOutcome::Blocked(why) => {
-                    // Jobs that ran side by side count as one failure.
+                    // Concurrent jobs count as one failure.
                     if self.blocked.is_none_or(|rest| rest.until <= now) {
                         self.blocked = Some(Rest::after(self.blocked, now));
                     }
@@ -275,7 +276,7 @@ impl Board {
         self.busy.remove(&number);
     }
 
-    /// The shard has recorded these deliveries.
+    /// Forgets deliveries once the shard has recorded them.
     pub fn recorded(&mut self, deliveries: &[Delivery]) {
         for delivery in deliveries {
             self.busy.remove(&delivery.number);

@@ -1,6 +1,6 @@
-//! Compares a bucket with its destinations: the current objects, the tags and locks of versions, and the
-//! version history. Both lists come in the same order, so they are read once, side by side. The bytes are
-//! not read: `verify` does that in each region.
+//! Compares a bucket with its replication destinations: the current objects, the tags and locks of versions, and the
+//! version history. Both listings have the same order, so they are read once, side by side. Object data is not read:
+//! `verify` checks that in each region. A link is a bucket and one destination.
 
 mod current;
 mod foreign;
@@ -35,7 +35,7 @@ use crate::regions::ReplicationContext;
 use crate::regions::listing::{Cursor, Entry, LocalListing, RegionListing, next_pair};
 
 const FRESH: Consistency = Consistency::Linearizable;
-/// An answer ends early with so many differences, so that it fits into a message.
+/// A response ends early at this many differences, so that it fits into one message.
 const DIFFERENCES_MAX: usize = 1000;
 
 type Progress = mpsc::Sender<Result<CompareRegionsResponse, Error>>;
@@ -109,7 +109,7 @@ struct Comparison<'a> {
     catalog: &'a dyn Catalog,
     reader: &'a ObjectReader,
     bucket: BucketId,
-    /// Of one link, by falling priority.
+    /// The rules of one link, highest priority first.
     rules: &'a [ReplicationRule],
     remote: &'a str,
     region: Arc<dyn Region>,
@@ -256,7 +256,7 @@ impl Comparison<'_> {
         })
     }
 
-    /// Whether the rules would send it if they were asked for existing versions.
+    /// Whether the rules would select this version if they also applied to existing versions.
     fn is_asked(&self, ListedVersion { key, entry, .. }: &ListedVersion) -> bool {
         let is_marker = matches!(entry, VersionEntry::DeleteMarker(_));
         let rule = self.rules.iter().find(|rule| rule.selects(key, entry.tags()));
@@ -299,7 +299,7 @@ fn is_object(listed: &ListedVersion) -> bool {
     matches!(listed.entry, VersionEntry::Object(_))
 }
 
-/// What must be the same in all regions.
+/// The properties of a version that must be the same in all regions.
 fn facts(entry: &VersionEntry) -> impl PartialEq + use<> {
     let etag = match entry {
         VersionEntry::Object(version) => Some(version.etag),

@@ -1,5 +1,5 @@
-//! What the rules for one destination would cost, by the price books of both regions. It reads the list of
-//! versions, and changes nothing. An amount is absent if a book lacks one of its prices: never zero.
+//! Estimates the cost of replicating a bucket to one destination, from the price books of both regions. It lists the
+//! bucket's versions, and changes nothing. If a book lacks a price, the amount is absent and never zero.
 
 #[cfg(test)]
 mod tests;
@@ -34,14 +34,14 @@ const FRESH: Consistency = Consistency::Linearizable;
 const PAGE: usize = 5000;
 const DAY_MS: u64 = 24 * 3_600_000;
 const MONTH_MS: u64 = 30 * DAY_MS;
-/// What a book may call the way to another region, if it does not know the remote by its name.
+/// The names under which a price book may list egress to another region, if it has no price for the remote's own name.
 const DESTINATIONS: [&str; 2] = ["other-region", "internet"];
 
-/// The rules for one destination, as they would be.
+/// The proposed rules for one destination.
 #[derive(Clone, Debug)]
 pub struct Planned {
     pub rules: Vec<ReplicationRule>,
-    /// Whether a pass would offer what is there.
+    /// Whether the existing versions would be replicated too.
     pub has_pass: bool,
     /// Whether the bucket has replicated there before.
     pub was_linked: bool,
@@ -76,7 +76,7 @@ pub async fn estimate(
     }
 }
 
-/// What it costs to send so many bytes of a bucket to a remote. None: the price book does not say.
+/// The egress cost of sending this many bytes of a bucket to a remote. `None`: the price book has no such price.
 pub async fn egress(
     ctx: &ReplicationContext,
     bucket: &Bucket,
@@ -92,7 +92,7 @@ pub async fn egress(
 /// The prices of this region.
 #[derive(Debug)]
 struct Here {
-    /// With the names of the cluster's tiers. The error says what to do.
+    /// The price book, with the names of the cluster's tiers. The error tells the operator what to do.
     book: Result<Book, String>,
     hot: String,
     tiers: BTreeMap<BackendId, String>,
@@ -108,7 +108,7 @@ async fn here(ctx: &ReplicationContext, bucket: &Bucket) -> Result<Here, Error> 
     Ok(Here { book, hot: gather::hot_tier(&ctx.objects), tiers })
 }
 
-/// What the destination has said.
+/// The prices that the destination has reported.
 #[derive(Debug)]
 struct There {
     /// One for each rule. The error says why there are none.
@@ -148,10 +148,10 @@ async fn there(
 #[derive(Clone, Copy, Debug, Default)]
 struct Sum {
     versions: u64,
-    /// Each is read and written with a request of its own.
+    /// The number of blobs. Each is read and written with its own request.
     blobs: u64,
     size_bytes: u64,
-    /// With the least size that the destination bills.
+    /// The size after rounding up to the destination's minimum billed size.
     billed_bytes: u64,
 }
 
@@ -169,7 +169,7 @@ impl Sum {
     }
 }
 
-/// By the tier that is read here, and the place of the rule.
+/// Totals by the local tier that is read, and by the index of the rule.
 type Sums = BTreeMap<(String, usize), Sum>;
 
 /// Sums up the versions of a bucket.
@@ -183,7 +183,7 @@ struct Survey {
     recent_ms: u64,
     recent: Sums,
     existing: Sums,
-    /// By the archive.
+    /// The restore costs, by archive tier.
     restores: BTreeMap<String, RestorePrices>,
     archived: Sum,
     known: u64,
@@ -209,7 +209,7 @@ impl Survey {
         }
     }
 
-    /// Chooses as a pass does.
+    /// Adds a version if the replication of existing objects would select it.
     fn add(&mut self, key: &ObjectKey, version: &Version) {
         let mut rules = self.planned.rules.iter().enumerate();
         let found = rules.find(|(_, rule)| rule.selects(key, &version.attributes.tags));
@@ -226,7 +226,7 @@ impl Survey {
             }
             ReplicationStatus::Replica => (false, self.there.sends_back),
         };
-        // A new version is sent before it moves, and a new replica is not passed on.
+        // A new version is sent before it changes tier, and a new replica is not forwarded.
         if is_own && self.now.since_ms(version.modified) <= self.recent_ms {
             let sum = self.recent.entry((self.here.hot.clone(), place)).or_default();
             sum.add(version, billed_bytes_min);
@@ -281,7 +281,7 @@ impl Survey {
         }
     }
 
-    /// Prices what was written within some time, as if that had gone on for a month.
+    /// Prices the writes of the period `within_ms`, extrapolated to a month.
     fn cost(&self, sums: &Sums, egress: Option<NanoUsd>, within_ms: u64) -> admin::ReplicasCost {
         let in_month =
             |amount: i128| amount.saturating_mul(MONTH_MS.into()) / i128::from(within_ms);
@@ -323,7 +323,7 @@ impl Survey {
         }
     }
 
-    /// Says for each price that is lacking what to do.
+    /// Advice for the operator about each missing price.
     fn unknown(&self, remote: &str, egress: Option<NanoUsd>) -> Vec<String> {
         let mut unknown = BTreeSet::new();
         match &self.here.book {
@@ -366,7 +366,7 @@ impl Survey {
 }
 
 impl Here {
-    /// The tier of a version's first bytes. Lists do not have the parts of a large one.
+    /// The tier of a version's first blob. Listings omit the parts of a large object.
     fn tier_of(&self, version: &Version) -> String {
         let blob = match &version.body {
             Body::Whole(blob) => Some(blob),

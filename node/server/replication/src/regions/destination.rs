@@ -1,11 +1,11 @@
-//! Decides whether the destination bucket at an S3 service is still the one that a shard has filled.
+//! Detects whether the destination bucket at a third-party S3 service was deleted and re-created.
 //!
-//! The id of such a bucket is derived from its `CreationDate`, and a new id makes the shard offer
-//! every version again. But AWS also changes that date when the bucket's policy or lifecycle rules
-//! are edited. So a new date is only a hint. The bucket is the same if it holds a replica from this
-//! shard that is older than the date, and than the last note that confirmed the recorded id: a later
-//! one may have gone into a new bucket. A replica from another shard proves nothing: that shard may
-//! have noticed a new bucket earlier, and filled it. Without proof, the bucket is filled again.
+//! The ID of such a bucket is derived from its `CreationDate`, and a new ID makes the shard replicate every version
+//! again. But AWS also changes that date when the bucket's policy or lifecycle rules are edited, so a new date is only
+//! a hint. The bucket is the same if it holds a replica from this shard that is older than both the new date and the
+//! last progress report that confirmed the recorded ID. A later replica may have been written to a new bucket. A
+//! replica from another shard proves nothing: that shard may have noticed a new bucket earlier, and filled it. Without
+//! proof, the bucket is filled again.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use vaultaire_storage::region::RegionError;
 use vaultaire_storage::region::foreign::ForeignStore;
 use vaultaire_storage::region::foreign::description::Standing;
 
-/// So many objects are asked for with HEAD.
+/// The most objects that are checked with HEAD.
 const CANDIDATES_MAX: usize = 8;
 
 #[derive(Debug, Default)]
@@ -29,8 +29,8 @@ pub struct Destinations {
 }
 
 impl Destinations {
-    /// The id to record for a link's destination, whose store has just given it the id `seen`.
-    /// `confirmed` is the time of the previous note.
+    /// The ID to record for a link's destination, which has just reported the ID `seen`. `confirmed` is the time of the
+    /// previous progress report.
     pub async fn id(
         &self,
         (catalog, shard): (&dyn Catalog, GroupId),

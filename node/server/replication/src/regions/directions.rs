@@ -1,5 +1,5 @@
-//! Finds directions that were probably forgotten between regions. Replicas are not forwarded, so among
-//! regions that all accept writes, each has to replicate to every other.
+//! Warns about replication rules that were probably forgotten. Replicas are not forwarded, so among regions that all
+//! accept writes, each has to replicate to every other.
 
 use std::collections::{BTreeMap, BTreeSet};
 

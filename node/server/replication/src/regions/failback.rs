@@ -1,16 +1,16 @@
-//! When clients may return to a region that was away, and how they never read an older version for that.
+//! Failback: decides when clients may return to a region after an outage, so that they never read stale versions there.
 //!
-//! An *absence* is a start, a time without service, or a gap in the health checks. After it, `/readyz/home`
-//! stays 503 until every region that sends here is only seconds behind. A bucket whose replication is
-//! *stalled* would keep it so for ever, so that bucket alone is *held*: it refuses reads until it has caught up.
+//! An *absence* is a node start, a period without service, or a gap in the load balancer's health checks. After it,
+//! `/readyz/home` returns 503 until every region that replicates here is only seconds behind. A bucket whose
+//! replication is *stalled* would prolong that forever, so that bucket alone is *held*: it refuses reads until it has
+//! caught up.
 //!
-//! Clients write in the other region until the load balancer has switched. So for a while after the first
-//! 200, each request to a bucket that replicates first waits until the other regions have sent all that they
-//! had when it arrived.
+//! Clients write to the other region until the load balancer has switched. So for a while after the first 200 (the
+//! *return*), each request to a replicated bucket waits until the other regions have sent everything that they had when
+//! it arrived.
 //!
-//! Lag alone never ends the readiness of a node that has clients: after a partition, the recovered node lacks the
-//! last writes of the region that returns, and has to go on serving. Of two idle regions, the one with the
-//! later request stays ready.
+//! Lag alone never makes a node with clients unready: after a partition, it lacks the last writes of the returning
+//! region, and must keep serving. Of two idle regions, the one with the later request stays ready.
 
 mod checks;
 mod senders;
@@ -51,7 +51,7 @@ pub const PAUSE: Duration = Duration::from_millis(500);
 const BEHIND_MAX_MS: u64 = 10_000;
 /// How long the first health check after a gap waits: long enough to find that a region is unreachable.
 const CHECK_MAX: Duration = Duration::from_secs(7);
-/// A region counts as empty if so many of its buckets are.
+/// A region counts as empty if this many of its buckets are.
 const BUCKETS_READ: usize = 100;
 const LACKS_REMOTE: &str = "`replication.require_remote` is set, and this cluster has no other region \
     as a remote: add one with `vaultaire replication remote set`";
@@ -66,12 +66,12 @@ pub struct Failback {
     state: Mutex<State>,
 }
 
-/// What requests wait for while clients return.
+/// The state with which requests wait for other regions while clients return.
 #[derive(Debug, Default)]
 struct Return {
-    /// The regions that send here, as long as they answer.
+    /// The regions that replicate to this one, as long as they respond.
     senders: Mutex<BTreeMap<String, Arc<dyn Region>>>,
-    /// When the last round for each bucket began. One serves all requests that arrived before it.
+    /// When the last wait for each bucket's senders began. One wait serves all requests that arrived before it.
     rounds: Mutex<BTreeMap<BucketId, Arc<tokio::sync::Mutex<Option<Instant>>>>>,
 }
 
@@ -81,7 +81,7 @@ impl Failback {
         Self { proposer, clients, requires_remote, started, state: Mutex::default() }
     }
 
-    /// Answers the health check. The first yes begins the return.
+    /// Answers the health check. The first success begins the return of clients.
     pub async fn check(&self) -> Result<(), String> {
         let begins_absence = self.state.lock().record_check(Instant::now());
         if begins_absence {
@@ -91,7 +91,7 @@ impl Failback {
         self.state.lock().answer(Instant::now())
     }
 
-    /// While this node does not serve, clients may write elsewhere.
+    /// Begins an absence, because clients may write elsewhere while this node does not serve.
     pub fn leave(&self) {
         self.state.lock().leave();
     }
@@ -244,20 +244,20 @@ impl Failback {
         Ok(Sender { is_reachable: true, ..sender })
     }
 
-    /// The longest time that the absence may have lasted. None: the sender has never sent a note.
+    /// The longest time that the absence may have lasted. `None`: the sender has never sent a progress report.
     fn absent_ms(&self, remote: &Remote, old_notes: &[RecoveryPointNote]) -> Option<u64> {
         let now = self.proposer.clock().now();
         let notes = old_notes.iter().filter(|note| note.sender == remote.name);
         let silent_ms = notes.map(|note| now.since_ms(note.absent_since())).max()?;
 
-        // Notes continue during a gap in the health checks, and do not record a quick restart.
+        // Progress reports continue during a gap in the health checks, and do not show a quick restart.
         let unready_ms = self.state.lock().unready_ms(Instant::now());
         let stopped_ms = now.since_ms(self.started).saturating_add(SILENCE_MIN_MS);
         Some(silent_ms.max(unready_ms.unwrap_or(stopped_ms)))
     }
 
-    /// Whether this cluster is declared to be one of several regions, and has no objects. An older release
-    /// cannot tell that it has objects for this cluster.
+    /// Whether this cluster is declared to be one of several regions, and has no objects. A sender with an older
+    /// release cannot report that it has objects for this cluster.
     async fn may_be_rebuilt(&self) -> Result<bool, Error> {
         if !self.requires_remote {
             return Ok(false);

@@ -1,5 +1,5 @@
-//! A site that begins without objects, as the replacement of a lost one does, is an empty region until the
-//! other sites have copied theirs. Its own recovery points tell when that is.
+//! Keeps a site that starts without objects, such as the replacement of a lost one, from taking clients until the other
+//! sites have copied their objects to it. The recovery points that it has received show when that is complete.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,8 @@ pub struct Gap {
     pub is_accepted: bool,
 }
 
-/// Whether this cluster has another region, or has outlasted the last one. A site that has left others has not.
+/// Whether this cluster has another region, or had one that was removed. A site that left the others itself does not
+/// count.
 pub async fn knows_another_region(catalog: &dyn Catalog) -> Result<bool, Error> {
     if !queries::knows_regions(catalog, STALE).await? {
         return Ok(false);
@@ -43,7 +44,7 @@ pub async fn knows_another_region(catalog: &dyn Catalog) -> Result<bool, Error> 
         || has_sent && has_received)
 }
 
-/// Whether a cluster has no clients to lose: it has no objects, or it is not ready anyway.
+/// Whether a cluster can be assumed to have no clients: it has no objects, or it is not ready anyway.
 pub async fn is_unused(proposer: &Proposer, requires_remote: bool) -> Result<bool, Error> {
     let catalog = proposer.catalog();
     if requires_remote && !knows_another_region(catalog).await? {

@@ -1,6 +1,6 @@
-//! Who may send to an S3 service of another maker. It cannot tell whose bucket a destination is, and the
-//! remote's key may reach those of all tenants, so only operators choose. Their rules are tried here before
-//! they are set. `transfer/foreign.rs` sends.
+//! Restricts replication to third-party S3 services (foreign stores). Such a service cannot check who owns a
+//! destination bucket, and the remote's credentials may reach the buckets of all tenants, so only operators may set
+//! these rules. Their rules are tested here before they are set. `transfer/foreign.rs` sends the objects.
 
 use std::time::Duration;
 
@@ -23,8 +23,8 @@ const FRESH: Consistency = Consistency::Linearizable;
 const REGION_LEN_MAX: usize = 64;
 const PROBE_MAX: Duration = Duration::from_secs(6);
 
-/// Refuses the rules of a client that lead to a foreign store, unless the bucket has them already: S3 replaces
-/// all rules at once, so whoever changes others sends these back.
+/// Rejects a client's rules for a foreign store, unless the bucket already has them: S3 replaces all rules at once, so
+/// a client that changes other rules sends these back.
 pub async fn check_rules_of_client(
     catalog: &dyn Catalog,
     bucket: &Bucket,
@@ -71,7 +71,8 @@ pub async fn try_rule(
     Ok(providers::of_target(&known, remote))
 }
 
-/// The rules of tenants for a region must not come to lead to a store.
+/// Validates a remote's settings. It cannot change between a cluster and a foreign store, or tenants' existing rules
+/// could reach such a store.
 pub fn check_remote(remote: &Remote, others: &[Remote]) -> Result<(), Error> {
     let is_name = |region: &&String| is_plain(region, REGION_LEN_MAX);
     if let Some(region) = remote.foreign_region.as_ref().filter(|region| !is_name(region)) {

@@ -1,5 +1,6 @@
-//! A site sends only its own writes. If it is restored or rolled back, it forgets those that only some
-//! sites have received, so every site that notices the loss offers its recent versions to the others.
+//! Repairs replication between sites after one was restored or rolled back. A site sends only its own writes, so the
+//! writes that it has lost may have reached only some sites. Every site that notices the loss therefore offers its
+//! recent versions to the others.
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
@@ -11,8 +12,9 @@ use vaultaire_proto::{Consistency, GroupId, Operation};
 
 const STALE: Consistency = Consistency::Stale;
 
-/// Call it before the shard records `heard`, so that a new leader finds the same loss if this one fails.
-/// `links` are those of the shard to `remote`.
+/// Offers recent versions to the other sites if the remote's answer `heard` shows a loss. Call this before the shard
+/// records `heard`, so that a new leader finds the same loss if this one fails. `links` are the shard's links to
+/// `remote`.
 pub async fn offer_after_loss(
     proposer: &Proposer,
     shard: GroupId,

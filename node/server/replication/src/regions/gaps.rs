@@ -1,6 +1,6 @@
-//! Gaps that replication does not close by itself: versions that a link has skipped, and writes that a
-//! restored source has lost and only its destination has. They are reported until they are closed, or
-//! until an operator acknowledges them.
+//! Reports the gaps that replication does not close by itself: versions that a link (a bucket and one destination) has
+//! skipped, and writes that a restored source has lost and only its destination has. They are reported until they are
+//! closed, or until an operator acknowledges them.
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
@@ -69,7 +69,7 @@ pub async fn forget_repaired_losses(
     Ok(())
 }
 
-/// Whether the link's destination has a recovery point here, in notes that follow the loss.
+/// Whether the link's destination has reported a recovery point to this region since the loss.
 fn is_sent_back(link: &Link, notes: &[RecoveryPointNote]) -> bool {
     let mut recovery_points = replication::recovery_points(notes).into_iter();
     notes.iter().all(|note| note.noted_at > link.lost_at)

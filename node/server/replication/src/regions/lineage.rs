@@ -1,4 +1,5 @@
-//! Identifies the bucket that sites share, so that no version reaches another bucket of that name.
+//! Finds the lineage of a bucket that sites share: a number that distinguishes it from earlier or unrelated buckets of
+//! the same name. It is sent with each version, so that none reaches the wrong bucket.
 
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::site::change::SiteQuery;
@@ -7,7 +8,7 @@ use vaultaire_proto::{BucketId, BucketName, Catalog, CatalogError, Consistency};
 
 const STALE: Consistency = Consistency::Stale;
 
-/// The lineage of a bucket that is sent to its own copy at another site. 0: the destination is not that.
+/// The lineage to send. 0: the destination is not the same shared bucket at another site.
 pub async fn shared_epoch(
     catalog: &dyn Catalog,
     bucket: BucketId,

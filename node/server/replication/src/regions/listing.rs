@@ -18,7 +18,7 @@ use vaultaire_storage::region::{Region, RegionError};
 
 pub const PAGE: usize = 5000;
 
-/// The place in a listing after a key and a version ID. None: its start.
+/// A listing position, after a key and a version ID. `None` is the start.
 pub type Position = Option<(ObjectKey, VersionId)>;
 
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub struct Page<V> {
     pub has_more: bool,
 }
 
-/// What every listing tells of a version.
+/// The fields of a version that every kind of listing provides.
 pub trait Listed: Send + Sync {
     fn key(&self) -> &ObjectKey;
     fn id(&self) -> VersionId;
@@ -257,7 +257,7 @@ impl<'a, V: Listed> Cursor<'a, V> {
         Ok(())
     }
 
-    /// Up to `count` versions of the current page. It is empty only at the end of the listing.
+    /// Up to `count` versions of the current page. The result is empty only at the end of the listing.
     pub async fn take(&mut self, count: usize) -> Result<Vec<V>, Error> {
         self.fill().await?;
         Ok(self.versions.drain(..count.min(self.versions.len())).collect())

@@ -1,5 +1,5 @@
-//! Finds keys whose newer write would become noncurrent if two buckets were merged. Version IDs
-//! without a time sort below all IDs with one, whatever their age.
+//! Finds keys whose newer write would become noncurrent if replication merged two buckets. That can happen because
+//! version IDs without a timestamp sort below all IDs with one, whatever their age.
 
 use std::time::Duration;
 

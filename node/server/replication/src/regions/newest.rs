@@ -1,5 +1,5 @@
-//! Which version of a key a foreign store should have as its current one: the newest that the rules select.
-//! The store orders by arrival, so nothing older than that may be sent.
+//! Finds the version of a key that a third-party S3 service should have as its current one: the newest that the
+//! replication rules select. Such a service orders writes by arrival, so no older version may be sent.
 
 use std::cmp::Reverse;
 
@@ -12,7 +12,7 @@ use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::{BucketId, Catalog, CatalogError, Consistency, LinkId, ObjectKey, VersionId};
 use vaultaire_router::reader::ObjectReader;
 
-/// A leader's rows have all that it or a former leader has sent.
+/// A stale read suffices: a leader's rows have every version that it or a former leader has sent.
 const STALE: Consistency = Consistency::Stale;
 const PAGE: usize = 100;
 
@@ -26,14 +26,15 @@ pub struct Search<'a> {
 /// Which versions of a key a search considers.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Scope {
-    /// The newer ones that can be sent now. What cannot must not keep this version from going.
+    /// The newer versions that can be sent now. One that cannot be sent must not block this version.
     Above(VersionId),
     /// Archived ones too: their transfer fails, which tells the operator to restore them.
     All,
 }
 
 impl Search<'_> {
-    /// The row as it would be for the version that goes in its place. That is its own if nothing newer goes.
+    /// The backlog row for the version to send in place of this row's. It is the same row if no newer version can be
+    /// sent.
     pub async fn successor(&self, row: &Unsent) -> Result<Unsent, CatalogError> {
         let newest =
             queries::version_without_parts(self.catalog, STALE, self.bucket, row.key.clone(), None)
@@ -46,7 +47,8 @@ impl Search<'_> {
         Ok(newer.unwrap_or_else(|| row.clone()))
     }
 
-    /// The same for the row of a removed version, whose place an older one may take. None: no version goes.
+    /// Like `successor`, for the row of a removed version, which an older one may replace. `None`: no version is to be
+    /// sent.
     pub async fn remaining(&self, row: &Unsent) -> Result<Option<Unsent>, CatalogError> {
         self.search(row, Scope::All).await
     }

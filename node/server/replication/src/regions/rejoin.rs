@@ -1,4 +1,6 @@
-//! `vaultaire replication remote rejoin`: lets a region send again after an absence that outlasted tombstones.
+//! `vaultaire replication remote rejoin`: lets a region replicate again after it was stopped or paused for longer than
+//! tombstones are kept. Sending is blocked until then, because it could revive versions that the destination has
+//! deleted.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;

@@ -1,4 +1,5 @@
-//! Remotes: the addresses and keys of other regions, and the keys that this one gives to them.
+//! Admin calls for remotes, which hold the addresses and access keys of other regions, and for the access keys that
+//! this region issues to them.
 
 use std::time::Instant;
 
@@ -32,7 +33,7 @@ handlers! {
     PauseRemoteRequest => pause, |request| Effect::on(&request.name);
 }
 
-/// A name is a part of ARNs and of a user's name.
+/// Validates a remote's name, which becomes part of ARNs and of a user name.
 pub(crate) fn check_name(name: &str) -> Result<(), Error> {
     match is_plain(name, NAME_LEN_MAX) {
         true => Ok(()),
@@ -145,7 +146,7 @@ async fn greet(
         Error::Unmet(format!("{} at {} {why}; nothing was stored", remote.name, remote.url))
     };
     let mut answer = admin::PutRemoteResponse { is_paused: remote.is_paused, ..Default::default() };
-    // The first request also pays for the connection.
+    // Two requests are made, because the first one includes the connection setup.
     for _ in 0..2 {
         let began = Instant::now();
         let greeting = region_clients::ask(&*region, RegionRequest::Greet).await;
@@ -200,7 +201,7 @@ async fn delete(
     let name = request.name;
     let notes = notes_of(catalog, &name).await?;
 
-    // A region that only sends here has recovery points, and no remote.
+    // A region that only sends to this one has recovery points here, but no remote.
     let remotes = region_clients::all(catalog, Consistency::Linearizable).await?;
     if notes.is_empty() || remotes.iter().any(|remote| remote.name == name) {
         region_clients::find(catalog, &name).await?;
@@ -219,7 +220,7 @@ async fn delete(
     Ok(admin::DeleteRemoteResponse {})
 }
 
-/// The notes with recovery points from a region, which is known by the name of its token or its remote.
+/// The progress reports with recovery points from a region, which is identified by the name of its token or its remote.
 async fn notes_of(catalog: &dyn Catalog, name: &str) -> Result<Vec<RecoveryPointNote>, Error> {
     let fresh = Consistency::Linearizable;
     if !queries::knows_regions(catalog, fresh).await? {

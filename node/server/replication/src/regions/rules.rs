@@ -1,5 +1,5 @@
-//! The replication rules of buckets: what is checked before they are set, over S3 or by an operator, and
-//! the operator's calls.
+//! Validates the replication rules of buckets before a client or an operator sets them, and handles the related admin
+//! calls.
 
 mod limits;
 
@@ -38,8 +38,8 @@ handlers! {
     BlockBucketWritesRequest => block_writes, |request| Effect::on(&request.bucket);
 }
 
-/// Asks each destination whether it takes what its rules would send. Where the rules stay as they are, nobody
-/// is asked: those of other destinations can be changed while a region is down.
+/// Asks each destination whether it accepts what its rules would send. Destinations with unchanged rules are not asked,
+/// so the rules for others can be changed while a region is down.
 pub async fn check(
     catalog: &dyn Catalog,
     clients: &RegionClients,
@@ -99,7 +99,7 @@ async fn inspect(
     };
     let (sends_back, has_own) = match region_clients::ask(&*region, request).await {
         Ok(RegionAnswer::Greeting { sends_back, had_versions, .. }) => (sends_back, had_versions),
-        // The versions wait until it was upgraded.
+        // The versions stay queued until the destination is upgraded.
         Err(RegionError::OlderRelease) => return Ok(()),
         Err(RegionError::Refused { code, message }) if code == Code::InvalidBucketState.name() => {
             return Err(S3Error::with(Code::InvalidRequest, message));
@@ -232,7 +232,7 @@ async fn replicate(
     Ok(answer)
 }
 
-/// Two buckets with such rules for each other have the same current objects.
+/// The default rule. Two buckets with such rules for each other have the same current objects.
 pub fn new_rule(remote: String, destination: BucketName) -> ReplicationRule {
     ReplicationRule {
         id: format!("{remote}/{destination}"),
@@ -253,7 +253,7 @@ pub fn new_rule(remote: String, destination: BucketName) -> ReplicationRule {
     }
 }
 
-/// Adds the rule unless its destination has one, and changes in those what the request names.
+/// Adds the rule if its destination has none, and applies the request's changes to that destination's rules.
 fn with_rule(
     mut all: Replication,
     new: ReplicationRule,
@@ -338,7 +338,7 @@ async fn stop(
     Ok(admin::StopReplicationResponse { abandoned })
 }
 
-/// Once this returns, no write of a client is committed any more until the time is over.
+/// Blocks a bucket's writes. Once this returns, no client write is committed until the block expires.
 async fn block_writes(
     ctx: &ReplicationContext,
     request: admin::BlockBucketWritesRequest,

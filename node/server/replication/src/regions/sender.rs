@@ -1,5 +1,5 @@
-//! The worker that sends to other regions, from the shards that this node leads. It keeps one shipment
-//! running for each shard and remote, so that a region that never answers delays no other.
+//! The worker that replicates the shards that this node leads to other regions. It runs one shipment (a sending task)
+//! for each shard and remote, so that an unresponsive region delays no other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,11 +35,11 @@ pub struct ReplicaSender {
     crossed: BTreeMap<(GroupId, BucketId), u64>,
 }
 
-/// It ends when this is dropped.
+/// A running shipment task, which is aborted on drop.
 #[derive(Debug)]
 struct RunningShipment {
     remote: Remote,
-    /// Otherwise it only takes leave.
+    /// Whether any bucket replicates to the remote. Otherwise the task only tells the remote that none does any more.
     has_links: bool,
     task: AbortOnDropHandle<()>,
 }
@@ -50,7 +50,7 @@ impl ReplicaSender {
         Self { clients, reader, limit, shipments: BTreeMap::new(), crossed: BTreeMap::new() }
     }
 
-    /// The bytes of all its shipments share the limit.
+    /// Sets the bandwidth limit that all shipments share.
     pub fn limited(self, limit: Arc<Throttle>) -> Self {
         Self { limit, ..self }
     }
@@ -85,7 +85,7 @@ impl ReplicaSender {
             context.proposer.commit(shard, purge).await?;
         }
 
-        // Notes also tell a region how long it has been absent, so a disabled link needs them too.
+        // Progress reports also tell a region how long it has been absent, so a disabled link needs them too.
         let noted = links.links.iter().filter(|progress| !progress.link.is_removed);
         let noted: BTreeSet<String> = noted.map(|progress| progress.link.remote.clone()).collect();
         links.links.retain(|progress| progress.link.is_reported());

@@ -1,12 +1,14 @@
-//! All that one shard sends to one remote. Transfers, notes and passes run side by side.
+//! A shipment is the task that replicates one shard to one remote. It concurrently transfers queued versions, queues
+//! existing ones (passes), and sends *notes*: progress reports with the recovery point of each link (a bucket and one
+//! destination).
 //!
-//! A row is removed only after a note that follows its transfer. The remote counts notes, so if it ever
-//! loses what it had acknowledged, it has lost that note too, and the next one finds that out. Only a
-//! remote that is rolled back between a transfer and its note, to a copy made since the note before, and so
-//! quickly that no note fails, would go unnoticed.
+//! A backlog row is removed only after a note that follows its transfer. The remote counts notes, so if it loses
+//! acknowledged data, it has lost that note too, and the next note detects the loss. A rollback goes unnoticed only if
+//! it happens between a transfer and its note, to a snapshot taken since the previous note, and so quickly that no note
+//! fails.
 //!
-//! The first note asks what the remote has taken last. A shard that never had that row was rolled back. It says
-//! so in its notes, and gets its own versions back.
+//! The first note asks for the last row that the remote has accepted. If the shard never had that row, the shard was
+//! rolled back. It reports that in its notes, and the remote sends the shard's own versions back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -45,23 +47,22 @@ use crate::regions::transfer::foreign::WriteOrder;
 use crate::regions::{forwarding, rejoin};
 
 const JOBS_MAX: usize = 32;
-/// Existing versions leave room for new ones.
+/// The limit on concurrent jobs for existing versions, which leaves capacity for new ones.
 const OLD_JOBS_MAX: usize = 24;
-/// No job starts while so many deliveries wait for a note.
+/// No job starts while this many deliveries wait for a note.
 const UNRECORDED_MAX: usize = 4 * DELIVERIES_MAX;
-/// How often the rows are looked at: while something waits, and otherwise.
+/// How often the backlog is polled: while it has rows, and otherwise.
 const LOOK_BUSY: Duration = Duration::from_millis(20);
 const LOOK_IDLE: Duration = Duration::from_millis(100);
-/// A look reads every link, so many links make it rarer.
+/// A poll reads every link, so each link lengthens the interval by this much.
 const LOOK_PER_LINK: Duration = Duration::from_micros(500);
 const PASS_PAUSE: Duration = Duration::from_millis(250);
-/// The time between two notes: at least, and while nothing happens.
+/// The time between two notes: the minimum, and while idle.
 const NOTE_GAP: Duration = Duration::from_millis(100);
 const NOTE_IDLE: Duration = Duration::from_secs(2);
-/// A note may wait behind transfers that fill the line.
+/// The timeout of a note, which may wait behind transfers that saturate the connection.
 const NOTE_MAX: Duration = Duration::from_secs(15);
-/// How long a remote is left alone that has not taken a note, doubled each time. A region that comes back
-/// waits for the next one.
+/// The backoff after a failed note, doubled each time. A region that comes back waits for the next note.
 const REST_MIN: Duration = Duration::from_millis(500);
 const BACKOFF: Backoff = Backoff::new(REST_MIN, Duration::from_secs(4));
 
@@ -70,7 +71,7 @@ type LinkName = (BucketId, LinkId);
 /// Why a note is sent.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Occasion {
-    /// It also asks what the remote has taken last.
+    /// The first note, which also asks for the last row that the remote has accepted.
     Contact,
     Progress,
 }
@@ -105,7 +106,7 @@ impl Shipment {
         Self { limit, ..self }
     }
 
-    /// Runs until it is dropped. No bytes are read for a remote that takes no notes.
+    /// Runs until it is dropped. No object data is read while the remote accepts no notes.
     pub async fn run(self) {
         let mut rest = REST_MIN;
         loop {
@@ -130,9 +131,10 @@ impl Shipment {
         }
     }
 
-    /// Nothing leaves before it is known whether the shard was rolled back: new rows would hide the lost ones.
+    /// Sends the first note. No version is sent before it shows whether the shard was rolled back, because new rows
+    /// would hide the lost ones.
     async fn make_contact(&self) -> Result<(), Error> {
-        // A new leader must not show an older receipt than the former one did.
+        // Linearizable, because a new leader must not present an older receipt than the former one did.
         queries::links(
             self.context.proposer.catalog(),
             Consistency::Linearizable,
@@ -143,7 +145,7 @@ impl Shipment {
         self.note(Occasion::Contact).await.map(drop)
     }
 
-    /// Tells the remote that no link is left, so that it shows no recovery point that never moves again.
+    /// Tells the remote that no link is left, so that it stops showing a recovery point that will never advance.
     pub async fn take_leave(self) {
         if let Err(error) = self.note(Occasion::Progress).await {
             tracing::debug!(shard = %self.shard, remote = self.remote, %error, "the recovery point could not be updated on a remote");
@@ -210,7 +212,7 @@ impl Shipment {
         }
     }
 
-    /// Reads the rows that boards ask for, and returns how long it is until the next look.
+    /// Reads the backlog rows that each link's board (scheduler) needs, and returns the delay until the next poll.
     async fn read_rows(&self) -> Result<Duration, Error> {
         let (catalog, links) = (self.context.proposer.catalog(), self.enabled_links().await?);
         let names: BTreeSet<LinkName> =
@@ -333,8 +335,8 @@ impl Shipment {
         }
     }
 
-    /// Tells the remote the recovery points, and the shard the answer and what had arrived before. Returns whether that
-    /// may have moved a recovery point.
+    /// Sends the recovery points to the remote, then records its answer and the preceding deliveries in the shard.
+    /// Returns whether that may have advanced a recovery point.
     async fn note(&self, occasion: Occasion) -> Result<bool, Error> {
         let mut deliveries = self.take_deliveries();
         let links = self.links().await?;
@@ -387,7 +389,7 @@ impl Shipment {
             tracing::info!(shard = %self.shard, remote = self.remote, "a remote accepts replicas again");
         }
         self.record(Some(heard), String::new(), news.clone()).await?;
-        // What is left is of links that were removed.
+        // The remaining deliveries belong to links that were removed.
         self.boards.lock().retain(|name, _| deliveries.get(name).is_none_or(Vec::is_empty));
         for LinkNews { bucket, link, deliveries, .. } in &news {
             self.with_board((*bucket, *link), |board| board.recorded(deliveries));
@@ -406,7 +408,7 @@ impl Shipment {
         taken.collect()
     }
 
-    /// Returns the answer to a note, with the id of each link's destination and what was taken.
+    /// Sends a note, and returns the answer with the ID of each link's destination and the last rows that it accepted.
     async fn exchange(
         &self,
         links: &Links,
@@ -451,7 +453,7 @@ impl Shipment {
         Err(Error::Unmet(format!("{} {error}", self.remote)))
     }
 
-    /// A note that fails ends all transfers, and one connection that breaks is not worth that.
+    /// Retries a note once. A failed note ends all transfers, which one broken connection does not justify.
     async fn ask_twice(&self, note: RegionRequest) -> Result<RegionAnswer, RegionError> {
         let twice = async {
             match self.region.ask(note.clone(), None).await {
@@ -463,7 +465,7 @@ impl Shipment {
         timeout(NOTE_MAX, twice).await.unwrap_or(Err(RegionError::Unreachable(late)))
     }
 
-    /// Tells the shard why nothing arrives, so that every node can tell operators.
+    /// Records in the shard why replication is failing, so that every node can report it.
     async fn record_failure(&self, problem: String) -> Result<(), Error> {
         let links = self.links().await?;
         let now = self.context.proposer.clock().now();

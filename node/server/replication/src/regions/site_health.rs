@@ -1,4 +1,5 @@
-//! Local conditions that no queue shows, and that make a site serve clients differently from the others.
+//! Reports local conditions that make a site serve clients differently from the other sites, and that the replication
+//! backlog does not show.
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
@@ -173,8 +174,8 @@ async fn disk_missing_after_restore(catalog: &dyn Catalog) -> Result<Option<Stri
     Ok(disks.first().map(full_backend))
 }
 
-/// Some blocked buckets must not send the clients of the others away. Neither must the timed block of a
-/// switchover in progress, since the other site may still lack writes.
+/// Whether a switchover has moved all clients away from this site. Blocks on individual buckets do not count. Neither
+/// does the timed block of a running switchover, since the other site may still lack writes.
 async fn is_switched_over(proposer: &Proposer) -> Result<bool, Error> {
     let all = buckets::all(proposer).await?;
     Ok(!all.is_empty() && all.iter().all(|bucket| bucket.rules.switchover_until == UNTIL_CANCELLED))

@@ -1,5 +1,5 @@
-//! Tells how far replication has got, from the rows of all shards, and lets rows go on that wait for an
-//! operator. Every node gives the same answer.
+//! Reports the status of each replication link (a bucket and one destination) from the rows of all shards, and releases
+//! backlog rows that wait for an operator. Every node gives the same answer.
 
 use std::collections::BTreeMap;
 
@@ -73,7 +73,7 @@ async fn name_of(catalog: &dyn Catalog, bucket: BucketId) -> Result<String, Erro
     Ok(row.map(|row| row.name.to_string()).unwrap_or_default())
 }
 
-/// The links of one bucket or of all, and a time that nothing written so far is later than.
+/// The links of one bucket or of all, and an upper bound for the timestamps of all writes so far.
 pub async fn links(
     ctx: &ReplicationContext,
     bucket: Option<BucketId>,
@@ -136,7 +136,7 @@ async fn summed(
             .map_or(0, |pass| pass.seen_bytes)
             .saturating_sub(link.existing.size_bytes);
     }
-    // A shard that has not learned of the rule yet promises nothing.
+    // A shard that has not learned of the rule yet has no recovery point.
     let recovery_points =
         parts.iter().map(|part| part.links.recovery_point(part.progress)).min().flatten();
     sum.complete_until_ms = recovery_points
@@ -157,7 +157,7 @@ async fn summed(
     Ok(ReplicationLink { existing: existing.into(), existing_percent: percent, ..sum })
 }
 
-/// What is wrong with a link, and what to do about it.
+/// Describes the problems of a link, with advice for the operator.
 async fn notes(
     catalog: &dyn Catalog,
     sum: &ReplicationLink,

@@ -1,4 +1,5 @@
-//! Reads the rows of switchovers, and spreads the changes of their write blocks.
+//! Reads the catalog rows of switchovers (planned moves of clients to another region), and propagates changes of their
+//! write blocks to the shards.
 
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::catalog::commands::Proposer;
@@ -44,8 +45,8 @@ pub async fn settle_buckets(proposer: &Proposer) -> Result<(), Error> {
     settle(proposer, buckets::all(proposer).await?).await.map(drop)
 }
 
-/// Returns whether all shards have learned of these rows. They then commit no write that an older row
-/// has admitted.
+/// Propagates bucket rows to all shards, and returns whether all have applied them. The shards then commit no write
+/// that was admitted under an older row.
 pub async fn settle(proposer: &Proposer, rows: Vec<Bucket>) -> Result<bool, Error> {
     let pushes = stream::iter(rows).map(|row| settle_bucket(proposer.catalog(), row));
     let pushed: Vec<Bucket> = pushes.buffer_unordered(SETTLED_AT_ONCE).try_collect().await?;

@@ -1,5 +1,6 @@
-//! Sends versions of one link. Every step can be repeated, and the sender keeps nothing between them: the
-//! destination knows a version by its id, and which of its parts have arrived.
+//! Sends the versions of one link (a bucket and one destination) to another cluster. Every step is idempotent, and the
+//! sender keeps no state between steps: the destination knows each version by its ID, and which of its parts have
+//! arrived.
 
 pub mod foreign;
 mod number;
@@ -34,9 +35,9 @@ use self::permission::Authority;
 use crate::regions::board::{Job, Parcel, TransferOutcome};
 use crate::regions::lineage::shared_epoch;
 
-/// Parts of one object that are on their way at a time, so that the line is busy while one is synced.
+/// The parts of one object that are in flight at once, so that the connection stays busy while one is synced.
 const PARTS_AT_ONCE: usize = 4;
-/// A restored copy outlasts a weekend in which the other region is down.
+/// How long a copy restored from an archive is kept. It outlasts a weekend in which the other region is down.
 pub const RESTORED_DAYS: u32 = 3;
 
 #[derive(Debug)]
@@ -86,7 +87,7 @@ impl Transfer {
         Ok(RemoteBucket { site_epoch, acts_as_owner, ..to })
     }
 
-    /// The version of a row. This node's rows are at least as new as that row. None: it was removed.
+    /// Reads the version of a backlog row. The local catalog is at least as new as that row. `None`: it was removed.
     async fn find(
         &self,
         row: &Unsent,
@@ -136,8 +137,8 @@ impl Transfer {
             outcomes[place] = match refusal {
                 Some(why) => TransferOutcome::Refused(format!("{} refuses: {why}", self.remote)),
                 None if is_wanted && parcels[place].row.is_whole => TransferOutcome::Wanted,
-                // Neither a pass over old versions nor new tags bring back a version that somebody
-                // has removed there.
+                // Neither the replication of existing versions nor a change of tags may revive a version that was
+                // removed at the destination.
                 None if is_wanted && parcels[place].row.reports_absence => TransferOutcome::Missing,
                 None => TransferOutcome::Arrived,
             };
@@ -156,7 +157,7 @@ impl Transfer {
             Some(VersionEntry::Object(version)) if parcel.row.is_whole => version,
             Some(_) => return Ok(self.offer(std::slice::from_ref(parcel)).await?.swap_remove(0)),
         };
-        // It has changed while it waited, perhaps after its bytes had left.
+        // The version has changed while it was queued, perhaps after its data was sent.
         if parcel.lane == Lane::New && parcel.row.revision > 0 {
             match self.offer(std::slice::from_ref(parcel)).await?.swap_remove(0) {
                 TransferOutcome::Wanted => {}
@@ -199,7 +200,7 @@ impl Transfer {
         Ok(TransferOutcome::Arrived)
     }
 
-    /// The parts stay as they are, so the replica has the same ETag and can be read by part.
+    /// Sends a multipart object with its original parts, so that the replica has the same ETag and can be read by part.
     async fn send_parts(
         &self,
         replica: &Replica,
@@ -257,7 +258,7 @@ impl Transfer {
         Ok(Payload { size_bytes, stream: Box::pin(counted) })
     }
 
-    /// The row is failed meanwhile, and tried again by itself.
+    /// Requests a restore of an archived version. Its row counts as failed meanwhile, and is retried automatically.
     async fn restore(&self, row: &Unsent) -> Result<(), CatalogError> {
         let catalog = self.proposer.catalog();
         let Some(bucket) = queries::bucket_by_id(catalog, Consistency::Stale, self.bucket).await?
@@ -301,7 +302,7 @@ impl Transfer {
         self.region.ask(request, payload).await.map_err(|error| self.outcome(error))
     }
 
-    /// Whether a failure is about the version, about the bucket, or about the moment.
+    /// Classifies a failure as specific to the version, as affecting the whole bucket, or as transient.
     fn outcome(&self, error: RegionError) -> TransferOutcome {
         let kind = match &error {
             RegionError::Refused { code, .. } => match code.as_str() {
@@ -326,7 +327,7 @@ impl Transfer {
         kind(format!("{} {error}", self.remote))
     }
 
-    /// The key over there for a version that a named key encrypts: the one of its rule, or else of the same id.
+    /// The destination's key ID for a version that a named key encrypts: the one in the rule, or else the same ID.
     async fn key_id(
         &self,
         key: &ObjectKey,

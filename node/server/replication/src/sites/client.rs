@@ -1,4 +1,5 @@
-//! Calls another site, through the request that regions have for each other.
+//! The client for calls to another site. Calls and answers are encrypted, and travel inside a cross-region replication
+//! request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,11 +22,11 @@ use crate::regions::ReplicationContext;
 use crate::sites::entries::{Roster, STALE};
 use crate::sites::keys::{PairKeys, SiteKey};
 
-/// What calls are encrypted for, so that a call cannot pass for an answer.
+/// The purpose to which the encryption of calls is bound, so that a call cannot pass for an answer.
 pub const CALL: &str = "site call";
 
-/// What an answer is encrypted for. Each encrypted call has a random nonce, so no earlier answer can be
-/// replayed to it.
+/// The purpose to which the encryption of an answer is bound. It derives from the encrypted call, which has a random
+/// nonce, so no earlier answer can be replayed.
 pub fn answer_to(encrypted_call: &[u8]) -> String {
     format!("site answer/{}", hex::encode(digest(&SHA256, encrypted_call)))
 }
@@ -36,12 +37,12 @@ pub struct SiteClient {
     cipher: Arc<SecretCipher>,
 }
 
-/// The texts follow the name of the site.
+/// A failed call. The messages are worded to follow the name of the site.
 #[derive(Debug)]
 pub enum SiteError {
     UnknownKey,
     Removed,
-    /// Its release does not know the request.
+    /// The site's release does not support the request.
     OlderRelease,
     Other(String),
 }
@@ -71,7 +72,7 @@ impl From<RegionError> for SiteError {
 }
 
 impl SiteError {
-    /// It does not quote the answer, which may contain secrets.
+    /// The error for an unexpected answer. It does not quote the answer, which may contain secrets.
     pub fn unexpected() -> Self {
         Self::Other("gave an answer that this release does not understand".to_owned())
     }
@@ -132,7 +133,7 @@ pub fn address_of(member: &SiteMember) -> Remote {
     Remote { name, url, authority, ..Remote::default() }
 }
 
-/// The way to a site. A remote that an operator has set for it overrides its published address.
+/// The remote through which a site is reached. One that an operator has set overrides the site's published address.
 pub fn route_to(member: &SiteMember, remotes: &[Remote]) -> Remote {
     let is_override = |remote: &&Remote| remote.name == member.name && is_of_operator(remote);
     let Some(remote) = remotes.iter().find(is_override) else { return address_of(member) };

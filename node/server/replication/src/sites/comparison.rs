@@ -1,4 +1,5 @@
-//! Compares the mirrored buckets with those of another site in the background, and repairs differences.
+//! Anti-entropy between sites: compares the mirrored buckets (those in which all deletions replicate) with another
+//! site's in the background, and repairs differences.
 //!
 //! A repair only queues versions and deletions again, at both sites. The ordinary rules of replication then
 //! decide which of them wins, so a repair that was not needed changes nothing.
@@ -31,7 +32,7 @@ const PAUSE_FACTOR: u32 = 30;
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(6 * 3600);
 
-/// While differences are reported, their end is noticed sooner.
+/// A smaller factor while differences are reported, so that their resolution is noticed sooner.
 const PAUSE_FACTOR_WITH_DIFFERENCES: u32 = 3;
 
 const ANSWER_MAX: Duration = Duration::from_secs(60);

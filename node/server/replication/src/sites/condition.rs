@@ -1,5 +1,5 @@
-//! What a switchover needs of the site that takes the clients: its condition, and the end of its write
-//! block. This file has both sides of those calls.
+//! The calls that a switchover (a planned move of clients) makes to its destination site: one reports the site's
+//! condition, and one lifts its write block. This file has both the client and the server side.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use crate::sites::fitness::{self, Fitness};
 
 pub const ANSWER_MAX: Duration = Duration::from_secs(20);
 
-/// In the order of their names.
+/// The buckets that this site shares, in the order of their names.
 pub async fn shared_buckets(ctx: &ReplicationContext) -> Result<Vec<Bucket>, Error> {
     let mut shared = Vec::new();
     for bucket in buckets::all(&ctx.proposer).await? {

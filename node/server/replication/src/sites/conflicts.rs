@@ -1,5 +1,6 @@
-//! Compares a joining cluster with the sites. A join never chooses between two different things of one
-//! name, and never revives a key, user or role that either side has deleted.
+//! Finds the conflicts between a joining cluster and the existing sites, by comparing their entries (the shared records
+//! of users, keys, groups, roles and buckets). A join never chooses between two different things of one name, and never
+//! revives a key, user or role that either side has deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ use vaultaire_runtime::config::settings::is_well_known;
 
 use crate::sites::obstacles;
 
-/// Entries with plain secrets.
+/// Entries with decrypted secrets.
 pub type Entries = BTreeMap<Subject, SiteEntry>;
 
 pub struct Comparison<'a> {
@@ -30,10 +31,10 @@ pub struct Comparison<'a> {
     pub deleted_here: &'a [Subject],
     pub blocked_here: &'a [Subject],
     pub buckets_here: &'a [BucketSurvey],
-    /// In the order of `sites`.
+    /// The buckets of each site, in the order of `sites`.
     pub buckets_there: &'a [Vec<BucketSurvey>],
     pub obstacles_here: &'a SiteObstacles,
-    /// In the order of `sites`.
+    /// The obstacles of each site, in the order of `sites`.
     pub obstacles_there: &'a [SiteObstacles],
 }
 
@@ -218,7 +219,7 @@ impl Comparison<'_> {
         referent.zip(field::to_number(value)).is_some_and(|(entry, epoch)| entry.epoch > epoch)
     }
 
-    /// Whoever has a key of a user on both sides is that user on both sides.
+    /// The users that have the same access key on both sides, which proves that they are the same user.
     fn users_with_common_keys(&self) -> BTreeSet<String> {
         let is_common = |key: &&SiteEntry| {
             self.there.get(&key.subject).is_some_and(|other| other.secret() == key.secret())
@@ -267,7 +268,8 @@ impl Comparison<'_> {
         })
     }
 
-    /// An exclusion holds at all sites, so a joining site must not end replication between the others.
+    /// A bucket's exclusion from replication applies at all sites, so a joining site must not end replication between
+    /// the others.
     fn exclusion_conflicts(&self) -> Vec<String> {
         let is_replicating = |name: &&String| {
             let entry = self.there.get(&SubjectKind::Bucket.named(name));
@@ -329,7 +331,7 @@ fn owner_of(entry: &SiteEntry) -> String {
     entry.fields().decoded::<SiteReference>(field::OWNER).unwrap_or_default().name
 }
 
-/// Site tokens and their user.
+/// Whether the entry is a site token, or the reserved user of such tokens.
 fn is_internal(entry: &SiteEntry) -> bool {
     entry.subject.name == INVITATION_USER || owner_of(entry) == INVITATION_USER
 }
@@ -385,7 +387,7 @@ fn blocked_holders(blocked: &BTreeSet<&Subject>, side: &Entries, place: &str) ->
     holders.map(conflict).collect()
 }
 
-/// An SSO account has one user.
+/// Finds SSO accounts that would be linked to more than one user.
 fn account_conflicts<'a>(existing: impl Iterator<Item = &'a SiteEntry>) -> Vec<String> {
     let mut holders: BTreeMap<Vec<u8>, &Subject> = BTreeMap::new();
     let mut conflicts = Vec::new();

@@ -1,6 +1,6 @@
-//! Finds the objects that one site's deletions would affect if the copies of a bucket were combined.
-//! Operators empty a copy in order to have it refilled, and its delete markers and tombstones would then
-//! empty the other copies instead.
+//! Finds the objects that one site's deletions would affect if the sites' copies of a bucket were combined. An operator
+//! may empty a copy in order to have it refilled, and its delete markers and tombstones would then empty the other
+//! copies instead.
 
 pub mod listing;
 
@@ -20,7 +20,7 @@ use crate::sites::client::{SiteClient, SiteError};
 const ANSWER_MAX: Duration = Duration::from_secs(30);
 const DURATION_MAX: Duration = Duration::from_secs(6 * 3600);
 
-/// A comparison ends once it has found so many keys.
+/// A comparison ends once it has found this many keys.
 const FOUND_MAX: usize = 1000;
 const NAMED_MAX: usize = 3;
 

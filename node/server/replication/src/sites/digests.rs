@@ -1,5 +1,5 @@
-//! This site's side of a comparison, whichever site has begun it: it hashes versions, and offers those
-//! that differ. A bucket that the sites do not both mirror is answered with `Done`.
+//! This site's side of a background comparison of mirrored buckets, whichever site began it: hashes ranges of versions,
+//! and queues the differing ones for replication. A bucket that the sites do not both mirror is answered with `Done`.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_data::lifecycle::sites::shared_entry;
@@ -17,7 +17,7 @@ use crate::regions::ReplicationContext;
 use crate::sites::entries::STALE;
 use crate::sites::versions;
 
-/// A range has so many pages of versions. A million versions then take 200 calls.
+/// The pages of versions in one range. A million versions then take 200 calls.
 const RANGE_PAGES: usize = 5;
 
 /// A range that the other site has chosen may have more versions here.
@@ -29,7 +29,7 @@ pub const RECHECKED_MAX: usize = 1000;
 #[derive(Debug)]
 pub struct HashedRange {
     pub versions: Vec<VersionDigest>,
-    /// Earlier than the end of the range if that has too many versions.
+    /// The position up to which versions were hashed. It precedes the end of a range that has too many versions.
     pub until: Option<Position>,
 }
 
@@ -83,7 +83,7 @@ pub async fn recheck(
     Ok(versions)
 }
 
-/// A rejected offer leaves its difference, which the recheck finds.
+/// Queues versions for replication again. If that is rejected, the difference remains and the recheck finds it.
 pub async fn offer(
     ctx: &ReplicationContext,
     bucket: &Bucket,

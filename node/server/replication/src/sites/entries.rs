@@ -1,5 +1,5 @@
-//! Reads this site's entries, proposes changes of them, and converts their secrets for the way between
-//! sites.
+//! Reads and changes this site's entries, which are the records of the users, keys, groups, roles, buckets and sites
+//! that all sites share. Also decrypts their secrets for sending, and encrypts received ones.
 
 use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
@@ -26,7 +26,7 @@ pub const PAGE: usize = 500;
 /// A join compares all entries in memory.
 pub const ENTRIES_MAX: usize = 1_000_000;
 
-/// This cluster among the sites.
+/// This cluster's site membership, and the list of all sites.
 #[derive(Clone, Debug)]
 pub struct Roster {
     pub membership: SiteMembership,
@@ -156,14 +156,14 @@ pub async fn blocked_accounts(ctx: &ReplicationContext) -> Result<Vec<Subject>, 
     Err(too_many())
 }
 
-/// For a cluster that is a site, all of whose nodes therefore know the command.
+/// Commits a change. The cluster must already be a site, so that all its nodes support the command.
 pub async fn commit(ctx: &ReplicationContext, change: SiteChange) -> Result<(), Error> {
     let operation = Operation::ChangeSites(change);
     ctx.proposer.commit_accepted("site replication", GroupId::CONTROL, operation).await?;
     Ok(())
 }
 
-/// Gives entries to all subjects from before the join, which completes it. It can be repeated.
+/// Creates entries for all identities and buckets from before the join, which completes the join. It is idempotent.
 pub async fn publish(ctx: &ReplicationContext) -> Result<(), Error> {
     let existing = read_all(ctx, None, inventory).await?;
     let mut subjects = deleted(ctx).await?;
@@ -185,7 +185,7 @@ pub async fn settle_buckets(ctx: &ReplicationContext) -> Result<(), Error> {
     Ok(())
 }
 
-/// The entry as another site receives it: with plain secrets, and without its local state.
+/// The entry as another site receives it: with decrypted secrets, and without its local state.
 pub fn opened(cipher: &SecretCipher, entry: SiteEntry) -> Result<SiteEntry, Error> {
     let unreadable =
         Error::Undecryptable { subject: entry.subject.to_string(), path: cipher.path().to_owned() };

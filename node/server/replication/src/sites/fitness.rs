@@ -1,4 +1,4 @@
-//! Whether this site could serve the requests of another site's clients now.
+//! Checks whether this site could serve the clients of another site now, before a switchover or the removal of a site.
 
 use std::time::Duration;
 
@@ -59,7 +59,7 @@ pub async fn check(ctx: &ReplicationContext) -> Result<Fitness, Error> {
     })
 }
 
-/// Health learns that a cloud has failed only from a request, and a site without clients sends few.
+/// Probes the cloud backends. Health detects a failed one only through requests, and a site without clients sends few.
 async fn failed_cloud(ctx: &ReplicationContext) -> Result<Option<String>, Error> {
     let live = queries::live_data(ctx.proposer.catalog(), STALE).await?;
     let mut clouds = ctx.objects.registry.all();

@@ -1,4 +1,5 @@
-//! Includes an excluded or kept bucket. That combines the copies of all sites, so they are compared first.
+//! Resumes site replication of a bucket that was excluded from it, or that a site kept after another deleted it. That
+//! combines the copies of all sites, so they are compared first.
 
 use std::time::Duration;
 
@@ -192,7 +193,7 @@ async fn check_deletions(
     Ok(())
 }
 
-/// Gives a site a moment to receive the entry.
+/// Asks a site about its copy of the bucket, after giving it a moment to receive the bucket's entry.
 async fn inspect(client: &SiteClient, entry: &SiteEntry) -> Result<SiteAnswer, SiteError> {
     let deadline = Instant::now() + ANSWER_MAX;
     loop {

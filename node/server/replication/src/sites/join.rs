@@ -1,8 +1,8 @@
-//! Joins this cluster to the sites of a token.
+//! Joins this cluster to site replication, with a token that an existing site has issued.
 //!
-//! The plan reads every site and changes none. The site of the token then admits this cluster as a
-//! pending site, which has no effect on any bucket or identity. If no other join has begun meanwhile, one
-//! local command commits the join, and the others learn of it as of any other change.
+//! The planning step reads every site and changes none. The token's site then admits this cluster as a pending site,
+//! which has no effect on any bucket or identity. If no other join has begun meanwhile, one local command commits the
+//! join, and the other sites learn of it like any other change.
 
 use std::time::Duration;
 
@@ -130,7 +130,7 @@ async fn refuse_parallel_join(
     Ok(())
 }
 
-/// Tries each site, since only one may know of the admission yet.
+/// Withdraws this cluster's admission. Tries each site, since only one may know of it yet.
 async fn withdraw(
     ctx: &ReplicationContext,
     own: &SiteMember,

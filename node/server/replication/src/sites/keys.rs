@@ -16,7 +16,8 @@ const PRIVATE_KEY_BYTES: usize = 66;
 const SECRET_BYTES: usize = 32;
 const SALT: &[u8] = b"vaultaire site replication 1";
 
-/// What `secrets.key` encrypts the private key for. No access key has a slash.
+/// The purpose to which the private key's encryption under `secrets.key` is bound. No access key has a slash, so none
+/// collides with it.
 const PURPOSE: &str = "site/private key";
 
 /// The private key of this site.
@@ -65,7 +66,7 @@ impl SiteKey {
     pub fn pair_with(&self, peer: &SiteMember) -> Result<PairKeys, Error> {
         let invalid = || Error::Unmet(format!("site {} has no valid public key", peer.name));
 
-        // Parsing refuses the identity, and points that are not on the curve.
+        // Parsing rejects the point at infinity, and points that are not on the curve.
         let public_key = PublicKey::from_sec1_bytes(&peer.public_key).map_err(|_| invalid())?;
         let shared = diffie_hellman(self.private_key.to_nonzero_scalar(), public_key.as_affine());
         let extracted = Salt::new(HKDF_SHA256, SALT).extract(shared.raw_secret_bytes());

@@ -1,4 +1,4 @@
-//! Removes sites, and sets the options of buckets.
+//! Admin calls that remove sites from site replication, and set the site replication options of buckets.
 
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ async fn remove(
         require_intact_site(ctx, &roster, &site).await?;
     }
 
-    // The other side is told first, since afterwards neither accepts the other's key.
+    // The other sites are notified first, since afterwards neither side accepts the other's key.
     let told: Vec<SiteMember> = if is_own { roster.peers().collect() } else { vec![site.clone()] };
     let answers = join_all(told.iter().map(|one| tell(ctx, &roster, one, &site))).await;
     let is_acknowledged =
@@ -64,7 +64,7 @@ async fn remove(
         return Err(not_removed(&error.to_string()));
     }
 
-    // The command is rejected if the removal has come back from a site that was told.
+    // The command is rejected if a notified site has already replicated the removal back.
     let removal = propose(ctx, SiteChange::Remove { name: name.clone() }).await;
     let is_member = |roster: Roster| roster.members().any(|member| member.name == name);
     if Roster::read(ctx, FRESH).await?.is_some_and(is_member) {
@@ -123,7 +123,7 @@ async fn require_intact_site(
     first_refusal.map_or(Ok(()), Err)
 }
 
-/// Why some requests may fail at a site. The outer error is this site's, the inner one that of the other.
+/// Why some requests may fail at a site. The outer error is a local failure, and the inner one concerns the other site.
 async fn request_problem(
     ctx: &ReplicationContext,
     roster: &Roster,

@@ -1,4 +1,5 @@
-//! Turns mirroring on for sites that an earlier release has joined.
+//! Turns on mirroring, with which all deletions replicate between sites, for sites that joined under an earlier
+//! release.
 
 use std::time::Duration;
 
@@ -59,7 +60,7 @@ async fn mirror(
         buckets.push(copies.plan(request.excepted_buckets.contains(&bucket.name), &mut changes));
     }
 
-    // The exceptions must be in place first.
+    // Mirroring is enabled last, so that the exceptions for buckets are already in place.
     changes.push(SiteChange::Mirror);
     if !request.validate_only {
         for change in changes {

@@ -1,6 +1,6 @@
-//! Local settings that keep a bucket from replicating completely. A join and an inclusion check them
-//! at every site before they change anything. Sites do not pass replicas on, so the rules of other buckets
-//! and regions get warnings, which the status repeats.
+//! Finds the local settings that keep a bucket from replicating completely between sites. They are checked at every
+//! site before a cluster joins or an excluded bucket is included. Sites do not forward replicas, so replication rules
+//! that involve other buckets or regions get warnings, which the status repeats.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_data::{buckets, region_clients};
@@ -21,7 +21,7 @@ use crate::sites::entries::{self, FRESH, Roster, STALE};
 /// A region that has been silent for longer no longer counts as a sender.
 const SILENCE_MAX_MS: u64 = 3_600_000;
 
-/// What would keep this cluster's buckets from replicating with its peers and these further sites.
+/// The obstacles to replicating this cluster's buckets with its peers and with these further sites.
 pub async fn all(ctx: &ReplicationContext, others: &[SiteMember]) -> Result<SiteObstacles, Error> {
     let catalog = ctx.proposer.catalog();
     let mut sites = others.to_vec();
@@ -56,7 +56,7 @@ pub async fn all(ctx: &ReplicationContext, others: &[SiteMember]) -> Result<Site
     Ok(SiteObstacles { buckets: found, key_names: keys.into_iter().map(|key| key.name).collect() })
 }
 
-/// `notes` are those of the regions that are not sites.
+/// `notes` are the progress reports from regions that are not sites.
 fn of_bucket(bucket: &Bucket, notes: &[RecoveryPointNote]) -> Option<BucketObstacle> {
     let is_adopted = bucket.rules.adoption.is_some();
     let reason = if is_adopted {

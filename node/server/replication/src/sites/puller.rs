@@ -1,8 +1,8 @@
-//! Reads the changes of one other site, and merges them.
+//! Pulls another site's changes of identities and bucket settings (entries), and merges them.
 //!
-//! The position in that site's sequence is stored after the merges, so a crash or a restore here only
-//! repeats some. The other site may have been rolled back while it was unreachable. After every
-//! interruption an *audit* therefore reads all entries again, whenever no new change is waiting.
+//! The position in that site's sequence is stored after the merges, so a local crash or restore only repeats some. The
+//! other site may have been rolled back while it was unreachable. After every interruption an *audit* therefore reads
+//! all entries again, whenever no new change is waiting.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,11 +24,11 @@ use crate::sites::entries::{self, STALE};
 
 const ANSWER_MAX: Duration = Duration::from_secs(15);
 
-/// Longer than the other site delays an empty page.
+/// Longer than the other site's long poll for an empty page.
 const OVERDUE_AFTER: Duration = Duration::from_millis(1500);
 const PROBE_MAX: Duration = Duration::from_millis(700);
 
-/// It does not grow, since it delays revocations after a partition has healed.
+/// There is no backoff, since it would delay revocations after a partition has healed.
 const RETRY_PAUSE: Duration = Duration::from_millis(400);
 
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub struct Puller {
     ctx: Arc<ReplicationContext>,
     client: SiteClient,
     peer: SiteMember,
-    /// That of this site.
+    /// This site's access key.
     access_key: String,
     pulled: u64,
     /// The position of an audit in progress.
@@ -44,7 +44,7 @@ pub struct Puller {
     is_receiving: bool,
 }
 
-/// What a pull has brought.
+/// The result of one pull.
 struct Progress {
     until: u64,
     has_more: bool,
@@ -99,7 +99,7 @@ impl Puller {
 
         let waits = self.audited.is_none() && !self.is_receiving;
 
-        // An audit acknowledges nothing.
+        // A pull that is marked as an audit acknowledges no changes, so a restored site marks its pulls that way.
         let membership = entries::view(&self.ctx, STALE, SiteQuery::Members).await?.membership;
         let awaits_contact = membership.as_ref().is_some_and(|own| own.awaits_contact);
         let is_audit = membership.is_none_or(|membership| membership.is_restored);

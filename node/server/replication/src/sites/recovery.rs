@@ -1,4 +1,5 @@
-//! Lists, recovers and purges the deleted versions and buckets that sites keep.
+//! Admin calls that list, recover and purge deleted versions and buckets under site replication. A mirrored bucket
+//! keeps its deleted versions for a time in its *recovery area*, a hidden companion bucket.
 
 pub(super) mod cleanup;
 mod renaming;
@@ -22,7 +23,7 @@ use crate::regions::ReplicationContext;
 use crate::sites::entries::{self, FRESH, STALE};
 use crate::sites::versions;
 
-/// The token of the first page of the versions that a deleted bucket still has. They follow its recovery area.
+/// The page token that starts the listing of a deleted bucket's remaining versions, which follow its recovery area.
 const REMAINING: &str = "+";
 
 /// The rejections after which the other versions can still be changed.
@@ -59,7 +60,7 @@ struct Selection {
     next_page_token: String,
 }
 
-/// A later bucket may have the name of a deleted one.
+/// The display name of a bucket. A later bucket may have the name of a deleted one.
 fn label(bucket: &Bucket) -> String {
     match bucket.phase {
         BucketPhase::Deleted => format!("{}@{}", bucket.name, bucket.id),
@@ -254,7 +255,7 @@ async fn recover(
         return Err(Error::Unmet("the bucket is deleted: restore it first".to_owned()));
     }
 
-    // Markers return first, so that the versions below them are never visible.
+    // Delete markers are recovered first, so that the versions below them are never visible.
     let recover = move |version, null| MirrorChange::Recover { version, null, is_forced };
     let markers = take_markers(&mut selection);
     commit(&ctx.proposer, &selection.bucket, markers, recover).await?;

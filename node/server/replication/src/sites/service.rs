@@ -1,5 +1,5 @@
-//! Answers other sites. Authority comes from the access key alone: the key of a site may read entries,
-//! a site token may join, and a remote token may do neither.
+//! Handles the calls of other sites. Authority comes from the access key alone: the key of a site may read the shared
+//! identities and settings (entries), a site token may join, and a remote token may do neither.
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -24,11 +24,12 @@ use crate::sites::client::{self, CALL, answer_to};
 use crate::sites::entries::{self, FRESH, PAGE, Roster, STALE};
 use crate::sites::{condition, deletions, digests, mirroring, obstacles, order, status, survey};
 
-/// How long a pull waits for a change, and how often it looks.
+/// How long a pull waits for a change, and how often it polls.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 const WAIT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The S3 service needs this before the context exists, which in turn holds the S3 service.
+/// A late-bound reference to the context. The S3 service needs it before the context exists, which in turn holds the S3
+/// service.
 #[derive(Debug, Default)]
 pub struct SiteService(OnceLock<Weak<ReplicationContext>>);
 
@@ -56,7 +57,7 @@ impl Sites for SiteService {
             S3Error::with(Code::AccessDenied, message)
         };
 
-        // The key of the request was read behind a barrier, so this node's rows are new enough.
+        // The request's access key was read behind a read barrier, so the local catalog is recent enough.
         let roster = Roster::read(&ctx, STALE).await.map_err(unavailable)?.ok_or_else(denied)?;
         let identified = identify(&ctx, &roster, access_key).await.map_err(unavailable)?;
         let (caller, credentials) = identified.ok_or_else(denied)?;
@@ -119,7 +120,7 @@ async fn dispatch(
             let member = SiteMember { token: credentials.access_key.clone(), ..member };
             admit(ctx, roster, member).await
         }
-        // Another joining site must not take its incomplete entries for all.
+        // While this site is still receiving entries, another joining site must not mistake them for the complete set.
         (Caller::Site(_), SiteRequest::Pull { .. }) if phase == JoinPhase::Receiving => {
             Ok(refused("is still joining"))
         }

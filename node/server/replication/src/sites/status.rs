@@ -34,7 +34,7 @@ handlers! {
     GetSiteStatusRequest => status, reads;
 }
 
-/// The directions from one site, and its notes.
+/// One site's backlog to each other site, and its warnings.
 type Report = (Vec<SiteDirection>, Vec<String>);
 
 async fn status(
@@ -77,7 +77,7 @@ async fn status(
     Ok(answer)
 }
 
-/// The outer error is this site's, the inner one that of the other site.
+/// The outer error is a local failure, and the inner one concerns the other site.
 pub(super) async fn report_of(
     ctx: &ReplicationContext,
     roster: &Roster,
@@ -94,7 +94,7 @@ pub(super) async fn report_of(
     }))
 }
 
-/// What this site has still to send to each other site.
+/// This site's backlog to each other site.
 pub(super) async fn outgoing(
     ctx: &ReplicationContext,
     roster: &Roster,
@@ -106,7 +106,7 @@ pub(super) async fn outgoing(
     let attention = entries::read_all(ctx, first_bucket, entries::needing_attention).await?;
     let has_unsent_buckets = attention.iter().any(is_unsent_bucket);
 
-    // A site that is still joining has subjects without entries.
+    // A site that is still joining has identities and buckets that it has not published yet.
     let unpublished = u64::from(roster.membership.phase != JoinPhase::Joined);
 
     let mut directions = Vec::new();

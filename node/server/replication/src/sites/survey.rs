@@ -1,4 +1,5 @@
-//! What one site contributes to the plan of a join: conflicts with its remotes, and its buckets' sizes.
+//! Gathers one site's input to the plan for a new site's join: conflicts with its remotes, and the sizes of its
+//! buckets.
 
 use futures::future::join_all;
 use vaultaire_cluster::data_dir::secrets::{Credentials, generate_token};
@@ -39,7 +40,8 @@ pub async fn check_joining(
     })
 }
 
-/// The joining cluster has no key for this one yet, so it shows who it is by its refusal of a probe.
+/// Checks that the address leads to the joining cluster. That cluster has no key for this one yet, so its refusal of a
+/// probe identifies it.
 async fn check_address(
     ctx: &ReplicationContext,
     joining: &SiteMember,
@@ -68,7 +70,8 @@ async fn check_address(
     }))
 }
 
-/// Each other site needs the remote of its name. Two remotes for one cluster would send everything twice.
+/// Finds remotes that conflict with the join. Each site must be reached through the remote of its name, since two
+/// remotes for one cluster would send everything twice.
 pub async fn remote_conflicts(
     ctx: &ReplicationContext,
     others: &[SiteMember],

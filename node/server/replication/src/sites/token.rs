@@ -1,5 +1,5 @@
-//! Site tokens. A token is an expiring access key of a reserved user, so it replicates to all sites and
-//! is revoked like any other key.
+//! Creates site tokens, with which a cluster joins site replication. A token is an expiring access key of a reserved
+//! user, so it replicates to all sites and is revoked like any other key.
 
 use vaultaire_cluster::catalog::attribution;
 use vaultaire_cluster::data_dir::secrets::Credentials;
@@ -42,7 +42,7 @@ async fn create(
     let credentials = Credentials::generate();
     details::add("access_key", &credentials.access_key);
 
-    // The record of this call must go with the key, since `apply` takes the token's creator from it.
+    // The audit record of this call must be committed with the key, since `apply` takes the token's creator from it.
     let step = attribution::for_step("PrepareSiteToken", "site replication");
     let address = request.address.unwrap_or_default();
     let (prepared, _) =

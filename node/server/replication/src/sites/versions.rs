@@ -1,4 +1,5 @@
-//! Lists and changes the versions of a mirrored bucket, or of its recovery area.
+//! Lists and changes the versions of a mirrored bucket (one in which all deletions replicate between sites), or of its
+//! recovery area, which holds its deleted versions.
 
 use std::time::Duration;
 
@@ -60,7 +61,8 @@ pub async fn change(
     Ok(rejections.collect())
 }
 
-/// Repeats a change that meets a change of the bucket's settings, such as the end of a write block.
+/// Commits a change, and retries it if it collides with a change of the bucket's settings, such as the end of a write
+/// block.
 async fn commit(
     proposer: &Proposer,
     bucket: &Bucket,

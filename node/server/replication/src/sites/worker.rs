@@ -1,5 +1,6 @@
-//! The worker of site replication, on the control group's leader. It keeps a puller and a remote for
-//! each other site, completes a join, and retries the entries that are not in effect.
+//! The site replication worker, on the control group's leader. It maintains a puller and a remote for each other site,
+//! completes a join, and retries the received entries (shared identities and bucket settings) that could not be
+//! applied.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,12 +37,12 @@ pub const PAUSE: Duration = Duration::from_millis(250);
 /// Entries are retried after every change, and this often for causes such as a missing named key.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
-/// A check whether a new site is filled reads every bucket. The pause after it is this many times as long
-/// as the check, up to a limit.
+/// Checking whether a new site has received all objects reads every bucket. The pause afterwards is this many times as
+/// long as the check, up to a limit.
 const FILLING_PAUSE_FACTOR: u32 = 20;
 const FILLING_PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// The check for write blocks and held rules reads every bucket.
+/// The pause between checks for write blocks and held lifecycle rules, which read every bucket.
 const HEALTH_PAUSE: Duration = Duration::from_secs(3);
 const BUCKET_PROBLEMS: &str = "site buckets";
 
@@ -52,7 +53,7 @@ const LOST_KEY: &str = "this site receives no changes to users and policies, bec
 #[derive(Debug)]
 pub struct SiteWorker {
     ctx: Arc<ReplicationContext>,
-    /// By this site's key and that of the other site.
+    /// The running pullers, by the access keys of this site and of the other site.
     pullers: BTreeMap<(String, String), RunningPuller>,
     /// When entries were last retried without progress, and the site's sequence number then.
     retried: Option<(Instant, u64)>,
@@ -60,11 +61,11 @@ pub struct SiteWorker {
     unapplied_since: Option<TimeMs>,
     next_filling_check: Instant,
     next_health_check: Instant,
-    /// It also runs in a cluster that has left its sites.
+    /// The task that cleans up recovery areas. It also runs in a cluster that has left site replication.
     cleanup: Option<AbortOnDropHandle<()>>,
 }
 
-/// It ends when this is dropped.
+/// A running puller task, which is aborted on drop.
 #[derive(Debug)]
 struct RunningPuller {
     route: Remote,
@@ -168,7 +169,7 @@ impl SiteWorker {
         let sites = entries::view(ctx, STALE, SiteQuery::Members).await?;
         let peers = filling::peers(&sites);
 
-        // A first site is filled by the sites that join it, unless clients begin to use it before.
+        // An empty first site waits for the objects of the sites that join it, unless clients begin to use it before.
         if peers.is_empty() && filling::is_unused(&ctx.proposer, ctx.requires_remote).await? {
             return Ok(());
         }
@@ -217,7 +218,8 @@ impl SiteWorker {
         self.pullers.get(&ids).map(|running| &running.keys)
     }
 
-    /// A paused remote holds back object versions, but never a revocation.
+    /// Runs a puller for each site, even if its remote is paused: a pause holds back object versions, but never a
+    /// revocation.
     fn keep_pullers(&mut self, roster: &Roster, remotes: &[Remote]) -> Result<(), Error> {
         let mut former = std::mem::take(&mut self.pullers);
         for peer in roster.peers() {
@@ -300,8 +302,8 @@ impl SiteWorker {
         Ok(())
     }
 
-    /// A site sends only its own writes, so the versions that a removed site has sent here would never
-    /// reach the others. A pass offers replicas too.
+    /// Offers recent versions, including replicas, to the other sites. A site normally sends only its own writes, so
+    /// the versions that a removed site has sent here would never reach the others.
     async fn offer_recent_versions(&self) -> Result<(), Error> {
         let proposer = &self.ctx.proposer;
         for bucket in buckets::all(proposer).await? {
@@ -320,7 +322,8 @@ impl SiteWorker {
         Ok(())
     }
 
-    /// Another site lacks only its key, whose secret `apply` cannot derive.
+    /// The command that retries an entry. The entry of another site only lacks its access key, whose secret `apply`
+    /// cannot derive.
     fn retry_of(&self, roster: &Roster, entry: &SiteEntry) -> SiteChange {
         let Some(keys) = entry.member().and_then(|peer| self.keys_of(roster, &peer)) else {
             return SiteChange::Retry { subject: entry.subject.clone() };

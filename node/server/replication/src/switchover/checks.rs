@@ -1,5 +1,5 @@
-//! The conditions under which clients would find the same objects at the destination. Each method makes
-//! one attempt.
+//! The checks of a switchover (a planned move of clients to another region), which ensure that clients would find the
+//! same objects at the destination. Each method makes one attempt.
 
 use std::collections::BTreeSet;
 
@@ -18,13 +18,13 @@ use crate::regions::{ReplicationContext, compare, moving, status, stored_switcho
 use crate::sites::condition;
 use crate::sites::entries::{FRESH, Roster, STALE};
 
-/// So many keys are named in a failure.
+/// The most keys that a failure message names.
 const NAMED_MAX: usize = 3;
 
 /// Why a check has not passed.
 pub enum Obstacle {
     Temporary(String),
-    /// A difference that changes on their way from other regions may still remove.
+    /// A difference that changes in transit from other regions may still resolve.
     Converging(String),
     Permanent(String),
 }
@@ -37,7 +37,7 @@ pub struct Scope<'a> {
     pub to: &'a str,
 }
 
-/// A leader may be changing, here or at the destination.
+/// Errors are retried, because a leader may be changing here or at the destination.
 impl From<Error> for Obstacle {
     fn from(error: Error) -> Self {
         Self::Temporary(error.to_string())
@@ -58,7 +58,7 @@ impl Obstacle {
 }
 
 impl Scope<'_> {
-    /// In the order of their names.
+    /// The buckets of the switchover, in the order of their names.
     pub async fn buckets(&self) -> Result<Vec<Bucket>, Obstacle> {
         let Some(id) = self.bucket else { return Ok(condition::shared_buckets(self.ctx).await?) };
 
@@ -67,7 +67,7 @@ impl Scope<'_> {
         Ok(vec![row.ok_or_else(|| Obstacle::Permanent("the bucket was deleted".to_owned()))?])
     }
 
-    /// The links to the destination, and a time that no write so far is later than.
+    /// The replication links to the destination, and an upper bound for the timestamps of all writes so far.
     pub async fn links(&self) -> Result<(Vec<ReplicationLink>, TimeMs), Obstacle> {
         let buckets = self.buckets().await?;
         let names: BTreeSet<&str> = buckets.iter().map(|bucket| bucket.name.as_str()).collect();
@@ -112,7 +112,8 @@ impl Scope<'_> {
         Err(Obstacle::Temporary("not all shards have blocked writes".to_owned()))
     }
 
-    /// An upload exists only in the region in which it began, so its client could finish it nowhere.
+    /// Fails while multipart uploads are open. An upload exists only in the region where it began, so its client could
+    /// not complete it.
     pub async fn check_uploads(&self) -> Result<(), Obstacle> {
         for bucket in self.buckets().await? {
             let ListOpenUploadsResponse { keys, is_truncated } =
@@ -134,7 +135,8 @@ impl Scope<'_> {
         Ok(())
     }
 
-    /// The clients of other regions go on writing after `blocked_at`, which does not count as a difference.
+    /// Compares the buckets with the destination. Writes that other regions accept after `blocked_at` do not count as
+    /// differences.
     pub async fn compare(
         &self,
         bucket: &Bucket,
@@ -245,7 +247,7 @@ impl Scope<'_> {
         }
     }
 
-    /// An earlier switchover may have moved the clients from the destination to this site.
+    /// Lifts the destination's write block, which an earlier switchover to this site may have left.
     pub async fn unblock_destination(&self) -> Result<(), Obstacle> {
         let there = condition::of_site(self.ctx, self.to).await?;
         if let Some(why) = &there.obstacle {

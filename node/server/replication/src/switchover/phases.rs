@@ -1,4 +1,5 @@
-//! The two running phases of a switchover. Each is safe to repeat from its start.
+//! Runs the two phases of a switchover (a planned move of clients to another region): catching up while clients still
+//! write, and sending the rest while writes are blocked. Each phase is safe to repeat from its start.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use crate::regions::{ReplicationContext, stored_switchovers};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// For so long a difference is checked again, since changes of other regions may be on their way.
+/// How long a difference is rechecked, since changes of other regions may be in transit.
 const CONVERGENCE_MAX: Duration = Duration::from_secs(10);
 
 /// Keeps the deadline within the range of the clock.
@@ -51,7 +52,7 @@ pub async fn run(ctx: &ReplicationContext, row: &Switchover) -> Result<(), Error
 }
 
 impl Phase<'_> {
-    /// Finds most obstacles before clients notice anything, and leaves only their next writes to send.
+    /// The first phase. It finds most obstacles before writes are blocked, and leaves only the newest writes to send.
     async fn catch_up(&self) -> Result<(), String> {
         self.wait_for_backlog().await?;
         self.check_uploads().await?;

@@ -1,4 +1,5 @@
-//! Runs the current phase of each switchover in a task, on the control group's leader.
+//! Runs the current phase of each switchover (a planned move of clients to another region) in a task, on the control
+//! group's leader.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Matches the directories of a node with the rows of its disks, and names the new ones. It is pure.
+//! Matches a node's configured directories with the catalog rows of its disks, and names the new disks. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ pub struct Assigner<'all> {
     pub node: NodeId,
     pub rows: &'all [BackendRow],
     pub removed_nodes: BTreeSet<NodeId>,
-    /// The names of all sections, which no disk of another tier may get.
+    /// The names of all `[backends.NAME]` sections. A disk must not be given the name of another tier.
     pub sections: BTreeSet<&'all str>,
     pub taken_over: &'all [String],
 }
@@ -25,11 +25,11 @@ pub struct Assigner<'all> {
 pub struct Assigned<'all> {
     /// One for each directory. `None`: the node does not use it.
     pub disks: Vec<Option<Assignment>>,
-    /// Active disks of the node that no directory stands for.
+    /// Active disks of the node that match no directory.
     pub unlisted: Vec<&'all BackendRow>,
     /// The positions of new directories that cannot be used.
     pub unusable: Vec<usize>,
-    /// The positions of directories of former disks, without a replacement.
+    /// The positions of directories that belong to former disks and have no replacement.
     pub ignored: Vec<usize>,
 }
 
@@ -40,12 +40,12 @@ pub struct Assignment {
     pub record: Option<PutDisk>,
 }
 
-/// What a directory is.
+/// The disk that a directory was matched with.
 #[derive(Clone, Copy)]
 enum Match<'all> {
     Present(&'all BackendRow, Device),
     Missing(&'all BackendRow),
-    /// With the id in its identity, if a restored catalog does not know it.
+    /// A new disk. It has an ID if its identity file names a backend that a restored catalog lacks.
     New(Option<BackendId>, Device),
     Ignored,
     Unusable,
@@ -107,8 +107,8 @@ impl<'all> Assigner<'all> {
         Ok(Assigned { disks, unlisted: unmatched, unusable, ignored })
     }
 
-    /// The best evidence goes first: identities, then recorded paths. After that, no empty directory
-    /// becomes a new disk while an active one of its tier is unaccounted for.
+    /// Matches by identity file first, and then by recorded path. An empty directory does not become a new disk while
+    /// an active disk of its tier is unaccounted for.
     fn match_all(
         &self,
         directories: &[Directory],
@@ -191,7 +191,7 @@ impl<'all> Assigner<'all> {
         Ok(Some(Match::Present(row, device)))
     }
 
-    /// A directory without an identity, where no disk is missing.
+    /// Classifies a directory without an identity file, in a tier where no disk is missing.
     fn unknown(&self, directory: &Directory) -> Result<Match<'all>, Error> {
         let is_former = |row: &&BackendRow| {
             row.state.is_gone() && row.node == Some(self.node) && has_path(row, &directory.path)
@@ -231,13 +231,13 @@ impl<'all> Assigner<'all> {
         Ok(Match::Ignored)
     }
 
-    /// Whether a disk had its device to itself.
+    /// Whether the disk was the only one on its device.
     fn was_alone(&self, row: &BackendRow) -> bool {
         self.rows.iter().all(|other| other.state.is_gone() || other.device() != row.device())
     }
 
-    /// Our number for each of the kernel's. A device keeps its number, so that those of missing disks
-    /// remain comparable.
+    /// Maps the kernel's device numbers to the stable ones in the catalog. A device keeps its stable number, so that
+    /// the numbers of missing disks remain comparable.
     fn number_devices(&self, matches: &[Match<'_>]) -> BTreeMap<u64, u32> {
         let mut numbers = BTreeMap::new();
 

@@ -1,4 +1,4 @@
-//! Looks at a configured directory, without changing it.
+//! Inspects a configured disk directory at startup, without changing it: reads its identity file and finds its device.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -24,7 +24,7 @@ pub enum Content {
     Backend(BackendId, Device),
     /// It is empty, or can be created.
     Empty(Device),
-    /// Why it is neither.
+    /// It is neither, for the given reason.
     Unusable(String),
 }
 
@@ -49,7 +49,8 @@ pub async fn examine(tier: &str, path: &Path, cluster: ClusterId) -> Directory {
     Directory { tier: tier.to_owned(), path: recorded_path(path), content }
 }
 
-/// The same for every working directory. Links are not followed, since the disk may be gone.
+/// The path to record in the catalog, independent of the working directory. Symbolic links are not followed, since the
+/// disk may be gone.
 pub fn recorded_path(path: &Path) -> String {
     let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     absolute.components().as_path().display().to_string()

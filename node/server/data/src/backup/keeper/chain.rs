@@ -1,5 +1,5 @@
-//! The backups of one history on one backend: an unbroken sequence of incremental backups, and full backups
-//! along it. A chain is continued only by a node whose own log proves the chain's end.
+//! A backup chain on one backend: a gapless sequence of incremental backups, with full backups at points along it. A
+//! node continues a chain only if its own log contains the chain's end, which proves that both have the same history.
 
 use std::sync::Arc;
 
@@ -30,12 +30,12 @@ pub struct Chain {
     pub label: ChainLabel,
     /// The newest full backup. A chain without one cannot be restored.
     pub full: Option<StoredObject>,
-    /// The size of the incremental backups since then.
+    /// The size of the incremental backups since that full backup.
     pub changes_bytes: u64,
     end: Points,
-    /// Keep the log entries that the backend lacks.
+    /// Prevent the purging of log entries that the backend lacks.
     pins: Vec<LogPin>,
-    /// Names are times, and must ascend even if the clock does not.
+    /// The name of the last backup. Names are timestamps, and must ascend even if the clock steps back.
     last_name: TimeMs,
 }
 
@@ -82,7 +82,7 @@ impl Chain {
         Ok(chain)
     }
 
-    /// Leaves out the changes so far. A full backup must follow.
+    /// Moves the chain's end to the present without storing the entries in between. A full backup must follow.
     pub fn skip_to_present(&mut self, plan: &Plan) -> Result<(), Error> {
         let replicas = self.source.groups.replicas().iter();
         let present =
@@ -102,10 +102,10 @@ impl Chain {
         let Some((stored_at, last)) = self.last_intact(increments).await? else { return Ok(()) };
         let Some(end) = self.find_in_log(&last)? else { return Ok(()) };
 
-        // Even a new chain begins there, so that it also continues older full backups.
+        // Even a new chain begins at this point, so that it also continues older full backups.
         self.advance(end, plan);
 
-        // The log proves a full backup only through an incremental backup that follows it.
+        // A full backup can be matched with the log only through an incremental backup that follows it.
         let label = ChainLabel { history: last.history, ..self.label.clone() };
         let header = stored::header(&self.backend, &full).await?;
         if stored_at > full.taken_at && header.is_some_and(|header| header.chain == label) {
@@ -142,7 +142,7 @@ impl Chain {
                 return Some(stored);
             }
 
-            // Earlier releases recorded no points. A restore checks what follows their backups.
+            // Earlier releases recorded no history points. A restore verifies the backups that follow theirs.
             let own = history::in_log(&journal, group, changes.next_index.saturating_sub(1))?;
             (own == stored || changes.predecessor.is_none()).then_some(own)
         };

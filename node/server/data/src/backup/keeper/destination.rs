@@ -1,4 +1,4 @@
-//! Keeps the backups on one backend current: decides what is due, and when to try again after a failure.
+//! Keeps the metadata backups on one backend current: decides which backup is due, and when to retry after a failure.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,10 +23,10 @@ use crate::backup::mirror::{MirrorFile, MirrorHandle};
 
 const CHANGES_BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(60));
 
-/// A whole backup may have been sent in vain, and paid for.
+/// The backoff after a failed full backup, whose upload may have been billed.
 const FULL_BACKOFF: Backoff = Backoff::new(Duration::from_secs(20), Duration::from_secs(3600));
 
-/// For disks. A cloud provider checks its own media, and charges for reads.
+/// Only backups on disks are scrubbed. A cloud provider checks its own media, and charges for reads.
 const SCRUB_EVERY: Duration = Duration::from_secs(6 * 3600);
 
 const RUN_MAX: Duration = Duration::from_secs(12 * 3600);
@@ -40,7 +40,7 @@ const CHANGES_BYTES_MAX: u64 = 256 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Urgency {
     WhenDue,
-    /// Store the latest changes, whenever the last ones were stored.
+    /// Store an incremental backup now, regardless of the interval.
     Now,
 }
 
@@ -61,7 +61,7 @@ pub struct Destination {
     scans: Arc<Semaphore>,
     report: Arc<Mutex<Report>>,
     chain: Option<Chain>,
-    /// When changes were last stored, and how much log this process had written by then.
+    /// When the last incremental backup was stored, and how many log bytes this process had written by then.
     last_changes: Option<(Instant, u64)>,
     has_old_backups: bool,
     /// When the full backup was written or last read.
@@ -147,10 +147,10 @@ impl Destination {
         plan: &Plan,
         urgency: Urgency,
     ) -> Result<bool, Error> {
-        // A start and a flush wait for their run.
+        // Startup and `flush` wait for this run.
         let is_awaited = urgency == Urgency::Now || self.last_changes.is_none();
 
-        // Changes come first, since a full backup takes long.
+        // The incremental backup comes first, since a full backup takes long.
         let is_due = self.are_changes_due(plan, urgency);
         if chain.full.is_some() && is_due && !self.store_changes(chain, plan).await? {
             return Ok(false);
@@ -169,7 +169,7 @@ impl Destination {
                 chain.skip_to_present(plan)?;
             }
 
-            // The mirror waits for the first backup of its disk, which therefore waits for no other.
+            // The log mirror cannot start before the first backup on its disk, so that backup skips the queue.
             let permit = if plan.has_mirror { None } else { self.scans.acquire().await.ok() };
             let stored = chain.store_full(plan).await;
             drop(permit);
@@ -231,7 +231,7 @@ impl Destination {
     async fn store_changes(&mut self, chain: &mut Chain, plan: &Plan) -> Result<bool, Error> {
         let began = (Instant::now(), self.log_bytes());
         if !has_full(chain).await? {
-            // Whoever has deleted the backup may have deleted objects too.
+            // If the backup was deleted from the backend, blobs may have been deleted too.
             if chain.full.is_some() {
                 self.targets.damaged.request_scrub(chain.backend.id());
             }
@@ -251,7 +251,7 @@ impl Destination {
         Ok(true)
     }
 
-    /// Begins a mirror at the end of the chain, and deletes the files that the chain has replaced.
+    /// Starts a new log mirror at the end of the chain, and deletes the mirror files that the chain has superseded.
     async fn renew_mirror(
         &mut self,
         chain: &mut Chain,
@@ -316,7 +316,7 @@ impl Failures {
     }
 }
 
-/// An evacuation, an operator or a lifecycle rule of the provider may have removed the full backup.
+/// Whether the full backup still exists. An evacuation, an operator or a provider's lifecycle rule may have removed it.
 async fn has_full(chain: &Chain) -> Result<bool, Error> {
     let Some(full) = &chain.full else { return Ok(false) };
     match chain.backend.head(&full.key).await {
@@ -326,7 +326,7 @@ async fn has_full(chain: &Chain) -> Result<bool, Error> {
     }
 }
 
-/// The journal does not write to this disk, so none of its files may claim to be complete.
+/// Marks the mirror files on a disk as ended. The journal no longer writes there, so none may claim to be complete.
 async fn end_mirrors(disk: PathBuf) -> Result<(), Error> {
     let end_all = move || MirrorFile::list(&disk)?.iter_mut().try_for_each(MirrorFile::end);
     blocking(&Executor::Threads, end_all).await

@@ -1,4 +1,4 @@
-//! Reports how well the metadata is protected: as warnings, as metrics, and for `backup list`.
+//! Reports the state of the metadata backups: as warnings, as metrics, and for `backup list`.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -91,7 +91,7 @@ impl BackupKeeper {
         warnings
     }
 
-    /// For data in clouds whose names would be lost with the servers.
+    /// Warns if data is in clouds, but its metadata would be lost with the servers.
     async fn cloud_warning(&self, status: &ClusterStatus) -> Result<Option<String>, Error> {
         let catalog = self.ctx.proposer.catalog();
         let with_data = plan::backends_with_data(catalog).await?;
@@ -132,7 +132,7 @@ impl BackupKeeper {
         destinations.collect()
     }
 
-    /// The time that the backups in all scheduled destinations reach.
+    /// The time up to which all scheduled destinations have backups.
     pub async fn scheduled_until(&self) -> Result<Option<TimeMs>, Error> {
         let rows = plan::eligible_backends(self.ctx.proposer.catalog()).await?;
         let mut tiers = self.ctx.settings.iter().flat_map(|settings| &settings.to);
@@ -144,7 +144,7 @@ impl BackupKeeper {
             return Err(Error::Unmet(why.to_owned()));
         }
 
-        // Otherwise a drained or failed disk would keep the space of the others from being released.
+        // Otherwise a drained or failed disk would prevent the release of retained data on the others.
         let down = self.ctx.targets.down();
         let is_retired = |name: &String| {
             let own = rows.iter().find(|row| row.name == *name && row.node == Some(self.ctx.node));
@@ -180,7 +180,8 @@ impl BackupKeeper {
         metrics.backups(&Vec::from_iter(states));
     }
 
-    /// The passphrase of `[backup]` opens every backup too.
+    /// Whether an operator still has to save the recovery secret. The passphrase of `[backup]` also decrypts every
+    /// backup.
     fn lacks_secret(&self, status: &ClusterStatus) -> bool {
         status.command_level >= DEFAULT_BACKUPS_LEVEL
             && !status.has_saved_secret()
@@ -200,7 +201,7 @@ impl BackupKeeper {
         Ok(is_scheduled || (status.cloud_backups == Some(true) && !clouds.is_empty()))
     }
 
-    /// A mirror beside the data directory protects only against corrupt files.
+    /// A log mirror on the data directory's device protects only against corrupt files.
     pub fn has_mirror_on_other_device(&self) -> bool {
         let reports = self.reports();
         let separate_disks = self.separate_disks.lock();

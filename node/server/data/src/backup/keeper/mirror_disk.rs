@@ -1,4 +1,4 @@
-//! Chooses the data disk for the log mirror.
+//! Chooses the data disk for the log mirror, which is a synchronous second copy of a sole voter's newest log entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;

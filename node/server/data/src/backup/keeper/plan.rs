@@ -1,4 +1,4 @@
-//! Decides which backends get backups from this node, and how.
+//! Decides which backends receive metadata backups from this node, and with which schedule and encryption.
 //!
 //! Every node writes to its own disks. The leader of the control group writes to the clouds.
 
@@ -18,10 +18,10 @@ use vaultaire_storage::backend::{Backend, BackendKind};
 
 use super::KeeperContext;
 
-/// Requests to a disk cost nothing.
+/// Disks get frequent incremental backups, because their requests cost nothing.
 const DISK_CHANGES_EVERY: Duration = Duration::from_secs(60);
 
-/// What one backend is to get.
+/// The backup settings for one backend.
 #[derive(Clone, Debug, Default)]
 pub struct Plan {
     /// `None`: it is not open on this node.
@@ -69,7 +69,8 @@ pub async fn all(
             continue;
         }
 
-        // Until an operator holds a secret, encryption would make the loss of the data directory final.
+        // Until an operator has saved a secret, encrypted backups would be unreadable after the loss of the data
+        // directory.
         plan.is_encrypted = has_defaults
             && (plan.disk.is_none() || plan.passphrase.is_some() || status.has_saved_secret());
         if plan.disk.is_some() {
@@ -79,7 +80,7 @@ pub async fn all(
         plans.insert(row.name.clone(), plan);
     }
 
-    // A name without a backend must be reported as failing.
+    // A destination in `backup.to` that has no backend must be reported as failing.
     for tier in ctx.settings.iter().flat_map(|settings| &settings.to) {
         if ctx.leads() && !rows.iter().any(|row| row.tier() == tier) {
             plans.insert(tier.clone(), base_plan(ctx, status, tier));

@@ -1,4 +1,4 @@
-//! Deletes the backups that newer ones have replaced.
+//! Deletes the metadata backups on a backend that newer ones have superseded.
 
 use std::sync::Arc;
 
@@ -10,11 +10,11 @@ use super::plan::Plan;
 use crate::backup::file::ChainLabel;
 use crate::backup::{changes, stored};
 
-/// A default backup is deleted before it has more successors than this, so older headers need no reading.
+/// A default (unscheduled) backup never has more successors than this, so older headers need not be read.
 const DEFAULT_BACKUPS_MAX: usize = 3;
 
-/// Keeps scheduled backups for their retention period. Also keeps the last backup but one with all changes
-/// since, in case the last one is corrupt. That does not apply if it lacks the present encryption.
+/// Deletes old backups, but keeps scheduled ones for their retention period. In case the newest full backup is corrupt,
+/// the previous one and all later incremental backups are kept too, unless the encryption settings have changed since.
 pub async fn delete_old(
     backend: &Arc<dyn Backend>,
     cluster: ClusterId,

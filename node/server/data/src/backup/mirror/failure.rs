@@ -1,6 +1,7 @@
-//! Records the failure of a log mirror on the node's other disks.
+//! Records the failure of a log mirror (the second copy of a sole voter's log) on the node's other disks.
 //!
-//! A disk that is read-only or hangs cannot rename its mirror, which a restore would then take for complete.
+//! A read-only or hung disk cannot rename its mirror file to `.ended`, so a restore would otherwise treat that file as
+//! complete.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -20,7 +21,7 @@ const LINES_MAX: usize = 1000;
 
 const WRITE_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Blocks until one disk has the record. A restore refuses to leave out a disk.
+/// Blocks until one disk has the record. That suffices, because a restore refuses to skip a disk.
 pub(super) fn record(mirror_id: &str, disks: &[PathBuf]) {
     let (done, written) = sync_channel(disks.len());
 

@@ -1,4 +1,4 @@
-//! Checks the current copies of moved blobs.
+//! Checks that a moved blob has an intact new copy, so that its old copy (the move source) can be deleted.
 //!
 //! A copy on a disk is read whole. A copy in a cloud is checked by its size, because reading it back
 //! can cost more than the move saves; the provider verified its checksum during the upload. A copy
@@ -80,7 +80,7 @@ impl<'node> CopyChecker<'node> {
     }
 
     fn is_suspected(&self, copy: Location, source: &MoveSource) -> bool {
-        // A copy on a disk is read whole, so a report of it adds nothing.
+        // A copy on a disk is read whole, so an earlier report of corruption is irrelevant.
         let is_read = is_on_disk(self.registry, copy);
         source.corrupt_copies.contains(&copy) || !is_read && self.damaged.is_unrecorded(copy)
     }

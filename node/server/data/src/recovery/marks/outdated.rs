@@ -1,6 +1,6 @@
-//! Notices a disk that has returned with older content, as from a snapshot, and reports the copies that it
-//! lacks to repair. Such a disk has an older mark than the last one that this node wrote to it. It keeps that
-//! mark until those copies are repaired, so a restart, which loses the reports, repeats the check.
+//! Detects a disk that has returned with older content, for example from a snapshot, and reports its missing copies to
+//! repair. Such a disk has an older progress mark (the log position that the node records on it) than the last one
+//! written. It keeps that mark until the copies are repaired, so a restart, which loses the reports, repeats the check.
 //!
 //! A node that has rejoined does not know the last marks of its disks, and checks them all once.
 
@@ -27,13 +27,13 @@ use crate::repair::damage_records;
 const FILE: &str = "disk-marks.json";
 const PAGE: usize = 512;
 
-/// A check waits for repair while so many of its reports are open.
+/// A check waits for repair while this many of its reports are open.
 const OPEN_REPORTS_MAX: usize = 8192;
 
 #[derive(Debug)]
 pub struct OutdatedDisks {
     path: PathBuf,
-    /// By the folder of the marks and the ID of the disk.
+    /// The last mark written, keyed by the folder of the marks and the ID of the disk.
     last_marks: BTreeMap<String, u64>,
     checks: BTreeMap<BackendId, Check>,
     /// A full disk gets no new mark after its check, and must not be checked again and again.
@@ -51,7 +51,8 @@ struct Check {
 }
 
 impl OutdatedDisks {
-    /// If the file is lost or corrupt, only the scrub finds missing copies.
+    /// Loads the last marks from the data directory. If that file is lost or corrupt, only the scrub finds missing
+    /// copies.
     pub fn open(data_dir: &Path) -> Self {
         let path = data_dir.join(FILE);
         let saved = std::fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -113,7 +114,8 @@ impl OutdatedDisks {
             let after = first_location(disk.id());
             entry.insert(Check { shard: GroupId(1), after, open_reports: BTreeSet::new() });
 
-            // An inherited disk is usually complete. It is reported if its check outlasts this step.
+            // A disk taken over from another node is usually complete. It is reported only if its check outlasts this
+            // step.
             if self.last_marks.contains_key(&name) {
                 tracing::warn!(
                     backend = disk.name(),

@@ -1,4 +1,4 @@
-//! Finds the cluster's keys for a restore, or lets the cluster continue without them.
+//! Finds the cluster's keys for a restore, or replaces them if they are lost.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use vaultaire_storage::pipeline::encrypt;
 use crate::backup::file::{Header, PLAIN_FORMAT};
 use crate::backup::keys::ClusterKeys;
 
-/// Opens the newest backup that the given secret fits, or else the node's own key file. Blocks.
+/// Decrypts the keys of the newest backup that the given secret fits, or else reads the node's own key file. Blocks.
 pub fn find_keys(
     headers: &[&Header],
     given: Option<&Secret>,
@@ -73,7 +73,7 @@ pub fn has_site_key(control: &Table) -> bool {
     control.view().get(&key::all(Prefix::SiteMembership)).is_some()
 }
 
-/// Gives the cluster a new key, and removes the access keys and ring keys that only the lost one opens. The
+/// Gives the cluster a new key, and removes the access keys and key ring entries that only the lost key decrypts. The
 /// rows can be written directly, since these tables are the only replica of the next generation.
 pub async fn replace_keys(control: &Arc<Table>) -> Result<ClusterKeys, Error> {
     let cipher = SecretCipher::of_text(Path::new(""), &hex::encode(encrypt::random()))?;
@@ -103,7 +103,7 @@ pub async fn replace_keys(control: &Arc<Table>) -> Result<ClusterKeys, Error> {
     Ok(ClusterKeys::of(&cipher, None))
 }
 
-/// A different key at the path is kept beside it: it may be the only one of another cluster.
+/// Writes the key file. A different key at the path is kept beside it: it may be another cluster's only copy.
 pub fn save(keys: &ClusterKeys, path: &Path) -> Result<(), Error> {
     let text = keys.cipher()?.text();
     if SecretCipher::open(path).is_ok_and(|present| present.text() == text) {

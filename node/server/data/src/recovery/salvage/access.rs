@@ -1,4 +1,5 @@
-//! Finds out whether a salvaged object could be read by users who could not read the original.
+//! Determines whether salvaging an object (re-creating it from a blob without metadata) could expose it to users who
+//! could not read it before.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
@@ -12,7 +13,7 @@ use super::candidates::Candidate;
 const FRESH: Consistency = Consistency::Linearizable;
 
 pub(super) struct AccessCheck {
-    /// The owner of a policy that depends on the tags of objects, which labels do not have.
+    /// The owner of a policy that depends on object tags, which a blob's label does not record.
     tag_policy: Option<String>,
 }
 
@@ -54,7 +55,7 @@ async fn find_tag_policy(catalog: &dyn Catalog, bucket: &Bucket) -> Result<Optio
     }
 }
 
-/// The policy of a role belongs to a user too.
+/// Finds a user whose policy depends on tags. This covers roles, whose policies also belong to users.
 async fn find_user(catalog: &dyn Catalog) -> Result<Option<String>, Error> {
     let mut after = None;
     loop {

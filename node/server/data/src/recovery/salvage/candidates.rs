@@ -1,5 +1,5 @@
-//! Chooses among the blobs that carry the name of one object. An older content never stands in for a
-//! newer one that cannot be used.
+//! Chooses the blobs from which an object is salvaged (re-created after its metadata was lost), among those whose
+//! stored labels carry its name. Older content is never used in place of newer content that is unusable.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ pub const MAY_BE_ABORTED: &str = "its last multipart upload may have been aborte
 pub struct Candidate {
     pub location: Location,
     pub size_bytes: u64,
-    /// As the client sent it, if the label tells.
+    /// The size that the client sent, if the label records it.
     content_bytes: u64,
     pub written_ms: u64,
     version: String,
@@ -73,7 +73,8 @@ impl Candidate {
         self.written_ms > current.modified.0 && !self.has_time_of_move()
     }
 
-    /// The same content has another checksum each time that it is encrypted.
+    /// Whether the blob may differ from the current version. The same content has a different checksum each time it is
+    /// encrypted.
     pub fn may_differ_from(&self, current: &Version, now: TimeMs) -> bool {
         !self.envelope.is_some_and(|envelope| lost_versions::is_equal(current, &envelope, now))
     }
@@ -82,7 +83,7 @@ impl Candidate {
         self.envelope?.bucket
     }
 
-    /// Whether the bucket was configured differently when this blob was written, or was another one.
+    /// Whether the blob was written under another configuration of the bucket, or to an earlier bucket of that name.
     pub fn has_other_configuration(&self, bucket: &Bucket) -> bool {
         self.bucket()
             .is_some_and(|then| then.configuration != BucketDigest::of(bucket).configuration)
@@ -100,7 +101,8 @@ impl Candidate {
         imported::may_be_newer(self.envelope, TimeMs(self.written_ms), current)
     }
 
-    /// Uploads are also ordered by their keys. The keys of moved blobs show only the order of the moves.
+    /// Whether two blobs cannot be ordered. Keys break a tie between uploads, but the keys of moved blobs show only the
+    /// order of the moves.
     fn is_tied_with(&self, other: &Self) -> bool {
         let is_moved = |one: &Self| one.envelope.is_some_and(|own| !own.is_upload_start);
         self.written_ms == other.written_ms && is_moved(self) && is_moved(other)
@@ -117,14 +119,15 @@ impl Candidate {
             || (has_same_checksum && self.lock() == other.lock())
     }
 
-    /// Tells apart versions with the same bytes. The labels of parts name their upload instead.
+    /// The Object Lock settings, which distinguish versions with the same bytes. The labels of parts name their upload
+    /// instead.
     fn lock(&self) -> Option<(Option<Retention>, bool)> {
         let envelope = self.envelope.filter(|_| !self.version.starts_with("part "))?;
         let guards = envelope.settings.to_attributes().guards;
         Some((guards.retention, guards.legal_hold))
     }
 
-    /// A release without envelopes gave a moved blob the time of its move, and did not mark parts.
+    /// Releases without envelopes (the extended labels) dated a moved blob by its move, and did not mark parts.
     fn may_be_confused_with(&self, other: &Self) -> bool {
         let is_other_version = !other.version.is_empty() && other.version != self.version;
         let is_neighbour = other.location.backend == self.location.backend;
@@ -150,7 +153,7 @@ impl Blobs {
         self.0.first().expect("blobs are grouped only once there is one")
     }
 
-    /// One group for each content.
+    /// Splits the blobs into groups with the same content.
     fn split(&self) -> Vec<Self> {
         let mut groups: Vec<Self> = Vec::new();
         for blob in &self.0 {
@@ -171,7 +174,7 @@ impl Blobs {
             );
         }
 
-        // Then only the times of the files decide, and copying a disk or a bucket can change those.
+        // Without envelopes only file times decide the order, and copying a disk or a bucket can change those.
         let began = |one: &Candidate| Some(one.envelope?.created);
         let began_later =
             |other: &Candidate| !other.is_copy_of(newest) && began(other) > began(newest);
@@ -206,15 +209,15 @@ pub struct Candidates {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
     Whole,
-    /// Parts that a move or a repair has labelled with their version. So their upload was completed.
+    /// Parts that a move or a repair has labelled with their version, which proves that their upload was completed.
     CompletedUpload,
     /// Parts of an upload that may have been aborted, or cut off by the disaster.
     Upload,
 }
 
-/// One content of an object: a whole blob, or the parts of an upload.
+/// One possible content of an object: a single blob, or the parts of an upload.
 pub struct Content {
-    /// Lets an operator choose this content.
+    /// The ID by which an operator can choose this content.
     pub id: String,
     pub form: Form,
     /// The whole object, or its parts in order.
@@ -234,7 +237,8 @@ impl Content {
         blobs.max_by_key(|blob| blob.written_ms).expect("a content has a piece")
     }
 
-    /// According to the envelopes, which no copying of files changes. 0: there are none.
+    /// When the write began according to the blobs' envelopes, which copying files does not change. 0: there are no
+    /// envelopes.
     pub fn began_ms(&self) -> u64 {
         let envelopes = self.pieces.iter().filter_map(|piece| piece.newest().envelope);
         envelopes.map(|envelope| envelope.created.0).min().unwrap_or(0)
@@ -279,7 +283,7 @@ impl Candidates {
         self.uploads.keys().cloned().collect()
     }
 
-    /// The newest first.
+    /// The possible contents of the object, the newest first.
     pub fn contents(&self) -> Vec<Content> {
         let whole = self.whole.split().into_iter().map(|copies| {
             let name = format!("{:?}", copies.newest().location.key);

@@ -1,5 +1,5 @@
-//! An upload that was open at the moment of the backup has its first parts in the catalog, and only
-//! its later parts in unknown blobs. Salvage needs both.
+//! Completes multipart uploads for salvage. An upload that was open at the time of the backup has its first parts in
+//! the restored catalog, and its later parts in blobs without a row. Re-creating the object needs both.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ListItem, ListUploads, queries};
@@ -59,7 +59,8 @@ pub async fn add(
     Ok(())
 }
 
-/// If the object has moved since, reconcile has relinked the part to a copy that names its version.
+/// Whether a known part belongs to this content. If the object has moved since, reconciliation has relinked the part to
+/// a copy whose label names its version.
 async fn belongs_to(
     ctx: &RecoveryContext,
     (row, copy): (&UploadPart, Location),
@@ -75,7 +76,7 @@ async fn belongs_to(
     let keys = Some(&*ctx.keys);
     let examined = Box::pin(Examination::of(&*backend, &key, row.part.blob.size_bytes, keys)).await;
 
-    // A part that cannot be examined may belong. It then fails the salvage, instead of being left out.
+    // A part that cannot be examined is included. It then fails the salvage, instead of being silently left out.
     let label = examined.attributes.version;
     label == format!("part {} of {name}", row.part.number)
         || label.is_empty() && examined.obstacle.is_some()

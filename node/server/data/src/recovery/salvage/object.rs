@@ -1,4 +1,4 @@
-//! Decides whether one key is salvaged, and from which blobs.
+//! Decides whether one key is salvaged (re-created from blobs whose metadata was lost), and from which blobs.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -29,7 +29,7 @@ enum SalvageOutcome {
     Salvaged,
     /// The key has a later state than its blobs, so nothing is missing.
     Superseded(String),
-    /// The newest content of the key is only in blobs that no row knows.
+    /// The newest content of the key exists only in blobs without a catalog row.
     Unrecovered(String),
 }
 
@@ -70,7 +70,7 @@ impl Salvage<'_> {
             return Ok(None);
         }
 
-        // A repeated restore also finds the copies that its first run has made.
+        // A repeated restore also finds the blobs that the earlier salvage wrote.
         let is_upload = |one: &&Content| one.newest().write_kind() != WriteKind::Salvage;
         let has_several = contents.iter().filter(is_upload).count() > 1;
 
@@ -112,7 +112,7 @@ impl Salvage<'_> {
         }))
     }
 
-    /// Whether the operator has chosen a content, so that no doubt about the order counts.
+    /// Whether the operator has chosen a content, in which case an uncertain order does not matter.
     fn is_chosen(&self) -> bool {
         !self.request.content_id.is_empty()
     }
@@ -172,7 +172,8 @@ impl Salvage<'_> {
     ) -> Result<SalvageOutcome, Error> {
         let Self { bucket, request, .. } = *self;
 
-        // Every salvage in a replicated bucket needs `allow_stale`, which must not undo all its deletions too.
+        // Every salvage in a replicated bucket needs `allow_stale`, so there it undoes a deletion only for an exactly
+        // named key.
         let may_undelete = request.allow_stale
             && (key.as_str() == request.prefix || !self.is_replicated(content.newest()).await?);
         if let Some(outcome) = self.compare(found, content, current.as_ref(), may_undelete) {
@@ -215,7 +216,7 @@ impl Salvage<'_> {
         self.create(Destination { bucket, key, replaced }, content, pieces).await
     }
 
-    /// `None`: the present state of the key is no reason to skip it.
+    /// Compares the content with the key's present state. `None`: that state is no reason to skip the key.
     fn compare(
         &self,
         found: &Candidates,
@@ -250,7 +251,7 @@ impl Salvage<'_> {
             VersionEntry::DeleteMarker(marker) => {
                 let why =
                     "it was deleted later; --allow-stale salvages it if the command names this key";
-                // The dates of another store may have whole seconds.
+                // Timestamps from another store may be rounded to whole seconds.
                 let is_tie = marker.id.is_imported() && marker.modified.0 == newest.written_ms;
                 let is_deleted = marker.modified.0 > newest.written_ms || is_tie;
                 return is_deleted.then(|| SalvageOutcome::Superseded(why.to_owned()));
@@ -359,7 +360,8 @@ impl Salvage<'_> {
         }
     }
 
-    /// Without a checksum, only the copies whose bytes a majority of the readable ones have.
+    /// The trustworthy copies. Without a checksum, these are the copies that agree with the majority of the readable
+    /// ones.
     async fn trusted(&self, copies: Vec<&Candidate>) -> Vec<FoundBlob> {
         if copies.len() == 1 || copies.iter().all(|copy| copy.has_checksum()) {
             return copies.into_iter().map(found_blob).collect();
@@ -377,7 +379,8 @@ impl Salvage<'_> {
         by_checksum.into_values().find(|same| same.len() * 2 > readable).unwrap_or_default()
     }
 
-    /// A salvaged object gets the present time, so it would hide a newer content that turns up later.
+    /// Names a place that may hold newer content. A salvaged object gets the present time, so it would hide newer
+    /// content that is found later.
     async fn place_of_newer(&self, found: &Candidate) -> Result<Option<&'static str>, Error> {
         let shard = found.location.key.shard;
         if self.search.tally.unlisted_backends > 0 {
@@ -399,7 +402,7 @@ impl Salvage<'_> {
         let row = queries::shard_bucket(catalog, Consistency::Stale, shard, self.bucket.id).await?;
         let is_replicated = row.is_some_and(|row| row.shared.is_some());
 
-        // Its replication may have begun after the backup.
+        // The bucket's replication may have begun after the backup.
         let may_be_replicated = found.has_other_configuration(self.bucket)
             && !queries::remotes(catalog, FRESH).await?.is_empty();
         Ok(is_replicated || may_be_replicated)

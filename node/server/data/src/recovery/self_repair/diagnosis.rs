@@ -1,4 +1,5 @@
-//! Finds out whether a node can start with its journal and tables. It changes neither.
+//! Checks, without changing them, whether a node's journal and metadata tables are intact and consistent enough to
+//! start.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -27,7 +28,7 @@ use crate::backup::mirror::MirrorFile;
 pub struct Diagnosis {
     pub cluster: ClusterId,
     pub generation: u32,
-    /// The journal, read-only, or the refusal for its loss.
+    /// The journal, opened read-only, or the error that refuses startup because it is lost.
     pub journal: Result<Journal, Error>,
     /// The state of each group, or a description of the corruption.
     pub tables: Result<Vec<GroupState>, String>,
@@ -101,7 +102,7 @@ impl Diagnosis {
         let ends = join_all(reads).await.into_iter().flatten().flatten();
         let newest = ends.max_by_key(|end| last_stamp(end))?;
 
-        // The mirror of an abandoned history can be longer than this log, but not more recent.
+        // The mirror of a history that a rollback abandoned can be longer than this log, but not more recent.
         let is_longer = newest.iter().zip(&own).any(|(mirror, own)| mirror.index > own.index);
         (is_longer && last_stamp(&newest) >= last_stamp(&own)).then_some(newest)
     }

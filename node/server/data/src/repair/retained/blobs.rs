@@ -1,7 +1,7 @@
 //! Reads which copies hold deleted data that backups retain, and which of them belong to one blob.
 //!
-//! The rows of a deleted version list its copies. Packs, and garbage from before `TrackRetention`, have no
-//! complete list: their copies are recognized by their key. One that is not recognized causes a further copy.
+//! The rows of a deleted version list its copies. Packs, and garbage from before `TrackRetention`, have no complete
+//! list, so their copies are recognized by their key. An unrecognized copy only causes a surplus one.
 
 use std::collections::BTreeSet;
 
@@ -16,13 +16,13 @@ use vaultaire_proto::{BackendId, BucketId, Consistency, GroupId};
 use crate::data::retention::Retention;
 use crate::repair::damage_records;
 
-/// Garbage never becomes live again.
+/// Stale reads are safe, because garbage never becomes live again.
 const STALE: Consistency = Consistency::Stale;
 
 #[derive(Debug, Default)]
 pub struct RetainedBlob {
     pub bucket: Option<BucketId>,
-    /// Without those on lost and removed backends.
+    /// The copies, without those on lost and removed backends.
     pub copies: Vec<RetainedCopy>,
 }
 
@@ -42,14 +42,14 @@ pub struct RetainedReader<'step> {
 }
 
 impl RetainedBlob {
-    /// If not, its content may well exist under another key.
+    /// Whether the list of copies is reliable. If not, the same content may exist under another key.
     pub fn has_known_copies(&self) -> bool {
         self.bucket.is_some() || self.copies.len() > 1
     }
 }
 
 impl RetainedCopy {
-    /// Otherwise it is a pack that is still in use.
+    /// Whether the copy is garbage. Otherwise it is a pack that is still in use.
     pub fn is_garbage(&self) -> bool {
         matches!(self.row.state, BlobState::Garbage { .. })
     }

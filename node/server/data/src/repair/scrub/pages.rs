@@ -1,4 +1,4 @@
-//! Checks the next copies of one backend: on a disk by reading them, in a cloud by listing them.
+//! Scrubs the next page of one backend's copies: on a disk by reading them, in a cloud by listing them.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -29,12 +29,12 @@ const PAGE_TIME_MAX: Duration = Duration::from_secs(10);
 
 const COPIES_IN_FLIGHT: usize = 2;
 
-/// What a small copy counts as, since a disk has to look for it.
+/// A small copy counts as this many bytes in the rate limit, since it costs a disk seek.
 pub const COPY_BYTES_MIN: u64 = 64 << 10;
 
 const LIST_PAGE: usize = 1000;
 
-/// What was found on one page.
+/// The result of scrubbing one page.
 pub struct ScrubbedPage {
     /// Where the next page begins. `None`: this was the last one of the shard.
     pub after: Option<Location>,
@@ -61,8 +61,8 @@ pub async fn scrub_page(
     };
     match backend.kind().is_of_node() {
         true => {
-            // A disk that is not mounted must not look as if all copies were gone. A store would charge
-            // for the question; the repair worker asks it before it replaces anything.
+            // An unmounted disk must not look as if all copies were gone. A cloud would charge for this check, so there
+            // the repair worker makes it before it replaces anything.
             backend.identify().await?;
             read_page(context, (GroupId(pass.shard), start), throttle).await
         }
@@ -110,7 +110,7 @@ async fn read_page(
     Ok(page)
 }
 
-/// Leaves the rows of live copies, and of garbage that backups retain.
+/// Keeps only the rows of live copies, and of garbage that backups retain.
 pub async fn needed_rows(
     context: &DataContext,
     mut rows: Vec<(Location, BlobRow)>,
@@ -153,7 +153,7 @@ pub fn check_copies(
     stream::iter(for_at_most(PAGE_TIME_MAX, checks)).buffer_unordered(COPIES_IN_FLIGHT)
 }
 
-/// Compares the next write epoch of a store with the list of its keys.
+/// Compares the rows of the next write epoch on a cloud backend with a listing of that epoch's keys.
 async fn compare_epoch(
     context: &DataContext,
     backend: &Arc<dyn Backend>,
@@ -195,7 +195,7 @@ async fn compare_epoch(
     Ok(page)
 }
 
-/// The sizes of all keys that a store has of an epoch.
+/// Lists the keys and sizes of one write epoch on a cloud backend.
 async fn list_epoch(
     context: &DataContext,
     backend: &Arc<dyn Backend>,

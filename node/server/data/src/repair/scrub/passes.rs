@@ -1,5 +1,5 @@
-//! How far the scrub of each backend is. A pass over a large disk takes weeks, and a node is restarted
-//! more often, so this is kept in a small file of the data directory. If it is lost, the pass begins anew.
+//! Tracks the progress of each backend's scrub. A pass over a large disk takes weeks, longer than a node usually runs,
+//! so the progress is saved in a small file in the data directory. If the file is lost, the pass starts over.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ pub struct Pass {
     pub began_ms: u64,
     pub ended_ms: Option<u64>,
     pub shard: u16,
-    /// The last copy of the shard that was looked at.
+    /// The last copy of the shard that was checked.
     #[serde(with = "blob_key")]
     pub after: Option<BlobKey>,
     pub copies: u64,
@@ -37,7 +37,7 @@ pub struct Pass {
 struct Saved {
     format: u32,
     backends: BTreeMap<u32, Pass>,
-    /// The time of the damage report that each disk's last sample has answered.
+    /// For each disk, the time of the damage report that triggered its last sample.
     #[serde(default)]
     sampled_ms: BTreeMap<u32, u64>,
 }
@@ -65,7 +65,7 @@ impl Pass {
         self.damaged = self.damaged.saturating_add(damaged);
     }
 
-    /// Goes on with the next shard, or ends the pass.
+    /// Continues with the next shard, or ends the pass.
     pub fn end_shard(&mut self, shards: u16, now: TimeMs) {
         self.after = None;
         match self.shard >= shards {
@@ -74,7 +74,7 @@ impl Pass {
         }
     }
 
-    /// How much of the backend was looked at, by shards.
+    /// The progress of the pass, measured in shards.
     pub fn percent(&self, shards: u16) -> u64 {
         match self.ended_ms {
             Some(_) => 100,
@@ -105,7 +105,7 @@ impl PassFile {
         Some(pass.clone())
     }
 
-    /// Makes a whole pass due, for the time when a failing disk is trusted again.
+    /// Schedules a complete pass, which runs once a failing disk is trusted again.
     pub fn require_recheck(&mut self, backend: BackendId, now: TimeMs) {
         let is_due = |pass: &Pass| pass.is_recheck && pass.ended_ms.is_none() && pass.is_at_start();
 
@@ -139,7 +139,7 @@ impl PassFile {
         self.saved.backends.insert(backend.0, pass);
     }
 
-    /// Writes the file now and then.
+    /// Writes the file at most once per `SAVE_EVERY`.
     pub fn save_if_due(&mut self) {
         let Some(path) = self.path.as_ref().filter(|_| Instant::now() >= self.save_at) else {
             return;
@@ -153,7 +153,7 @@ impl PassFile {
     }
 }
 
-/// A key as hexadecimal digits.
+/// Serializes a blob key as hexadecimal digits.
 mod blob_key {
     use serde::{Deserialize, Deserializer, Serializer};
     use vaultaire_proto::BlobKey;

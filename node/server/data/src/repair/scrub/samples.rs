@@ -1,4 +1,4 @@
-//! Tells isolated damage from a disk that has lost many copies.
+//! Distinguishes isolated damage from a disk that has lost many copies.
 //!
 //! Reads, moves and repair find damage on any node, but only in the copies that they happen to need.
 //! After a report, the disk's own node therefore checks a random sample of all its copies.
@@ -32,7 +32,8 @@ pub const DAMAGED_FILES_MIN: usize = 3;
 const ROWS_PER_PAGE: usize = 1000;
 const PAGES_PER_STEP: usize = 100;
 
-/// Clients can report the same copy without end. A disk rests this many times as long as its sample took.
+/// Clients can report the same copy endlessly, so the next sample of a disk waits this many times as long as the last
+/// took.
 const REST_FACTOR: u32 = 10;
 const REST_MIN: Duration = Duration::from_secs(10);
 const REST_MAX: Duration = Duration::from_secs(3600);
@@ -188,8 +189,8 @@ impl Sample {
     }
 }
 
-/// The current rows of the copies that are still needed. A copy that repair could not replace is left
-/// out: health reports it already, and it would begin one check of the whole disk after another.
+/// The current rows of the copies that are still needed. A copy that repair could not replace is left out: health
+/// already reports it, and it would trigger endless checks of the whole disk.
 async fn unrecorded_rows(
     context: &DataContext,
     copies: Vec<Location>,

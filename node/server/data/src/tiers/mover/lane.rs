@@ -1,5 +1,6 @@
-//! Divides the queue of moves between three movers. An object that waits for its return to the hot tier pays
-//! for every read, so it must not wait behind the many moves of a nightly plan, or behind a large return.
+//! Divides the queue of tier moves into three lanes, each with its own mover. Every read of an object that waits to
+//! return to the hot tier is billed, so it must not wait behind the many moves of a nightly plan, or behind a large
+//! return.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,7 @@ use vaultaire_router::promotion::DELAYED_BYTES_MAX;
 
 use crate::data::DataContext;
 
-/// Which moves a mover makes.
+/// The subset of the queued moves that one mover executes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
     All,

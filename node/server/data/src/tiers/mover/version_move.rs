@@ -1,4 +1,5 @@
-//! Moves one object to another tier.
+//! Executes one queued move (a transition row): copies an object version's blobs to another tier, and commits the new
+//! copies.
 
 use std::collections::BTreeSet;
 
@@ -50,7 +51,7 @@ pub struct ObjectMove<'step> {
     pub archive: Option<&'step str>,
     /// Backends of tiers that are archives.
     pub archives: &'step BTreeSet<BackendId>,
-    /// Backends that are being emptied. What was copied from there is read back before it counts.
+    /// Backends that are being emptied. A copy made from them is read back before it is committed.
     pub emptied: &'step BTreeSet<BackendId>,
     pub pack_tiers: &'step PackTiers,
 }
@@ -59,11 +60,11 @@ pub struct ObjectMove<'step> {
 pub enum MoveOutcome {
     /// The object has arrived, or was overwritten, deleted or sent elsewhere.
     Finished,
-    /// What the move waits for. Nothing was copied.
+    /// The move must wait, for the given reason. Nothing was copied.
     Retry(String),
-    /// It counts towards parking the move.
+    /// The failure counts towards suspending the move.
     Failed(AttemptError),
-    /// It is to move together with others.
+    /// The object is small, and moves with others in a pack.
     Joins(Box<NewMember>, Destination),
 }
 
@@ -123,8 +124,8 @@ impl ObjectMove<'_> {
             ));
         }
 
-        // Parts that have arrived in an archive make the version an archived one. They need no restore:
-        // only what is still to leave one does.
+        // Parts that have already moved to an archive mark the version as archived, but need no restore. Only blobs
+        // that still have to leave an archive do.
         let is_archived = |one: &BlobMove| {
             one.blob.copies.iter().any(|copy| self.archives.contains(&copy.backend))
         };
@@ -154,7 +155,7 @@ impl ObjectMove<'_> {
                 true => self.move_early(batch, &attributes).await?,
                 false => self.move_batch(batch, &attributes, finished).await,
             };
-            // The learner's ledger prices moves.
+            // The move is recorded in the access log, for cost accounting.
             if finished
                 && matches!(outcome, MoveOutcome::Finished)
                 && let Some(notes) = &self.context.notes
@@ -186,7 +187,7 @@ impl ObjectMove<'_> {
             && self.pack_tiers.of(packing).any(|tier| tier.name == self.row.tier)
     }
 
-    /// `None`: some of its copies are there already, and stay.
+    /// Prepares the blob for a move in a pack. `None`: some of its copies are already in the tier, and stay.
     fn join(
         &self,
         BlobMove { blob, change, .. }: &BlobMove,
@@ -260,7 +261,7 @@ impl ObjectMove<'_> {
         Ok(MoveOutcome::Finished)
     }
 
-    /// Has the version restored from the archive that it is to leave.
+    /// Requests a restore of the version from the archive that it must leave.
     async fn restore(
         &self,
         bucket: Option<&Bucket>,
@@ -413,7 +414,7 @@ impl ObjectMove<'_> {
         Ok(())
     }
 
-    /// A planted fault: commits the new copies before writing their bytes.
+    /// A deliberate bug that tests can enable: commits the new copies before writing their bytes.
     async fn move_early(
         &self,
         batch: Vec<BlobMove>,

@@ -21,7 +21,7 @@ pub(super) fn fingerprint(key: &ObjectKey, version: VersionId) -> u64 {
     xxhash_rust::xxh3::xxh3_64(&[&version.to_bytes(), key.as_str().as_bytes()].concat())
 }
 
-/// The selected versions that other requests have moved since this one.
+/// The selected versions that later requests have redirected to other tiers.
 #[derive(Default)]
 struct Redirected {
     count: u64,
@@ -151,7 +151,7 @@ impl TierTransfer {
         }
     }
 
-    /// Waits until no object of this request is on its way any more.
+    /// Waits until no move of this request is queued.
     async fn wait_for_ranges(
         &self,
         selection: &Selection,

@@ -1,4 +1,4 @@
-//! Compares what a client gets for a key in each region, when it names no version.
+//! Compares the current version of a key in two regions, which is what a GET without a version ID returns.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::ObjectKey;
@@ -54,7 +54,8 @@ impl Comparison<'_> {
                 if facts(&own.entry) != facts(&far.entry) {
                     difference(&own, DifferenceKind::Unequal)
                 } else if let Some(lost) = lost_key {
-                    // The history reports a loss here, which must not prevent a switchover to the intact copy.
+                    // The comparison of the version history reports a local loss, which must not prevent a switchover
+                    // to the intact copy.
                     if lost.kind() == DifferenceKind::UndecryptableHere {
                         return Ok(());
                     }

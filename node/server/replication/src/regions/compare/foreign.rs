@@ -1,5 +1,6 @@
-//! Compares with a foreign store: for each key, the newest version that the rules ask for with what HEAD shows
-//! there. Its lists do not tell what an object is a copy of. Keys that only the store has are not looked at.
+//! Compares a bucket with its destination at a third-party S3 service. For each key, the newest version that the rules
+//! select is compared with a HEAD there, because that service's listings do not identify the replicated version. Keys
+//! that exist only at the destination are ignored.
 
 use futures::{StreamExt, stream};
 use vaultaire_cluster::error::Error;
@@ -69,7 +70,7 @@ impl Comparison<'_> {
         }
     }
 
-    /// `listed` is the newest version that the rules ask for, and `current` the newest of all.
+    /// `listed` is the newest version that the rules select, and `current` the newest of all.
     async fn count_current(
         &self,
         standing: &Standing,
@@ -79,7 +80,7 @@ impl Comparison<'_> {
     ) -> Result<(), Error> {
         let is_same = matches!(standing, Standing::Same | Standing::Itself);
         if listed.entry.id() != current.entry.id() {
-            // An object that no rule asks for was counted when it was listed.
+            // An object that no rule selects was counted when it was listed.
             if !is_object(current) && (is_object(listed) || !is_same) {
                 found.objects.push(self.behind(current, true).await?);
             }
@@ -100,7 +101,7 @@ impl Comparison<'_> {
     ) -> Result<Standing, Error> {
         match async { store.key(&self.far.name, key).await?.head().await }.await {
             Ok(current) => Ok(Standing::of(current.as_ref(), entry)),
-            // The store can have no such key.
+            // The service cannot store a key of this form.
             Err(RegionError::Refused { code, .. })
                 if ["InvalidArgument", "XMinioInvalidObjectName"].contains(&code.as_str()) =>
             {

@@ -1,5 +1,5 @@
-//! Finds gaps in the health checks. While a load balancer cannot reach a node, it sends clients elsewhere,
-//! although the node may notice nothing else.
+//! Detects gaps in the load balancer's health checks. While a load balancer cannot reach a node, it sends clients to
+//! another region, and the gap may be the node's only sign of that.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,7 +19,7 @@ pub struct Checks {
 }
 
 impl Checks {
-    /// Records a check, and returns whether it ends a gap. The first one does.
+    /// Records a check, and returns whether it ends a gap. The first check always does.
     pub fn record(&mut self, now: Instant) -> bool {
         let is_gap = !self.are_arriving(now);
         if let Some(last) = self.last.replace(now) {
@@ -33,7 +33,8 @@ impl Checks {
         self.last.is_some_and(|last| now - last <= self.gap())
     }
 
-    /// The longest interval may have been an outage, so the second longest counts as usual.
+    /// The shortest pause that counts as a gap. The longest recent interval may have been an outage, so the second
+    /// longest counts as usual.
     fn gap(&self) -> Duration {
         let mut intervals = Vec::from(self.intervals.clone());
         intervals.sort();

@@ -1,4 +1,5 @@
-//! Asks the regions that send here what this one lacks.
+//! Asks the regions that replicate to this one (the senders) for their backlog, so that failback knows which writes are
+//! still missing here. If a sender cannot be asked, its stored progress reports (notes) are used.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,40 +17,41 @@ use vaultaire_proto::{Catalog, ClusterId, Consistency, TimeMs};
 use vaultaire_router::sites;
 use vaultaire_storage::region::{Region, RegionError};
 
-/// The errors of a region that runs, and does not accept this region's access key.
+/// The error codes of a region that is running but rejects this region's access key.
 const KEY_REFUSALS: [&str; 3] = ["AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch"];
 
-/// How often, and at which interval, a check looks whether the changes of a site have arrived.
+/// How many times, and at which interval, a check polls for the arrival of a site's changes.
 const CHANGE_LOOKS: usize = 10;
 const CHANGE_PAUSE: Duration = Duration::from_millis(100);
 
-/// What a remote has told.
+/// The result of asking one remote.
 #[derive(Debug)]
 pub enum Report {
-    /// It may be gone for good, so nobody waits for it.
+    /// The remote may be permanently gone, so failback does not wait for it.
     Unreachable,
-    /// It runs, but what this region lacks is unknown, for this reason.
+    /// The remote is running, but its backlog is unknown for the given reason.
     Unknown(String),
     Known(Backlogs),
 }
 
 #[derive(Debug, Default)]
 pub struct Backlogs {
-    /// One for each bucket that it replicates to.
+    /// The lag of each bucket that the sender replicates to.
     pub buckets: Vec<RemoteLag>,
-    /// This region has lost what it had acknowledged, and the sender has not begun the refill yet.
+    /// Whether this region has lost data that it had acknowledged, and the sender has not begun to send it again.
     pub has_lost_data: bool,
-    /// They were read from the sender's notes, since it could not be asked.
+    /// Whether the lags come from the sender's progress reports, because it could not be asked.
     pub are_from_notes: bool,
-    /// The last time by which each of its shards had sent a note. None: that is not needed or known.
+    /// The last time by which all its shards had sent a progress report. `None`: that is not needed or not known.
     pub noted_at: Option<TimeMs>,
-    /// The time since it had a client's request. 0 if that is unknown.
+    /// The time since the sender's last client request. 0 if that is unknown.
     pub idle_ms: u64,
     /// The number of its latest change of identities and settings. 0: it is not a site.
     pub site_sequence: u64,
 }
 
-/// `old_notes` were here before the absence ended, and tell nothing of what was written meanwhile.
+/// Asks one remote. `old_notes` are the progress reports from before the absence ended, which say nothing about the
+/// writes during it.
 pub async fn ask(
     catalog: &dyn Catalog,
     remote: &Remote,
@@ -57,7 +59,7 @@ pub async fn ask(
     old_notes: &[RecoveryPointNote],
 ) -> Result<Report, Error> {
     let answer = region_clients::ask(&**region, RegionRequest::Lag).await;
-    // Read after the answer, these are at least as new as its receipts.
+    // The stored progress reports are read after the response, so they are at least as new as the receipts in it.
     let notes = queries::recovery_point_notes(catalog, Consistency::Linearizable).await?;
     let status = queries::cluster_status(catalog, Consistency::Stale).await?;
 
@@ -87,7 +89,7 @@ pub async fn ask(
             }
         }
         Err(RegionError::Refused { message, .. }) if message == REMOVED_MESSAGE => {
-            // A remote can outlast the membership, if a rule names it.
+            // A remote can outlive the site membership, if a rule names it.
             let membership = sites::members(catalog).await?.membership;
             if membership.is_none_or(|own| own.access_key != remote.access_key) {
                 return Ok(Report::Unreachable);
@@ -131,7 +133,8 @@ pub async fn lacks_changes(
     Ok(true)
 }
 
-/// A restored region lacks whatever its senders wrote after the backup, until an operator decides otherwise.
+/// The report for an unreachable remote. A restored region is assumed to lack its senders' writes since the backup,
+/// until an operator decides otherwise.
 fn unreachable(remote: &Remote, status: &ClusterStatus) -> Report {
     if !remote.is_paused_by_restore(status) {
         return Report::Unreachable;
@@ -144,7 +147,7 @@ fn unreachable(remote: &Remote, status: &ClusterStatus) -> Report {
     ))
 }
 
-/// The backlogs of a sender, once each of its shards has sent a new note.
+/// The backlogs of a sender, once each of its shards has sent a new progress report.
 async fn from_notes(
     catalog: &dyn Catalog,
     remote: &Remote,

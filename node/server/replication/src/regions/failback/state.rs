@@ -1,4 +1,6 @@
-//! Decides on failback from health checks and from the answers of other regions. It does no IO.
+//! The state machine of failback. It decides from health checks and from the reports of other regions whether this
+//! region is ready for clients, and does no I/O. An *absence* is a period in which clients may have written elsewhere,
+//! and a *sender* is a region that replicates to this one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,21 +15,21 @@ use vaultaire_storage::region::Region;
 use super::Return;
 use super::checks::Checks;
 
-/// Load balancers have switched by then.
+/// How long requests wait for other regions after this one becomes ready. Load balancers have switched by then.
 const RETURN: Duration = Duration::from_secs(20);
-/// A bucket is stalled if its sender has reported a problem for so long.
+/// A bucket is stalled if its sender has reported a problem for this long.
 const STALLED_AFTER: Duration = Duration::from_secs(10);
-/// A node without a request for so long has no clients to lose.
+/// A node without a request for this long is assumed to have no clients.
 const UNUSED_AFTER_MS: u64 = 10_000;
 /// How often a ready node asks the other regions: while all is well, and while it waits for one.
 const LOOK_CALM: Duration = Duration::from_secs(5);
 const LOOK_ALERT: Duration = Duration::from_secs(1);
-/// An older release answers every query with an error, which its operators may be alerted to.
+/// A sender with an older release is asked rarely: it answers every query with an error, which may alert its operators.
 const LOOK_OLDER: Duration = Duration::from_secs(10 * 60);
-/// So many lagging buckets are named in the answer to a health check.
+/// The most lagging buckets that the response to a health check names.
 const NAMED_MAX: usize = 5;
 
-/// What one round of queries has found.
+/// The results of one round of queries to the other regions.
 #[derive(Debug, Default)]
 pub struct Observation {
     pub senders: Vec<Sender>,
@@ -49,7 +51,7 @@ pub struct Sender {
     pub unknown: Option<String>,
     pub has_lost_data: bool,
     pub is_from_notes: bool,
-    /// The time since it had a client's request.
+    /// The time since the sender's last client request.
     pub idle_ms: u64,
     pub lagging: Vec<Lagging>,
 }
@@ -70,7 +72,7 @@ enum Phase {
     Away {
         why: String,
     },
-    /// No load balancer has been told yet.
+    /// This region has caught up, but no health check has reported that yet.
     CaughtUp(Arc<Return>),
     Returning {
         until: Instant,
@@ -96,7 +98,7 @@ pub struct State {
     /// When a health check was last answered with 200.
     last_ready: Option<Instant>,
     next_look: Option<Instant>,
-    /// The notes at the first observation of an absence.
+    /// The senders' progress reports, as of the first observation of an absence.
     old_notes: Option<Vec<RecoveryPointNote>>,
     /// Whether each remote was reachable at the last observation.
     reachable: BTreeMap<String, bool>,
@@ -107,7 +109,7 @@ pub struct State {
     recovering_from: BTreeSet<String>,
     /// The stalled buckets that the last absence did not wait for, each with its description.
     held: BTreeMap<BucketName, String>,
-    /// As last observed.
+    /// The last observed reason why another site has removed this one.
     removal: Option<String>,
 }
 
@@ -149,7 +151,7 @@ impl State {
         self.last_ready.map(|at| u64::try_from((now - at).as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// Records a client's request, and returns what it has to wait for.
+    /// Records a client's request, and returns the wait that applies to it while clients return.
     pub fn record_request(&mut self, bucket: &BucketName, now: Instant) -> Option<Arc<Return>> {
         self.last_request = Some(now);
         match &self.phase {
@@ -160,7 +162,8 @@ impl State {
         }
     }
 
-    /// A stray request to a region that is still catching up does not mean that the clients are there.
+    /// The idle time to report to other regions. A stray request during catch-up does not mean that the clients are
+    /// here.
     pub fn reported_idle_ms(&self, now: Instant) -> u64 {
         if matches!(self.phase, Phase::Away { .. }) { u64::MAX } else { self.idle_ms(now) }
     }
@@ -179,7 +182,7 @@ impl State {
         held.cloned().chain(self.removal.clone()).collect()
     }
 
-    /// Whether a load balancer sends clients here. A single check by hand must not make a bucket unreadable.
+    /// Whether a load balancer sends clients here. A single manual check must not make a bucket unreadable.
     fn has_failed_back(&self, now: Instant) -> bool {
         matches!(self.phase, Phase::Returning { .. } | Phase::Home) && self.checks.are_arriving(now)
     }
@@ -249,16 +252,16 @@ impl State {
         }
     }
 
-    /// Whether this region lacks what a sender had delivered. A refill alone may be that of one recreated
-    /// bucket, unless the remote is being added to a running cluster, as after a rebuild.
+    /// Whether this region has lost data that a sender had delivered. That the sender is resending versions may only
+    /// mean one re-created bucket, unless the remote is being added to a running cluster, as after a rebuild.
     fn shows_loss(&self, sender: &Sender, is_empty: bool) -> bool {
         let is_new = self.next_look.is_some() && !self.reachable.contains_key(&sender.name);
         let is_refilling = sender.lagging.iter().any(|one| one.is_refilling);
         sender.has_lost_data && !sender.lagging.is_empty() || is_refilling && (is_new || is_empty)
     }
 
-    /// Whether a sender is back with a backlog, and the clients were there. This finds an outage during
-    /// which health checks from within the site went on.
+    /// Whether a sender is reachable again with a backlog, and the clients were there. This detects an outage during
+    /// which health checks from within the site continued.
     fn shows_missed_outage(&self, sender: &Sender, now: Instant) -> bool {
         let was_unreachable = self.reachable.get(&sender.name) == Some(&false);
         let were_clients_there = self.idle_ms(now) >= UNUSED_AFTER_MS.max(sender.idle_ms);

@@ -1,4 +1,4 @@
-//! Tells an operator what the rules of a link do not replicate.
+//! Describes for an operator which objects and changes the replication rules for one destination do not replicate.
 
 use vaultaire_proto::LinkId;
 use vaultaire_proto::row::replication::ReplicationRule;

@@ -1,13 +1,13 @@
-//! Sends to an S3 service of another maker, which takes what arrives last for the newest. So a row does not
-//! send its own version: it is done once its key has that version there, or a later one. The row of
-//! a removal takes the key back to the version that remains.
+//! Replicates to a third-party S3 service, where the last write to arrive becomes current. A backlog row therefore need
+//! not send its own version: it is complete once the destination has that version or a later one. The row of a removal
+//! reverts the key to the version that remains.
 //!
-//! These keep an older version from landing above a newer one, and a repeat from landing at all:
+//! These rules keep an older version from overwriting a newer one, and a retry from writing a duplicate:
 //!
-//! 1. One row of a key is worked on at a time. It asks with HEAD, and then sends the newest version that goes.
+//! 1. One row per key is processed at a time. It makes a HEAD request, and then sends the newest eligible version.
 //! 2. A write is conditional on what HEAD has shown, where the store can do that.
-//! 3. Its last bytes leave only after a majority has confirmed that this node leads the shard.
-//! 4. A write that got no answer, or that a former leader may have sent, is given time to land.
+//! 3. Its last bytes are sent only after a quorum has confirmed that this node leads the shard.
+//! 4. A write that got no answer, or that a former leader may have sent, is given time to take effect.
 
 mod content_md5;
 mod step;
@@ -39,26 +39,27 @@ use self::step::{Change, Step};
 use super::{PARTS_AT_ONCE, Transfer};
 use crate::regions::board::{Job, Parcel, TransferOutcome};
 
-/// How long a write may take to land after its last byte has left.
+/// How long a write may take to take effect after its last byte was sent.
 const LANDING: Duration = Duration::from_secs(5);
-/// A row waits so long for another one of its key. Then it leaves its place to other keys.
+/// A row waits this long for another row of its key, and then yields to other keys.
 const TURN_MAX: Duration = Duration::from_secs(2);
-/// How long a replica waits for the region that wrote it.
+/// How long the row of a replica waits, so that the region that wrote the version can send it first.
 const HEAD_START: Duration = Duration::from_secs(2);
-/// A write is refused because the key has changed, is refused for its condition as such, and goes without one.
+/// Enough for a write that fails because the key has changed, then because conditions are unsupported, and is finally
+/// sent unconditionally.
 const ATTEMPTS_MAX: usize = 3;
 
-/// The newest version that a key is known to have reached there.
+/// A key's lock, with the newest version that the destination is known to have.
 type Turn = tokio::sync::Mutex<Option<VersionId>>;
 
-/// What the rows of a link must know of each other.
+/// The state that the transfers of one link (a bucket and one destination) share.
 #[derive(Debug)]
 pub struct WriteOrder {
     pub link: LinkId,
     leader: Leader,
-    /// Until then a write of a former sender may land.
+    /// Until this time, a write of a former sender may still take effect.
     quiet_at: Instant,
-    /// Of the keys that rows are being sent for.
+    /// The locks of the keys that are being sent.
     turns: Mutex<BTreeMap<ObjectKey, Weak<Turn>>>,
 }
 
@@ -76,7 +77,7 @@ enum Setback {
     There(RegionError),
 }
 
-/// One row on its way.
+/// The transfer of one backlog row.
 struct Errand<'a> {
     transfer: &'a Transfer,
     parcel: &'a Parcel,
@@ -87,7 +88,7 @@ struct Errand<'a> {
 impl WriteOrder {
     pub fn new(context: &WorkerContext, shard: GroupId, link: &Link) -> Self {
         let (proposer, leads) = (context.proposer.clone(), Arc::clone(&context.leads));
-        // A row stays until its write is known to have landed.
+        // A row stays until its write is known to have taken effect.
         let has_rows = link.new.count + link.existing.count + link.failed.count > 0;
         Self {
             link: link.id,
@@ -107,7 +108,7 @@ impl WriteOrder {
 }
 
 impl Leader {
-    /// After a linearizable read, this node knows who leads.
+    /// Confirms with a linearizable read that this node still leads the shard.
     async fn confirm(&self) -> Result<(), String> {
         let read = queries::shard_bucket(
             self.proposer.catalog(),
@@ -121,7 +122,7 @@ impl Leader {
             .ok_or_else(|| "another node has taken over sending".to_owned())
     }
 
-    /// Holds the last chunk back until the lead is confirmed: the others may have taken hours.
+    /// Holds back the last chunk until the leadership is confirmed, since the earlier chunks may have taken hours.
     fn guard(&self, Payload { size_bytes, stream }: Payload) -> Payload {
         let (leader, mut left_bytes) = (self.clone(), size_bytes);
         let guarded = stream.and_then(move |chunk| {
@@ -203,11 +204,11 @@ impl Transfer {
         if row.removal.is_some() {
             *reached = None;
         }
-        // A lifecycle rule stays in its region. After an undelete, the shard queues the uncovered version.
+        // Lifecycle expirations are not replicated. After an undelete, the shard queues the uncovered version.
         if matches!(row.removal, Some(Removal::Expired | Removal::Cleared | Removal::Undeleted)) {
             return Ok(());
         }
-        // So a key that is written all the time takes one transfer for many rows.
+        // A newer version was already sent, so a frequently written key needs one transfer for many rows.
         if *reached > Some(row.version) {
             return Ok(());
         }
@@ -235,8 +236,8 @@ impl Transfer {
         Ok(())
     }
 
-    /// Stores have many codes of their own. What is not known to be about the bucket or the moment parks one
-    /// version, so that it holds up no other.
+    /// Classifies an error. Services have many codes of their own, so one that is not known to be transient or to
+    /// affect the whole bucket fails only this version, and delays no other.
     fn foreign_outcome(&self, error: RegionError) -> TransferOutcome {
         let RegionError::Refused { code, .. } = &error else { return self.outcome(error) };
         let kind = match code.as_str() {
@@ -264,9 +265,9 @@ impl Transfer {
 }
 
 impl Errand<'_> {
-    /// Returns the version that the key has reached there. None: that is not known.
+    /// Returns the version that the destination has for the key afterwards. `None`: that is not known.
     async fn bring_up_to_date(&self) -> Result<Option<VersionId>, Setback> {
-        // What HEAD had shown before a write that was refused for its condition, and the code of that.
+        // After a write failed its condition: the result of the preceding HEAD, and the error code.
         let mut refused: Option<(Option<RemoteObject>, String)> = None;
         for _ in 0..ATTEMPTS_MAX {
             let current = self.far.head().await?;
@@ -285,7 +286,7 @@ impl Errand<'_> {
                 Change::Put(_) => known.conditional_writes,
                 Change::AddMarker => known.conditional_deletes,
             };
-            // If the key has not changed, the store has refused a condition that held.
+            // If the key has not changed, the service has rejected a condition that was true.
             let needless =
                 refused.take().filter(|(before, _)| *before == current).map(|(_, code)| code);
             let is_conditional = needless.is_none() && takes_conditions != Support::No;
@@ -322,7 +323,7 @@ impl Errand<'_> {
         .into())
     }
 
-    /// Only an upload that was cut is worth going on with.
+    /// Cleans up after a failure. A multipart upload is kept for resumption only if it was interrupted.
     async fn after(&self, setback: Setback) -> Setback {
         match &setback {
             Setback::There(RegionError::Unreachable(_) | RegionError::Garbled(_)) => {
@@ -335,7 +336,7 @@ impl Errand<'_> {
         setback
     }
 
-    /// New tags and locks are for the current object alone, and bring nothing back.
+    /// Replicates changed tags and locks. They apply only to the current object, and never revive one.
     async fn update_attributes(&self) -> Result<(), Setback> {
         let current = self.far.head().await?;
         match self.transfer.find(&self.parcel.row, false).await? {

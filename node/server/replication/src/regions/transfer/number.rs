@@ -1,5 +1,6 @@
-//! The number under which a version is sent. The destination keeps the highest one, and a sender that
-//! never gave it out knows that it was rolled back. So the number must be newer than all that is sent with it.
+//! Chooses the sequence number with which a version is replicated. The destination keeps the highest number, and a
+//! sender that never issued it knows that it was rolled back. So the number must be newer than every change sent with
+//! it.
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_proto::catalog::queries;
@@ -11,7 +12,7 @@ use vaultaire_proto::{
 
 use crate::regions::board::Parcel;
 
-/// That of the row, unless tags or locks changed after the row got it.
+/// Returns the backlog row's number, or a new one if tags or locks have changed since the row was numbered.
 pub async fn of(
     proposer: &Proposer,
     (bucket, link): (BucketId, LinkId),
@@ -22,7 +23,7 @@ pub async fn of(
         return Ok(row.number);
     }
 
-    // The parcel is older than the entry, so its revision may be too.
+    // The row was read before the version, so its revision may be outdated.
     let catalog = proposer.catalog();
     let shard = shard_of(bucket, &row.key, catalog.cluster().shards);
     let page =

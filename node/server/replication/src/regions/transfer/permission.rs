@@ -1,5 +1,5 @@
-//! Applies the policies that limit a client's rule. The backlog belongs to a link, so each change is judged by
-//! the rules that select it now.
+//! Enforces the access policies that limit replication rules set by S3 clients. The backlog belongs to a destination
+//! and not to a rule, so each change is authorized by the rules that select it now.
 
 use vaultaire_proto::catalog::{CatalogError, queries};
 use vaultaire_proto::object::VersionEntry;
@@ -20,7 +20,7 @@ pub(super) enum Authority {
 }
 
 impl Authority {
-    /// Only a client's rule has a document.
+    /// Only a rule that a client has set has an XML document.
     fn of(rule: &ReplicationRule) -> Self {
         match (rule.xml.is_empty(), rule.is_delegated) {
             (true, _) => Self::Operator,
@@ -50,7 +50,7 @@ impl Authority {
             !is_withheld && (rule.sends_existing || !may_be_existing || rule.is_of_site())
         };
 
-        // A disabled rule still sends its backlog, but lends nothing to an enabled one.
+        // A disabled rule still sends its backlog, but its authority does not count if an enabled rule matches.
         let sending = matching().filter(sends).map(|rule| (rule.is_enabled, Self::of(rule)));
         sending.max().map_or(Self::Owner, |(_, authority)| authority)
     }

@@ -68,7 +68,8 @@ impl Transfer {
         Ok(row.await?.is_some_and(|row| row.rules.is_mirrored))
     }
 
-    /// This node's rows are at least as new as the row that it has read.
+    /// Reads the version's tombstone. The local catalog is at least as new as the backlog row, so a stale read
+    /// suffices.
     async fn tombstone(&self, row: &Unsent) -> Result<Option<Tombstone>, CatalogError> {
         let catalog = self.proposer.catalog();
         let shard = shard_of(self.bucket, &row.key, catalog.cluster().shards);

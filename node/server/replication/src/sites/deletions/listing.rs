@@ -1,4 +1,5 @@
-//! Lists the deletions and the current objects of this site's copy of a bucket.
+//! Lists the deletions and the current objects of this site's copy of a bucket, so that `deletions` can compare them
+//! with another site's before the copies are combined.
 
 use std::collections::BTreeMap;
 
@@ -136,8 +137,8 @@ async fn markers(
     Ok(SiteAnswer::Deleted { deletions, next: Some(next) })
 }
 
-/// The links that deliver to the copy at the site `to` whether or not the copies are combined. If the bucket
-/// has the rule of a site, the other copy is a kept one, which refuses all replicas.
+/// The replication links that deliver to the copy at the site `to` whether or not the copies are combined. If the
+/// bucket has a site replication rule, the other copy was kept after a deletion, and refuses all replicas.
 async fn working_links(
     ctx: &ReplicationContext,
     bucket: &Bucket,

@@ -1,5 +1,6 @@
-//! Destroys deleted versions once their time for recovery has passed, and forgets deleted buckets that
-//! have none left. The versions that were deleted only with their bucket are reported instead.
+//! Permanently removes the deleted versions in recovery areas (where mirrored buckets keep them) once their recovery
+//! period has passed, and removes deleted buckets that have none left. Versions that were deleted only with their
+//! bucket are reported instead.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +28,7 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// A review of the deleted buckets is followed by a pause of this many times its duration.
 const PAUSE_FACTOR: u32 = 20;
 
-/// Expiration lists every recovery area.
+/// Expiration runs rarely, because it lists every recovery area.
 const EXPIRATION_PAUSE: Duration = Duration::from_secs(3600);
 
 pub async fn run(proposer: Proposer, metrics: Arc<Metrics>) {
@@ -56,7 +57,7 @@ pub async fn run(proposer: Proposer, metrics: Arc<Metrics>) {
 async fn review_buckets(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
     let mut problems = Vec::new();
 
-    // Until a bucket is settled, some shard may still accept writes.
+    // Until all shards have applied a bucket's deletion, some may still accept writes.
     let mut deleted = queries::deleted_buckets(proposer.catalog(), STALE).await?;
     deleted.retain(|bucket| bucket.settled);
 

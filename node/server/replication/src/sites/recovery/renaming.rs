@@ -1,4 +1,5 @@
-//! Refuses a new name for a deleted bucket if that would end a restriction of some identity.
+//! Refuses to recover a deleted bucket under a new name if a policy that restricts some identity would then no longer
+//! apply to it.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;

@@ -1,4 +1,4 @@
-//! The MD5 with which another store verifies an upload.
+//! Provides the `Content-MD5` with which a third-party S3 service verifies a replicated object or part.
 
 use futures::TryStreamExt;
 use vaultaire_proto::ObjectKey;

@@ -1,4 +1,5 @@
-//! Decides what a row has to write, from the key's versions here and its current object at the store.
+//! Decides what a replication backlog row must write to a third-party S3 service, from the key's local versions and its
+//! current object at that service.
 
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::shard_of;
@@ -13,22 +14,22 @@ use crate::regions::board::TransferOutcome;
 use crate::regions::newest::Search;
 
 pub(super) enum Step {
-    /// Nothing is to be written. The key has reached this version there, if that is known.
+    /// Nothing needs to be written. Holds the version that the destination has, if that is known.
     Done(Option<VersionId>),
-    /// The key reaches this version by a write.
+    /// A write is needed, after which the destination has this version.
     Write(Option<VersionId>, Change),
     /// The version that was chosen has been removed meanwhile.
     Repeat,
 }
 
 pub(super) enum Change {
-    /// A version, with the row as it would be for that version.
+    /// Uploads a version. The backlog row is adjusted to that version.
     Put(Box<(Unsent, Version)>),
     AddMarker,
 }
 
 impl Errand<'_> {
-    /// For the row of a version or a delete marker.
+    /// The step for the row of a version or a delete marker.
     pub(super) async fn step_forward(
         &self,
         current: Option<&RemoteObject>,
@@ -59,8 +60,8 @@ impl Errand<'_> {
         Err(TransferOutcome::Refused(format!("{} has {why}", self.transfer.remote)).into())
     }
 
-    /// For the row of a removal. If the store serves a version that a client has erased here, the version
-    /// that remains is written above it. The erased one stays there as a noncurrent version.
+    /// The step for the row of a removal. If the destination serves a version that a client has permanently deleted
+    /// here, the remaining version is written over it. The deleted one stays there as a noncurrent version.
     pub(super) async fn step_back(&self, current: Option<&RemoteObject>) -> Result<Step, Setback> {
         let serves_erased = self.is_erased(current).await?;
 
@@ -68,7 +69,7 @@ impl Errand<'_> {
             match self.transfer.find(&row, true).await? {
                 None => return Ok(Step::Repeat),
                 Some(entry @ VersionEntry::Object(_)) => {
-                    // The erased version may have been waiting to end a deletion there.
+                    // The destination may still show a deletion that the removed version would have superseded.
                     let is_uncovered = row.version < self.parcel.row.version;
                     let is_missing = Standing::of(current, &entry) == Standing::Behind;
                     if serves_erased || is_uncovered && is_missing {
