@@ -42,14 +42,14 @@ use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::error::Error;
 use crate::live::compared::Rules;
-use crate::live::day::{BucketRules, Day, WayUp};
+use crate::live::day::{BucketRules, CopyBack, Day};
 use crate::live::placed::{Place, during, now};
 use crate::live::proposals::{Proposal, Proposals};
 use crate::live::savings::{MOVES_MAX, Savings};
 use crate::live::terms::Terms;
 use crate::live::totals::{MovedVersion, Stock, Totals};
 use crate::logs::{ObjectName, Renewal};
-use crate::model::forecaster::{Learnt, Training};
+use crate::model::forecaster::{TrainedForecaster, Training};
 use crate::model::{self, train, weights};
 use crate::objects::forecasts::{Forecaster, Object, Subject};
 use crate::objects::hazards::Forecast;
@@ -91,10 +91,11 @@ pub fn plan(day: &Day<'_>, progress: &Progress) -> Result<Planned, Error> {
     // Training uses only what happened before its window begins, so this window begins now.
     let known = Window { from_s: day.now_s, until_s: day.now_s };
     let training = Training { seed: day.seed, given: day.model.clone(), train: &train::train };
-    let forecaster =
-        (day.now_s >= decides_s).then(|| Learnt::new(day.objects, known, training, progress));
+    let forecaster = (day.now_s >= decides_s)
+        .then(|| TrainedForecaster::new(day.objects, known, training, progress));
     let forecaster = forecaster.transpose()?;
-    let trained = forecaster.as_ref().and_then(Learnt::last).filter(|_| day.model.is_none());
+    let trained =
+        forecaster.as_ref().and_then(TrainedForecaster::last).filter(|_| day.model.is_none());
     let (ticks, books) = (history::ticks(day.book, window), day.books());
     let task = Task {
         day,
@@ -136,7 +137,7 @@ struct Task<'a> {
     ticks: &'a Ticks,
     decides_s: u64,
     /// None: the log is too short for forecasts.
-    forecaster: Option<&'a Learnt>,
+    forecaster: Option<&'a TrainedForecaster>,
     /// The tiering settings of each bucket of the log. None: it is not tiered.
     buckets: Vec<Option<&'a BucketRules>>,
     /// The price book for each set of pricing terms, such as the number of copies, that these buckets have.
@@ -381,9 +382,9 @@ impl<'a> Task<'a> {
             None => Proposal::new(view)?,
             // An adopted object that another client put into a colder class is not moved to a warmer one.
             Some(_) if place.tier != self.day.book.hot && !has_moved => {
-                in_place::proposal(view, WayUp::Closed)?
+                in_place::proposal(view, CopyBack::Closed)?
             }
-            Some(way_up) => in_place::proposal(view, way_up)?,
+            Some(copy_back) => in_place::proposal(view, copy_back)?,
         };
         let bucket = || self.day.objects.buckets()[object.bucket as usize].clone();
 

@@ -42,7 +42,7 @@ pub fn first_forecast_s(first_s: u64) -> u64 {
 /// A trained model: an ensemble of networks, or another one to compare with it.
 pub trait Model: Send + Sync {
     /// For each member of the ensemble, the probability of every output for each row of features.
-    fn voices(&self, seen: &[f32]) -> Result<Vec<Vec<f32>>, Error>;
+    fn member_predictions(&self, seen: &[f32]) -> Result<Vec<Vec<f32>>, Error>;
 }
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ pub struct Situation<'a> {
     pub allowed: &'a [usize],
     pub size_bytes: u64,
     /// None: the object is new.
-    pub seat: Option<Seat>,
+    pub seat: Option<CurrentTier>,
     pub forecast: &'a Forecast,
     /// Whether restored copies may be renewed. Records of former releases were planned without.
     pub renews: bool,
@@ -49,7 +49,7 @@ pub struct Situation<'a> {
 
 /// The present tier of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seat {
+pub struct CurrentTier {
     pub tier: usize,
     /// The rest of the minimum storage duration, in half days.
     pub duration_left: i64,

@@ -99,7 +99,7 @@ pub enum Operation {
         change: BucketChange,
     },
     /// Begins a new round in which the quotas of a bucket and its owner are divided among the shards.
-    BeginSharing {
+    BeginQuotaRound {
         bucket: BucketId,
     },
     /// Replaces a bucket's tags.
@@ -355,11 +355,11 @@ pub enum Operation {
     KeepForBackups {
         kept_ms: u64,
     },
-    /// Resumes the deletions that `KeepUnknown` or a recovery has suspended.
-    LetUnknownGo,
-    /// Suspends deletions until `LetUnknownGo`. The catalog was rolled back, so backends may hold objects that it
+    /// Resumes the deletions that `RequireReconciliation` or a recovery has suspended.
+    EndReconciliation,
+    /// Suspends deletions until `EndReconciliation`. The catalog was rolled back, so backends may hold objects that it
     /// does not know.
-    KeepUnknown,
+    RequireReconciliation,
     /// Advances the cluster's time to a confirmed value. `since` is the time of the last known change, from which the
     /// cluster's time continued after the start.
     ConfirmTime {

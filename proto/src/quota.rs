@@ -64,7 +64,7 @@ async fn share_once(
     bucket: BucketId,
     needed: Option<NeededRoom>,
 ) -> Result<Room, CatalogError> {
-    let begin = repeatable(GroupId::CONTROL, Operation::BeginSharing { bucket });
+    let begin = repeatable(GroupId::CONTROL, Operation::BeginQuotaRound { bucket });
     let (round, user, buckets) = match catalog.commit(begin).await? {
         Response::Sharing { round, user, buckets } => (round, user, buckets),
         Response::Rejected(Rejection::NoSuchBucket) => return Ok(Room::Made),

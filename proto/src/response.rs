@@ -48,7 +48,7 @@ pub enum Response {
     RestoreRequested {
         was_readable: bool,
     },
-    /// `BeginSharing`: the new round, and the quotas to divide among the shards.
+    /// `BeginQuotaRound`: the new round, and the quotas to divide among the shards.
     Sharing {
         round: u64,
         /// The owner's quota for all these buckets together.

@@ -208,7 +208,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
 
         Operation::CreateBucket(new) => bucket::create(context, new),
         Operation::ChangeBucket { bucket, change } => bucket::change(context, *bucket, change),
-        Operation::BeginSharing { bucket } => quota::begin_sharing(context, *bucket),
+        Operation::BeginQuotaRound { bucket } => quota::begin_quota_round(context, *bucket),
         Operation::SetBucketTags { bucket, tags } => {
             bucket::set_extras(context, *bucket, |extras| extras.tags.clone_from(tags))
         }
@@ -325,9 +325,9 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
         Operation::KeepForBackups { kept_ms } => {
             Ok(cluster_status::keep_for_backups(context, *kept_ms))
         }
-        Operation::LetUnknownGo => Ok(cluster_status::let_unknown_go(context)),
-        Operation::KeepUnknown => {
-            cluster_status::keep_unknown(context);
+        Operation::EndReconciliation => Ok(cluster_status::end_reconciliation(context)),
+        Operation::RequireReconciliation => {
+            cluster_status::require_reconciliation(context);
             Ok(Response::Done)
         }
         Operation::ConfirmTime { since, now } => {

@@ -119,7 +119,7 @@ impl Epochs {
     /// Makes keys record the last entry that this node has applied, so that the keys of parts and moves also
     /// reveal a rollback. A later entry would not do: the others commit without this node, and after a
     /// crash it would take its shorter log for one that was rolled back.
-    pub fn stay_within(&self, log: impl OwnLog + 'static) {
+    pub fn set_own_log(&self, log: impl OwnLog + 'static) {
         self.own_log.get_or_init(|| Box::new(log));
     }
 

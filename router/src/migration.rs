@@ -150,7 +150,11 @@ impl MigratingBucket {
     }
 
     /// Commits an observation to the key's shard. Returns whether the shard has accepted it.
-    pub async fn tell(&self, observation: &Observation, occasion: Occasion) -> Result<bool, Error> {
+    pub async fn commit_observation(
+        &self,
+        observation: &Observation,
+        occasion: Occasion,
+    ) -> Result<bool, Error> {
         let change = OriginalChange::Observation {
             head: observation.head.as_ref().map(|head| head.id),
             revision: observation.pending_write_back.as_ref().map(|row| row.revision),
@@ -166,7 +170,7 @@ impl MigratingBucket {
             let seen = self.look_at_versions(key, None).await?;
             return self.compare_versions(&seen, occasion).await;
         }
-        self.tell(&self.look(key).await?, occasion).await
+        self.commit_observation(&self.look(key).await?, occasion).await
     }
 
     /// Updates the rows of a key that a node may have written. False: other writes were faster each time.

@@ -10,7 +10,7 @@ use vaultaire_tests::cluster::{BUCKET, Cluster};
 
 use crate::disk::blobs_below;
 use crate::objects::{assert_verified, get, put, put_parts};
-use crate::successions::{let_unknown_go, passphrase, text};
+use crate::successions::{end_reconciliation, passphrase, text};
 
 /// All files below a folder of a disk.
 fn files(cluster: &Cluster, folder: &str) -> Vec<PathBuf> {
@@ -105,7 +105,7 @@ async fn what_moved_after_a_backup_is_rollback_and_what_came_later_on_request() 
     let again = cluster.run_cli(1, &["catalog", "take-back", &later]);
     assert_eq!((&again["objects"], &again["left_out"]), (&0.into(), &1.into()), "{again}");
     assert_eq!(get(&cluster, 1, "later/report.txt").await, b"of tomorrow");
-    let_unknown_go(&cluster);
+    end_reconciliation(&cluster);
     assert_verified(&cluster, 1);
 }
 

@@ -74,7 +74,7 @@ fn join_again(cluster: &mut Cluster, number: usize) {
 }
 
 /// Deletions wait until an operator has let go what no row knows.
-pub fn let_unknown_go(cluster: &Cluster) -> Value {
+pub fn end_reconciliation(cluster: &Cluster) -> Value {
     let found = reconcile(cluster);
     assert_eq!(cluster.run_cli(1, &["info"])["deletions_paused_since_ms"], Value::Null);
     found
@@ -154,7 +154,7 @@ async fn one_survivor_goes_on_and_those_that_come_back_serve_nothing() {
     let nodes: Vec<String> =
         cluster.members(1).iter().map(|member| member["node"].to_string()).collect();
     assert_eq!(nodes, ["\"1\"", "\"2\"", "\"3\"", "\"1001\"", "\"1002\""]);
-    let_unknown_go(&cluster);
+    end_reconciliation(&cluster);
     assert_verified(&cluster, 1);
 }
 

@@ -227,7 +227,7 @@ impl Node {
                 let who = (self.id, life);
                 let rot = Arc::clone(&self.world.rot);
                 let gateway = Gateway::new(who, &catalog, Arc::clone(&clock) as _, registry, rot);
-                gateway.epochs.stay_within(rollback::AppliedEntries::of(&groups));
+                gateway.epochs.set_own_log(rollback::AppliedEntries::of(&groups));
                 let workers = NodeWorkers::new(self.id, proposer);
                 let s3 = self.s3_service(&catalog, &workers, &gateway);
                 let ready = Arc::new(RunningNode {

@@ -75,7 +75,7 @@ impl Site {
     }
 
     /// Lets the bytes go that no row knows, and deletions begin again.
-    pub async fn let_unknown_go(&self) -> Result<(), Error> {
+    pub async fn end_reconciliation(&self) -> Result<(), Error> {
         let found = self.reconcile().await?;
         if found["deletions_wait"] == true || found["unknown"] != 0 {
             let unknown = found["unknown"].to_string();

@@ -7,8 +7,8 @@ use std::ops::{Add, Sub};
 
 use vaultaire_proto::prices::Book;
 
-use crate::advice::forecast::{self, Fate, MONTHS, acts_days};
-use crate::advice::habits::{Habits, Like};
+use crate::advice::forecast::{self, MONTHS, RuleEffects, acts_days};
+use crate::advice::habits::{ForecastBasis, Habits};
 use crate::advice::tree::Folder;
 use crate::advice::usage::{Group, PARTS, Period, SIZES_BYTES, Usage};
 use crate::lifecycle::{Lifecycle, Transition};
@@ -44,7 +44,7 @@ pub struct Subject<'a> {
     /// The additional reads per object and day that are assumed as a safety margin.
     doubted_reads: f64,
     habits: [Habits; 2],
-    present: Fate,
+    present: RuleEffects,
 }
 
 impl Worth {
@@ -85,10 +85,14 @@ impl<'a> Evidence<'a> {
     ) -> impl Iterator<Item = Subject<'a>> {
         let (oldest_days, retention_days) =
             (folder.usage.oldest_days(), folder.usage.retention_days(self.period));
-        let doubted_reads =
-            folder.unrest.max(DOUBTED_READS / self.period.days().max(DOUBTED_DAYS_MIN));
-        let likes =
-            if self.has_log() { [Like::Earlier, Like::Part(PARTS - 1)] } else { [Like::Unread; 2] };
+        let doubted_reads = folder
+            .read_rate_variation
+            .max(DOUBTED_READS / self.period.days().max(DOUBTED_DAYS_MIN));
+        let likes = if self.has_log() {
+            [ForecastBasis::Earlier, ForecastBasis::Part(PARTS - 1)]
+        } else {
+            [ForecastBasis::Unread; 2]
+        };
         folder.usage.groups.iter().map(move |(group, usage)| {
             let habits = likes.map(|like| Habits::of(usage, self.period, like));
             let mut present = fate(self.book, (rules, group), |_| true, rules.archives_small);
@@ -113,29 +117,29 @@ fn fate(
     (rules, group): (&Lifecycle, &Group),
     moves: impl Fn(usize) -> bool,
     archives_small: bool,
-) -> Fate {
+) -> RuleEffects {
     let rules = || group.rules.iter().map(|place| &rules.rules[*place]);
     let moving = rules().filter(|rule| moves(rule.origin));
     let transitions = moving
         .flat_map(|rule| rule.transitions_for(book, SIZES_BYTES[group.sizes], archives_small));
     let mut transitions: Vec<Transition> = transitions.collect();
     transitions.sort_unstable();
-    Fate { transitions, expires_days: rules().filter_map(|rule| rule.expires_days).min() }
+    RuleEffects { transitions, expires_days: rules().filter_map(|rule| rule.expires_days).min() }
 }
 
 impl Subject<'_> {
-    pub fn present(&self) -> &Fate {
+    pub fn present(&self) -> &RuleEffects {
         &self.present
     }
 
     /// The group's transitions and expiry under a new rule file, which moves small objects only if a rule names their
     /// size.
-    pub fn fate(&self, dropped: &BTreeSet<usize>, added: &[Transition]) -> Fate {
+    pub fn fate(&self, dropped: &BTreeSet<usize>, added: &[Transition]) -> RuleEffects {
         let kept = |origin| !dropped.contains(&origin);
         let mut fate = fate(self.evidence.book, (self.rules, self.group), kept, false);
         fate.transitions.extend(added);
         fate.transitions.sort_unstable();
-        Fate { expires_days: self.present.expires_days, ..fate }
+        RuleEffects { expires_days: self.present.expires_days, ..fate }
     }
 
     /// The indexes, in their file, of the current rules that move the group's objects.
@@ -144,31 +148,31 @@ impl Subject<'_> {
         rules.filter(|rule| !rule.transitions.is_empty()).map(|rule| rule.origin)
     }
 
-    pub fn year(&self, like: Like, fate: &Fate) -> forecast::Year {
+    pub fn year(&self, like: ForecastBasis, fate: &RuleEffects) -> forecast::Year {
         let habits = Habits::of(self.usage, self.evidence.period, like);
         forecast::year(self.evidence.book, (self.usage, &habits), &self.present, fate)
     }
 
     /// The cost of a year, including the minimum storage duration that remains at its end. Transition fees count twice,
     /// so that a move must pay for itself in half a year.
-    pub fn cost(&self, fate: &Fate) -> Worth {
+    pub fn cost(&self, fate: &RuleEffects) -> Worth {
         self.cost_of(self.usage, fate)
     }
 
     /// The same if no object had moved yet.
-    pub fn cost_afresh(&self, fate: &Fate) -> Worth {
+    pub fn cost_afresh(&self, fate: &RuleEffects) -> Worth {
         self.cost_of(&self.all_hot(), fate)
     }
 
     /// The cost of a year with everything in the hot tier. It is the same before and after a change.
     pub fn unruled(&self) -> f64 {
-        let fate = Fate { transitions: Vec::new(), expires_days: self.present.expires_days };
+        let fate = RuleEffects { transitions: Vec::new(), expires_days: self.present.expires_days };
         forecast::year(self.evidence.book, (&self.all_hot(), &self.habits[1]), &fate, &fate)
             [MONTHS - 1]
             .paid
     }
 
-    fn cost_of(&self, usage: &Usage, fate: &Fate) -> Worth {
+    fn cost_of(&self, usage: &Usage, fate: &RuleEffects) -> Worth {
         Worth(self.habits.each_ref().map(|habits| {
             let year = forecast::year(self.evidence.book, (usage, habits), &self.present, fate);
             let costs = year[MONTHS - 1];
@@ -203,7 +207,7 @@ impl Subject<'_> {
         let oldest_days = u32::try_from(self.oldest_days).unwrap_or(u32::MAX);
         let expires_days =
             Some(fate.expires_days.map_or(oldest_days, |days| days.min(oldest_days)));
-        let short = |fate| self.cost(&Fate { expires_days, ..fate });
+        let short = |fate| self.cost(&RuleEffects { expires_days, ..fate });
         let least = short(self.fate(dropped, &[])) - short(fate);
         Worth([0, 1].map(|part| gain.0[part].min(least.0[part])))
     }

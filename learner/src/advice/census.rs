@@ -46,7 +46,7 @@ pub struct Census<'a> {
     repeated: u64,
     former: VersionSorter,
     /// The error that prevented a row from being counted. No later row is counted.
-    unkept: Option<Error>,
+    storage_error: Option<Error>,
     stats: InventoryStats,
 }
 
@@ -67,7 +67,7 @@ impl<'a> Census<'a> {
             names: HashSet::new(),
             repeated: 0,
             former: VersionSorter::default(),
-            unkept: None,
+            storage_error: None,
             stats: InventoryStats::default(),
         }
     }
@@ -107,9 +107,9 @@ impl<'a> Census<'a> {
     fn place(&mut self, bucket: &str, key: &str) -> Option<(u32, usize)> {
         let known = self.bucket_numbers.get(bucket).copied();
         if known.is_none() && self.buckets.len() >= BUCKETS_MAX {
-            self.unkept.get_or_insert(Error::TooManyBuckets { max: BUCKETS_MAX });
+            self.storage_error.get_or_insert(Error::TooManyBuckets { max: BUCKETS_MAX });
         }
-        if self.unkept.is_some() {
+        if self.storage_error.is_some() {
             return None;
         }
         let number = known.unwrap_or_else(|| {
@@ -173,11 +173,11 @@ impl Listings for Census<'_> {
 
     fn add_noncurrent(&mut self, listing: Listing<'_>) {
         if self.place(listing.bucket, "").is_some() {
-            self.unkept = self.former.push(listing, self.stats.tables).err();
+            self.storage_error = self.former.push(listing, self.stats.tables).err();
         }
     }
 
     fn check_room(&mut self) -> Result<(), Error> {
-        self.unkept.take().map_or(Ok(()), Err)
+        self.storage_error.take().map_or(Ok(()), Err)
     }
 }

@@ -16,7 +16,7 @@ const NEW_DAYS: f64 = 0.5;
 
 /// The transitions and the expiry that rules apply to the objects of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Fate {
+pub struct RuleEffects {
     /// By age.
     pub transitions: Vec<Transition>,
     pub expires_days: Option<u32>,
@@ -59,7 +59,12 @@ impl Costs {
 }
 
 /// Forecasts a year under `fate`. `present` describes the current rules, which put the objects in their tiers.
-pub fn year(book: &Book, (usage, habits): (&Usage, &Habits), present: &Fate, fate: &Fate) -> Year {
+pub fn year(
+    book: &Book,
+    (usage, habits): (&Usage, &Habits),
+    present: &RuleEffects,
+    fate: &RuleEffects,
+) -> Year {
     let mut year = Year::default();
     for ((tier, _), stock) in &usage.stock {
         let mut cohort = Cohort::new(book, *tier, stock.mean_bytes(), stock.mean_days());
@@ -106,7 +111,7 @@ impl Cohort {
         mut self,
         book: &Book,
         tier: usize,
-        (habits, fate): (&Habits, &Fate),
+        (habits, fate): (&Habits, &RuleEffects),
         first_months: f64,
     ) -> Year {
         // Times are ages in days here. An overdue transition happens at the next midnight.

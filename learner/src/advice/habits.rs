@@ -24,7 +24,7 @@ const OLD_DAYS: u64 = 31;
 
 /// Selects the parts of a log, or the fixed assumption, on which a forecast is based.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Like {
+pub enum ForecastBasis {
     /// The whole log, with most weight on the latest part.
     Log,
     /// All but the last part.
@@ -96,11 +96,15 @@ impl OldReads {
 }
 
 impl Habits {
-    pub fn of(usage: &Usage, period: Period, like: Like) -> Self {
+    pub fn of(usage: &Usage, period: Period, like: ForecastBasis) -> Self {
         let weights: [f64; PARTS] = match like {
-            Like::Log | Like::Unread | Like::ReadMonthly => [1.0, 2.0, 3.0],
-            Like::Earlier => [1.0, 1.0, FILLER],
-            Like::Part(own) => std::array::from_fn(|part| if part == own { 1.0 } else { FILLER }),
+            ForecastBasis::Log | ForecastBasis::Unread | ForecastBasis::ReadMonthly => {
+                [1.0, 2.0, 3.0]
+            }
+            ForecastBasis::Earlier => [1.0, 1.0, FILLER],
+            ForecastBasis::Part(own) => {
+                std::array::from_fn(|part| if part == own { 1.0 } else { FILLER })
+            }
         };
         let mut pools = [Pool::default(); RANGES];
         for ((part, ages), sums) in &usage.ages {
@@ -113,10 +117,10 @@ impl Habits {
         for rates in &mut rates {
             let deleted = rates.deleted;
             match like {
-                Like::Unread => {
+                ForecastBasis::Unread => {
                     *rates = Rates { deleted, idle: [1.0; IDLE_STEPS], ..Rates::default() }
                 }
-                Like::ReadMonthly => {
+                ForecastBasis::ReadMonthly => {
                     *rates = Rates {
                         deleted,
                         sent: monthly,
@@ -125,7 +129,7 @@ impl Habits {
                         ..Rates::default()
                     }
                 }
-                Like::Log | Like::Earlier | Like::Part(_) => {}
+                ForecastBasis::Log | ForecastBasis::Earlier | ForecastBasis::Part(_) => {}
             }
         }
         Self { rates, written: written(usage, period, like) }
@@ -160,7 +164,7 @@ fn by_age(pools: &[Pool; RANGES]) -> [Rates; RANGES] {
 }
 
 /// The daily writes. One unusual part of the log has little weight, because an initial bulk load does not recur.
-fn written(usage: &Usage, period: Period, like: Like) -> Vec<(usize, f64, f64)> {
+fn written(usage: &Usage, period: Period, like: ForecastBasis) -> Vec<(usize, f64, f64)> {
     let mut tiers: Vec<usize> = usage.written.keys().map(|(tier, _)| *tier).collect();
     tiers.dedup();
     let of_tier = |tier: usize| {
@@ -169,10 +173,10 @@ fn written(usage: &Usage, period: Period, like: Like) -> Vec<(usize, f64, f64)> 
         let last = parts[PARTS - 1];
         parts.sort_by_key(|part| part.bytes);
         let mut sum = match like {
-            Like::Part(part @ 1..) => of_part(part),
+            ForecastBasis::Part(part @ 1..) => of_part(part),
             _ => parts[PARTS / 2],
         };
-        sum.add(if matches!(like, Like::Part(_)) { sum } else { last });
+        sum.add(if matches!(like, ForecastBasis::Part(_)) { sum } else { last });
         let days = period.days().max(1.0) * 2.0 / PARTS as f64;
         (tier, sum.objects as f64 / days, sum.mean_bytes())
     };

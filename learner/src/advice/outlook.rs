@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use crate::advice::appraisal::Evidence;
 use crate::advice::forecast::{MONTHS, Year};
-use crate::advice::habits::Like;
+use crate::advice::habits::ForecastBasis;
 use crate::advice::plan::{Bucket, Plan};
 use crate::advice::table::FolderCosts;
 
@@ -18,8 +18,9 @@ const SPREAD_TIMES: f64 = 1.25;
 const MARGIN_SHARES: [f64; 2] = [0.05, 0.15];
 
 /// The assumptions to estimate with. The first one gives the expected saving.
-const WITH_LOG: [Like; 4] = [Like::Log, Like::Part(0), Like::Part(1), Like::Part(2)];
-const WITHOUT_LOG: [Like; 2] = [Like::Unread, Like::ReadMonthly];
+const WITH_LOG: [ForecastBasis; 4] =
+    [ForecastBasis::Log, ForecastBasis::Part(0), ForecastBasis::Part(1), ForecastBasis::Part(2)];
+const WITHOUT_LOG: [ForecastBasis; 2] = [ForecastBasis::Unread, ForecastBasis::ReadMonthly];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Outlook {

@@ -33,7 +33,7 @@ pub struct Folder {
     /// A series that shares its prefix with other objects can have no rule of its own.
     pub is_unnamed: bool,
     /// How much the read rate of similarly named folders varies over the log, in reads per object and day.
-    pub unrest: f64,
+    pub read_rate_variation: f64,
 }
 
 impl Folder {
@@ -61,7 +61,7 @@ impl Folder {
         folder
     }
 
-    /// Sets `unrest`. Folders whose names differ only in numbers hold the same kind of data. If some of them change
+    /// Sets `read_rate_variation`. Folders whose names differ only in numbers hold the same kind of data. If some of them change
     /// between idle and active, an idle one may become active too.
     fn share_unrest(&mut self) {
         let mut alike: BTreeMap<String, Vec<&mut Self>> = BTreeMap::new();
@@ -79,9 +79,9 @@ impl Folder {
         }
     }
 
-    fn raise_unrest(&mut self, unrest: f64) {
-        self.unrest = self.unrest.max(unrest);
-        self.children.iter_mut().for_each(|child| child.raise_unrest(unrest));
+    fn raise_unrest(&mut self, read_rate_variation: f64) {
+        self.read_rate_variation = self.read_rate_variation.max(read_rate_variation);
+        self.children.iter_mut().for_each(|child| child.raise_unrest(read_rate_variation));
     }
 
     /// This folder and all within it.

@@ -32,7 +32,7 @@ pub struct BucketRules {
     /// The bucket's custom policy. None: the planner chooses the tiers.
     pub own_rule: Option<Arc<dyn RuleProgram>>,
     /// None: workers move the objects. Otherwise the bucket is adopted, and its provider's lifecycle rules do.
-    pub in_place: Option<WayUp>,
+    pub in_place: Option<CopyBack>,
 }
 
 /// The parameters that assign the objects of a bucket to shards. A pack holds objects of one shard.
@@ -76,7 +76,7 @@ impl<'a> Day<'a> {
 
 /// Whether an adopted object may be copied back into the hot class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WayUp {
+pub enum CopyBack {
     Open,
     Closed,
 }

@@ -7,7 +7,7 @@ use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::error::Error;
-use crate::live::day::WayUp;
+use crate::live::day::CopyBack;
 use crate::live::proposals::Proposal;
 use crate::objects::hazards::{BOUNDS_DAYS, CERTAIN};
 use crate::policies::policy::ObjectView;
@@ -35,8 +35,8 @@ const WRONG_MONTHS: i128 = 12;
 const NEVER_MONTHS: i128 = 120;
 
 /// None: the object stays in its class. `reads_there` has those of the last [`RECENT_S`] only.
-pub fn proposal(view: ObjectView<'_>, way_up: WayUp) -> Result<Option<Proposal>, Error> {
-    let Some(mut proposal) = as_by_a_worker(view, way_up)? else { return Ok(None) };
+pub fn proposal(view: ObjectView<'_>, copy_back: CopyBack) -> Result<Option<Proposal>, Error> {
+    let Some(mut proposal) = as_by_a_worker(view, copy_back)? else { return Ok(None) };
     // The planner charges a read for each move, but a lifecycle transition does not read the object.
     if proposal.to != view.prices.book.hot {
         let unread = rounded(view.prices.book, retrieved(view.card(view.tier), view.size_bytes))?;
@@ -45,13 +45,13 @@ pub fn proposal(view: ObjectView<'_>, way_up: WayUp) -> Result<Option<Proposal>,
     Ok(Some(proposal))
 }
 
-fn as_by_a_worker(view: ObjectView<'_>, way_up: WayUp) -> Result<Option<Proposal>, Error> {
+fn as_by_a_worker(view: ObjectView<'_>, copy_back: CopyBack) -> Result<Option<Proposal>, Error> {
     let (book, cards) = (view.prices.book, with_requests(view));
     let view = ObjectView { prices: Prices { cards: &cards, ..view.prices }, ..view };
     let is_below = |tier: &usize| is_colder(&book.tiers[view.tier], &book.tiers[*tier]);
     let is_idle = view.idle_s >= IDLE_DAYS_MIN * DAY_S;
     let below = view.allowed.iter().copied().filter(|tier| is_idle && is_below(tier));
-    if way_up == WayUp::Open && view.size_bytes <= COPY_BYTES_MAX {
+    if copy_back == CopyBack::Open && view.size_bytes <= COPY_BYTES_MAX {
         let mut allowed: Vec<usize> = [book.hot, view.tier].into_iter().chain(below).collect();
         allowed.dedup();
         let view = ObjectView { allowed: &allowed, ..view };

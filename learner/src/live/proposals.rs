@@ -16,7 +16,7 @@ use crate::live::terms::Terms;
 use crate::objects::hazards::Forecast;
 use crate::objects::source::Handle;
 use crate::planner::record::{Record, Subject};
-use crate::planner::{Plan, Seat, Situation, plan};
+use crate::planner::{CurrentTier, Plan, Situation, plan};
 use crate::policies::learned;
 use crate::policies::policy::ObjectView;
 use crate::risk::fee;
@@ -54,7 +54,7 @@ pub struct Proposal {
     /// When it was planned.
     pub at_s: u64,
     allowed: Vec<usize>,
-    seat: Option<Seat>,
+    seat: Option<CurrentTier>,
     forecast: Forecast,
     renews: bool,
 }

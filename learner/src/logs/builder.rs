@@ -52,7 +52,7 @@ pub struct LogBuilder {
     requests: RequestSorter,
     request_sums: OtherRequests,
     /// The first error that prevented something from being stored. `check_room` reports it.
-    unkept: Option<Error>,
+    storage_error: Option<Error>,
     /// The earliest and the latest time of an access so far, and of another request that is paid for.
     times_s: Option<(u64, u64)>,
     request_times_s: Option<(u64, u64)>,
@@ -79,7 +79,7 @@ impl LogBuilder {
             accesses: Sorter::new(bounds.in_memory_max),
             requests: RequestSorter::new(bounds.in_memory_max),
             request_sums: OtherRequests::default(),
-            unkept: None,
+            storage_error: None,
             times_s: None,
             request_times_s: None,
             listed: Vec::new(),
@@ -122,7 +122,8 @@ impl LogBuilder {
         let access = Access::new(found.at_s, object, found.operation, line);
         let access = access.with_bytes(found.size_bytes, found.sent_bytes);
         let access = Access { is_part: found.is_part, ..access };
-        self.unkept = self.accesses.push(IdentifiedAccess { access, request: found.request }).err();
+        self.storage_error =
+            self.accesses.push(IdentifiedAccess { access, request: found.request }).err();
         self.times_s = Some(spanning(self.times_s, (found.at_s, found.at_s)));
         self.last_line = self.last_line.max(line);
         self.stats.lines += 1;
@@ -136,12 +137,12 @@ impl LogBuilder {
     /// None: there are too many buckets, or an earlier item could not be stored, so nothing more is kept. `check_room`
     /// reports that later, as a parser may be in the middle of a document.
     fn bucket_number(&mut self, bucket: &str) -> Option<u32> {
-        if self.unkept.is_some() {
+        if self.storage_error.is_some() {
             return None;
         }
         let (number, max) = (self.index.bucket_number(bucket), self.bounds.buckets_max);
         if number as usize >= max {
-            self.unkept = Some(Error::TooManyBuckets { max });
+            self.storage_error = Some(Error::TooManyBuckets { max });
             return None;
         }
         Some(number)
@@ -149,7 +150,7 @@ impl LogBuilder {
 
     /// Fails if something could not be stored. Readers call it after each line or document.
     pub fn check_room(&mut self) -> Result<(), Error> {
-        self.unkept.take().map_or(Ok(()), Err)
+        self.storage_error.take().map_or(Ok(()), Err)
     }
 
     /// A line that is not a valid access.
@@ -172,13 +173,15 @@ impl LogBuilder {
     /// Adds a billed request apart from any access that it makes. Its line is counted separately.
     pub fn add_request(&mut self, request: ParsedRequest<'_>) {
         let is_named = request.upload.is_none_or(|upload| !upload.bucket.is_empty());
-        if request.at_s >= self.bounds.until_s.min(TIME_MAX_S) || !is_named || self.unkept.is_some()
+        if request.at_s >= self.bounds.until_s.min(TIME_MAX_S)
+            || !is_named
+            || self.storage_error.is_some()
         {
             return;
         }
         let bucket = request.upload.map_or(Some(0), |upload| self.bucket_number(upload.bucket));
         let Some(bucket) = bucket else { return };
-        self.unkept = self.requests.push(request, bucket).err();
+        self.storage_error = self.requests.push(request, bucket).err();
         self.request_times_s = Some(spanning(self.request_times_s, (request.at_s, request.at_s)));
     }
 
@@ -347,7 +350,7 @@ impl Listings for LogBuilder {
                 class: number,
                 moved_s,
             };
-            self.unkept = self.unlogged.push(object).err();
+            self.storage_error = self.unlogged.push(object).err();
             return;
         }
         if let Some((at_s, name)) = moved_s.zip(class) {
@@ -358,10 +361,10 @@ impl Listings for LogBuilder {
     }
 
     fn add_noncurrent(&mut self, listing: Listing<'_>) {
-        if self.unkept.is_none() {
+        if self.storage_error.is_none() {
             let number = listing.class.and_then(|name| self.classes.number(name));
             let listing = Listing { class: self.classes.name(number), ..listing };
-            self.unkept = self.former.push(listing, self.stats.inventory.tables).err();
+            self.storage_error = self.former.push(listing, self.stats.inventory.tables).err();
         }
     }
 

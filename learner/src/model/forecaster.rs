@@ -28,7 +28,7 @@ use crate::progress::Progress;
 use crate::shares;
 
 /// Statistics and networks of a log.
-pub struct Learnt<M = Ensemble> {
+pub struct TrainedForecaster<M = Ensemble> {
     /// The time before which there are no forecasts.
     from_s: u64,
     statistics: Statistics,
@@ -54,7 +54,7 @@ pub struct Training<'a, M = Ensemble> {
 /// Trains a network on examples, with a seed.
 pub type Train<'a, M> = dyn Fn(&[Example<'_>], u64) -> Result<M, Error> + Sync + 'a;
 
-impl<M: Model> Learnt<M> {
+impl<M: Model> TrainedForecaster<M> {
     pub fn new(
         source: &dyn ObjectSource,
         window: Window,
@@ -168,7 +168,7 @@ struct Question {
     sent_q8: u32,
 }
 
-impl<M: Model> Forecaster for Learnt<M> {
+impl<M: Model> Forecaster for TrainedForecaster<M> {
     fn forecasts(&self, objects: &[Object]) -> Result<Vec<Vec<Option<Forecast>>>, Error> {
         let mut asked = Asked::default();
         let mut counts = Vec::new();
@@ -180,7 +180,7 @@ impl<M: Model> Forecaster for Learnt<M> {
     }
 }
 
-impl<M: Model> Learnt<M> {
+impl<M: Model> TrainedForecaster<M> {
     fn object(&self, object: &Object, asked: &mut Asked, counts: &mut Vec<usize>) {
         let mut memory = Memory::default();
         let groups = (object.bucket, self.statistics.prefixes.of(object.bucket, &object.key));
@@ -222,7 +222,10 @@ impl<M: Model> Learnt<M> {
 }
 
 impl Asked {
-    fn answers<M: Model>(&self, learnt: &Learnt<M>) -> Result<Vec<Option<Forecast>>, Error> {
+    fn answers<M: Model>(
+        &self,
+        learnt: &TrainedForecaster<M>,
+    ) -> Result<Vec<Option<Forecast>>, Error> {
         let mut answers = vec![None; self.asked.len()];
         for model in 0..learnt.statistics.grid.models() {
             let places: Vec<usize> = (0..self.asked.len())
@@ -233,7 +236,7 @@ impl Asked {
             };
             let seen = places.iter().flat_map(|place| &self.seen[place * COUNT..][..COUNT]);
             let seen: Vec<f32> = seen.copied().collect();
-            let chances = mixed(&network.voices(&seen)?, &seen);
+            let chances = mixed(&network.member_predictions(&seen)?, &seen);
             for (place, chances) in places.into_iter().zip(chances.chunks_exact(OUTPUTS)) {
                 // An invalid probability, including NaN, gives no forecast.
                 answers[place] = self.asked[place].forecast(chances);
@@ -285,7 +288,7 @@ mod tests {
     struct Silent;
 
     impl Model for Silent {
-        fn voices(&self, _: &[f32]) -> Result<Vec<Vec<f32>>, Error> {
+        fn member_predictions(&self, _: &[f32]) -> Result<Vec<Vec<f32>>, Error> {
             Ok(Vec::new())
         }
     }
@@ -317,7 +320,7 @@ mod tests {
         let window = Window::of(log, options.charge_from_s).unwrap();
         let objects = LoggedObjects::new(log, 1);
         let training = Training { seed: options.seed, given: None, train };
-        let learnt = Learnt::new(&objects, window, training, &progress).unwrap();
+        let learnt = TrainedForecaster::new(&objects, window, training, &progress).unwrap();
         let outcome = forecast(log, &books::builtin(), &options, &learnt);
         serde_json::to_string(&outcome.report).unwrap()
     }

@@ -24,14 +24,15 @@ const GROUP_WEIGHT: f64 = 0.5;
 const READ_HEADS: [usize; 2] = [0, 2];
 
 /// Combines the chances of all networks and of the object's group, for each row of features.
-pub fn mixed(voices: &[Vec<f32>], seen: &[f32]) -> Vec<f32> {
+pub fn mixed(member_predictions: &[Vec<f32>], seen: &[f32]) -> Vec<f32> {
     let rows = seen.chunks_exact(COUNT).enumerate();
     rows.flat_map(|(row, seen)| {
         let group = group(seen);
         let own = |voice: &'_ Vec<f32>| -> [f32; OUTPUTS] {
             std::array::from_fn(|output| voice[row * OUTPUTS + output])
         };
-        let mut weighed: Vec<_> = voices.iter().map(|voice| (1.0, own(voice))).collect();
+        let mut weighed: Vec<_> =
+            member_predictions.iter().map(|voice| (1.0, own(voice))).collect();
         weighed.push((GROUP_WEIGHT, group));
         one(&weighed)
     })
@@ -47,14 +48,14 @@ fn group(seen: &[f32]) -> [f32; OUTPUTS] {
 }
 
 /// Combines weighted forecasts. A NaN stays a NaN.
-fn one(voices: &[(f64, [f32; OUTPUTS])]) -> [f32; OUTPUTS] {
+fn one(member_predictions: &[(f64, [f32; OUTPUTS])]) -> [f32; OUTPUTS] {
     let mut mixed = [0.0; OUTPUTS];
     for head in READ_HEADS {
-        let mut weights: Vec<f64> = voices.iter().map(|(weight, _)| *weight).collect();
+        let mut weights: Vec<f64> = member_predictions.iter().map(|(weight, _)| *weight).collect();
         for read in head * SPANS..(head + 1) * SPANS {
             let end = read + SPANS;
             let (mut all, mut reads, mut unread, mut ends) = (0.0, 0.0, 0.0, 0.0);
-            for (weight, (_, chances)) in weights.iter_mut().zip(voices) {
+            for (weight, (_, chances)) in weights.iter_mut().zip(member_predictions) {
                 let (read, end) = (f64::from(chances[read]), f64::from(chances[end]));
                 all += *weight;
                 reads += *weight * read;
@@ -98,8 +99,8 @@ mod tests {
             logit in -4.0_f32..4.0,
         ) {
             let seen = seen(logit);
-            let voices = [first.to_vec(), second.to_vec()];
-            let mixed = mixed(&voices, &seen);
+            let member_predictions = [first.to_vec(), second.to_vec()];
+            let mixed = mixed(&member_predictions, &seen);
             let group = group(&seen);
             for head in READ_HEADS {
                 for span in 0..SPANS {

@@ -144,7 +144,7 @@ pub struct Input {
 pub struct Ensemble(pub Vec<Network>);
 
 impl Model for Ensemble {
-    fn voices(&self, seen: &[f32]) -> Result<Vec<Vec<f32>>, Error> {
+    fn member_predictions(&self, seen: &[f32]) -> Result<Vec<Vec<f32>>, Error> {
         let each = self.0.iter().map(|network| {
             let mut chances = Vec::with_capacity(seen.len() / COUNT * OUTPUTS);
             for seen in seen.chunks(BATCH * COUNT) {

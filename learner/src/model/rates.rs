@@ -72,7 +72,7 @@ impl Rates {
         mut each: impl FnMut(Option<u32>, &[CumulativeHazards]),
     ) -> Result<Self, Error> {
         let (steps, mut groups) = (counter.grid.steps(), HashMap::new());
-        let mut keep = |group, rates: &[Often]| {
+        let mut keep = |group, rates: &[GroupRates]| {
             let hazards: Vec<CumulativeHazards> = rates.iter().map(until_edges).collect();
             each(group, &hazards);
             groups.insert(group, hazards[first_step..].to_vec());
@@ -90,14 +90,14 @@ impl Rates {
             everything.iter_mut().zip(&sums).for_each(|(all, own)| all.add(own));
             buckets.push((bucket, counted));
         }
-        let general: Rc<Vec<Often>> = Rc::new(everything.iter().map(in_general).collect());
+        let general: Rc<Vec<GroupRates>> = Rc::new(everything.iter().map(in_general).collect());
         // The rates of a group depend on those of the group around it.
         let open =
             buckets.into_iter().map(|(bucket, counted)| (bucket, Some(counted), general.clone()));
         let mut open: Vec<_> = open.collect();
         while let Some((group, taken, around)) = open.pop() {
             let sums = faded(&taken.map_or_else(|| counter.take(group), Ok)?, steps);
-            let own: Vec<Often> =
+            let own: Vec<GroupRates> =
                 around.iter().zip(&sums).map(|(around, sums)| doubted(around, sums)).collect();
             keep(Some(group), &own);
             let (own, smaller) = (Rc::new(own), within.remove(&Some(group)).unwrap_or_default());
@@ -176,7 +176,7 @@ impl Sums {
 
 /// The event rates of a group.
 #[derive(Clone, Debug)]
-struct Often {
+struct GroupRates {
     /// Events per day and object, for each duration.
     rates: [[f64; LENGTHS]; KINDS],
     /// The number of objects to which events happen on the same day.
@@ -184,7 +184,7 @@ struct Often {
 }
 
 /// The rates of all buckets together.
-fn in_general(sums: &Sums) -> Often {
+fn in_general(sums: &Sums) -> GroupRates {
     let together = together([1.0; KINDS], sums);
     let rates = std::array::from_fn(|kind| {
         let mut before = 1.0 / SELDOM_DAYS;
@@ -193,11 +193,11 @@ fn in_general(sums: &Sums) -> Often {
             before
         })
     });
-    Often { rates, together }
+    GroupRates { rates, together }
 }
 
 /// The rates of a group, smoothed towards those of its parent.
-fn doubted(around: &Often, sums: &Sums) -> Often {
+fn doubted(around: &GroupRates, sums: &Sums) -> GroupRates {
     let together = together(around.together, sums);
     let levels: [f64; KINDS] = std::array::from_fn(|kind| {
         level(&around.rates[kind], &sums.lengths[kind], LEVEL_DOUBT * together[kind])
@@ -207,7 +207,7 @@ fn doubted(around: &Often, sums: &Sums) -> Often {
         doubt(expected, sums.lengths[kind][length], together[kind])
     };
     let rates = std::array::from_fn(|kind| std::array::from_fn(|length| rate(kind, length)));
-    Often { rates, together }
+    GroupRates { rates, together }
 }
 
 /// The events of a group, divided by the number that its parent's rates predict.
@@ -233,7 +233,7 @@ fn doubt(rate: f64, (events, days): (f64, f64), together: f64) -> f64 {
     (events + rate * doubt) / (days + doubt)
 }
 
-fn until_edges(often: &Often) -> CumulativeHazards {
+fn until_edges(often: &GroupRates) -> CumulativeHazards {
     CumulativeHazards(often.rates.map(|rates| {
         let mut sum = 0.0;
         std::array::from_fn(|length| {

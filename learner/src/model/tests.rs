@@ -120,7 +120,7 @@ fn it_learns_what_there_is_to_learn() {
     let samples = samples(4_000);
     let network = train(&examples(&samples), 5).unwrap();
     let seen: Vec<f32> = samples.iter().flat_map(|sample| sample.features).collect();
-    let voices = network.voices(&seen).unwrap();
+    let member_predictions = network.member_predictions(&seen).unwrap();
     let mean = |soon: bool, output: usize| {
         let of = |chances: &Vec<f32>| {
             let of = samples.iter().zip(chances.chunks(OUTPUTS));
@@ -128,7 +128,7 @@ fn it_learns_what_there_is_to_learn() {
             let of: Vec<f32> = of.map(|(_, chances)| chances[output]).collect();
             of.iter().sum::<f32>() / of.len() as f32
         };
-        voices.iter().map(of).sum::<f32>() / voices.len() as f32
+        member_predictions.iter().map(of).sum::<f32>() / member_predictions.len() as f32
     };
     assert!(mean(true, 0) > 0.85, "{}", mean(true, 0));
     assert!(mean(false, 0) < 0.15, "{}", mean(false, 0));
@@ -155,7 +155,7 @@ fn weights_are_read_as_they_were_written_and_those_of_others_are_refused() {
     let read = weights::from_bytes(&bytes).unwrap();
     assert_eq!(weights::to_bytes(&read).unwrap(), bytes);
     let seen: Vec<f32> = samples.iter().flat_map(|sample| sample.features).collect();
-    assert_eq!(read.voices(&seen).unwrap(), network.voices(&seen).unwrap());
+    assert_eq!(read.member_predictions(&seen).unwrap(), network.member_predictions(&seen).unwrap());
     let schema = weights::schema();
     let text = bytes.windows(schema.len()).position(|window| window == schema.as_bytes()).unwrap();
     let mut other = bytes.clone();

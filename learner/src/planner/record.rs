@@ -9,7 +9,7 @@ use vaultaire_proto::prices::Book;
 use crate::error::Error;
 use crate::objects::hazards::{Forecast, Hazards, SPANS};
 use crate::objects::history::DAYS_MAX;
-use crate::planner::{Plan, Seat, Situation, plan};
+use crate::planner::{CurrentTier, Plan, Situation, plan};
 
 /// Valid times, in half days. No time is longer than a log.
 const TIMES: RangeInclusive<i64> = 0..=2 * DAYS_MAX as i64;
@@ -116,7 +116,7 @@ impl Record {
             if !TIMES.contains(duration_left) || !TIMES.contains(idle) {
                 return Ok(None);
             }
-            seat = Some(Seat {
+            seat = Some(CurrentTier {
                 tier: tier(name)?,
                 duration_left: *duration_left,
                 idle: *idle,

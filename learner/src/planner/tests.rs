@@ -14,7 +14,7 @@ use crate::objects::history::Life;
 use crate::objects::points::end_of_day;
 use crate::options::Options;
 use crate::planner::record::Record;
-use crate::planner::{Plan, Seat, Situation, copy_days, plan};
+use crate::planner::{CurrentTier, Plan, Situation, copy_days, plan};
 use crate::tests::{forecast, read_text};
 use crate::traces;
 use crate::traces::classes::Class;
@@ -105,7 +105,7 @@ fn hot_or_archived(from: &str, has_copy: bool, forecast: Forecast) -> (Plan, &'s
     let book = books::builtin();
     let allowed = ["STANDARD", "DEEP_ARCHIVE"].map(|name| book.tier(name).unwrap());
     let cards = book.cards(1 << 30);
-    let seat = Seat { tier: book.tier(from).unwrap(), duration_left: 0, idle: 0, has_copy };
+    let seat = CurrentTier { tier: book.tier(from).unwrap(), duration_left: 0, idle: 0, has_copy };
     let plan = plan(&Situation {
         cards: &cards,
         allowed: &allowed,

@@ -8,7 +8,7 @@ use crate::logs::{Names, Renewal};
 use crate::objects::history::TierStep;
 use crate::planner::costs::half_days;
 use crate::planner::record::{Record, Subject};
-use crate::planner::{Plan, Seat, Situation, copy_days, plan};
+use crate::planner::{CurrentTier, Plan, Situation, copy_days, plan};
 use crate::policies::policy::{ObjectView, Policy};
 
 pub const NAME: &str = "learned";
@@ -74,7 +74,7 @@ pub fn allowed(view: ObjectView<'_>) -> Vec<usize> {
 /// The input of the planner. None: there is no forecast.
 pub fn situation<'a>(view: ObjectView<'a>, allowed: &'a [usize]) -> Option<Situation<'a>> {
     let seen_s = view.entered_s.max(view.at_s - view.idle_s);
-    let seat = Seat {
+    let seat = CurrentTier {
         tier: view.tier,
         duration_left: half_days(view.bound_until_s.saturating_sub(view.at_s)),
         idle: half_days(view.at_s - seen_s),

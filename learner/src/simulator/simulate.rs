@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::guard::{self, GuardResources};
 use crate::lifecycle::{self, Lifecycle};
 use crate::logs::Log;
-use crate::model::forecaster::{Learnt, Training};
+use crate::model::forecaster::{TrainedForecaster, Training};
 use crate::model::{train, weights};
 use crate::objects::forecasts::Forecaster;
 use crate::objects::history::{self, Window};
@@ -54,13 +54,14 @@ pub fn run(
             let objects = LoggedObjects::new(log, options.threads.get());
             let (seed, given) = (options.seed, options.model.clone());
             let training = Training { seed, given, train: &train::train };
-            Some(Learnt::new(&objects, window, training, progress)?)
+            Some(TrainedForecaster::new(&objects, window, training, progress)?)
         }
         false => None,
     };
     let forecaster = learnt.as_ref().map(|learnt| learnt as &dyn Forecaster);
     let mut outcome = run_with_forecaster(log, book, options, keep, forecaster, progress)?;
-    outcome.model = learnt.as_ref().and_then(Learnt::last).map(weights::to_bytes).transpose()?;
+    outcome.model =
+        learnt.as_ref().and_then(TrainedForecaster::last).map(weights::to_bytes).transpose()?;
     outcome.report.model = outcome.model.as_deref().map(weights::hash);
     Ok(outcome)
 }

@@ -13,12 +13,13 @@ const FOLDER: &str = "../vaultaire/admin/v1";
 
 /// The released names of fields, and the manual's words under which the code knows them. Clients,
 /// reflection and the audit log see the released names. `src/admin.rs` does the same for types.
-const FIELD_NAMES: [(&str, &str); 10] = [
+const FIELD_NAMES: [(&str, &str); 11] = [
     ("custody", "migration"),
     ("deviations", "pending_write_backs"),
     ("origin", "source_bucket"),
     ("parked", "failed"),
     ("remnants", "stale_objects"),
+    ("reunite", "relinks"),
     ("sealed_key", "encrypted_key"),
     ("sealed_token", "encrypted_token"),
     ("spared_bytes", "compression_saved_bytes"),

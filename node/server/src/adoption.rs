@@ -128,7 +128,7 @@ async fn adopt(
             )));
         }
         if owns {
-            owning::check_fit(ctx, &source_bucket, survey).await?;
+            owning::check_migratable(ctx, &source_bucket, survey).await?;
         }
     }
     let has_versions = survey.as_ref().is_ok_and(|survey| survey.versioning.as_deref() != Some(""));
@@ -172,7 +172,7 @@ async fn adopt(
             adoption: Some(shown(ctx, adopted, Some(survey)).await?),
         });
     }
-    owning::steer(ctx, &adopted, wanted, options).await.map_err(|error| match present {
+    owning::change_mode(ctx, &adopted, wanted, options).await.map_err(|error| match present {
         Some(_) => error,
         None => Error::Unmet(format!("{error}. Until then bucket {name} is served read-only")),
     })?;

@@ -102,7 +102,7 @@ fn stage_of(mode: Option<AdoptionMode>, record: &ImportRecord) -> MigrationStage
         Some(AdoptionMode::Returning | AdoptionMode::Closing | AdoptionMode::Clearing) => {
             MigrationStage::RollingBack
         }
-        Some(AdoptionMode::Parting | AdoptionMode::Parted) => MigrationStage::Verifying,
+        Some(AdoptionMode::Finishing | AdoptionMode::Finished) => MigrationStage::Verifying,
         None if record.is_complete => MigrationStage::Complete,
         None => MigrationStage::Detached,
     }

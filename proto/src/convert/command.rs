@@ -35,7 +35,7 @@ record!(Command, "command", { group, request, operation }, renamed { not_after: 
 choice!(
     Operation => Kind in wire, "operation",
     units [
-        CompareRows, CreateLogBucket, LetUnknownGo, KeepUnknown, TrackMoveSources, NoteRetry,
+        CompareRows, CreateLogBucket, EndReconciliation, RequireReconciliation, TrackMoveSources, NoteRetry,
         TrackRetention
     ],
     messages [
@@ -59,7 +59,7 @@ choice!(
         PurgeSource { bucket },
         ChangePermit { bucket, id, change },
         RejoinRemote { remote },
-        BeginSharing { bucket },
+        BeginQuotaRound { bucket },
         ConfigureEvents { bucket, events },
         EventsSent { webhook, until },
         DeleteWebhook { name },

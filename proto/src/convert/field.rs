@@ -313,7 +313,7 @@ plain_enum! {
     RetentionMode { Governance, Compliance } or Unspecified;
     ObjectOwnership { BucketOwnerEnforced, BucketOwnerPreferred, ObjectWriter, Deleted }
         or Unspecified;
-    AdoptionMode { ReadOnly, Shared, Indexing, Owned, Returning, Closing, Clearing, Parting, Parted }
+    AdoptionMode { ReadOnly, Shared, Indexing, Owned, Returning, Closing, Clearing, Finishing, Finished }
         or Unspecified;
     LifecycleState { Absent, Unchecked, Held, Active };
     RestoreSpeed { Bulk, Standard, Expedited } or Unspecified;

@@ -26,9 +26,9 @@ pub enum AdoptionMode {
     /// The source bucket is authoritative again, and the rows are being removed.
     Clearing,
     /// All objects have been moved. The source bucket is emptied, and compared for the last time.
-    Parting,
+    Finishing,
     /// The rows about the source bucket are being removed.
-    Parted,
+    Finished,
 }
 
 impl AdoptionMode {
@@ -41,13 +41,15 @@ impl AdoptionMode {
     pub fn is_owned(self) -> bool {
         match self {
             Self::ReadOnly | Self::Shared | Self::Indexing | Self::Clearing => false,
-            Self::Owned | Self::Returning | Self::Closing | Self::Parting | Self::Parted => true,
+            Self::Owned | Self::Returning | Self::Closing | Self::Finishing | Self::Finished => {
+                true
+            }
         }
     }
 
     /// Whether the rows keep track of what the source bucket has.
     pub fn tracks_source(self) -> bool {
-        self.has_rows() && !matches!(self, Self::Clearing | Self::Parted)
+        self.has_rows() && !matches!(self, Self::Clearing | Self::Finished)
     }
 
     pub fn is_rolling_back(self) -> bool {

@@ -250,6 +250,6 @@ pub(crate) fn recover(
         disk: None,
     };
     rows::put(context.tables, key::backend(id), &row);
-    cluster_status::keep_unknown(context);
+    cluster_status::require_reconciliation(context);
     Ok(Response::Backend(row))
 }

@@ -61,16 +61,16 @@ pub(crate) fn pause_deletions(context: &mut Context<'_>, paused: bool) -> ApplyR
     Ok(put(context, ClusterStatus { deletions_paused_at: paused.then_some(since), ..status }))
 }
 
-/// Suspends deletions until [`let_unknown_go`]: a blob without a row may be an object that a lost node has
+/// Suspends deletions until [`end_reconciliation`]: a blob without a row may be an object that a lost node has
 /// acknowledged.
-pub(crate) fn keep_unknown(context: &mut Context<'_>) {
+pub(crate) fn require_reconciliation(context: &mut Context<'_>) {
     remote::forget_notes(context);
     let status = get(context.tables);
     put(context, ClusterStatus { unreconciled_since: Some(context.now), ..status });
 }
 
 /// Ends the suspension of deletions after a recovery. An operator's pause stays in effect.
-pub(crate) fn let_unknown_go(context: &mut Context<'_>) -> Response {
+pub(crate) fn end_reconciliation(context: &mut Context<'_>) -> Response {
     let status = get(context.tables);
     put(context, ClusterStatus { unreconciled_since: None, ..status })
 }

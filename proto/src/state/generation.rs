@@ -55,7 +55,7 @@ pub(crate) fn begin(
         backend::renew(context);
         tiering::renew(context);
         remote::pause_all(context);
-        cluster_status::keep_unknown(context);
+        cluster_status::require_reconciliation(context);
     }
     epoch::close_all(context);
     rows::put(
@@ -131,11 +131,11 @@ mod tests {
         assert_eq!(control.run(resume), Response::Rejected(Rejection::UnknownBytes));
         let since = |control: &Control| cluster_status::get(&control.tables).deletions_wait_since();
         assert!(since(&control).is_some());
-        control.run(Operation::LetUnknownGo);
+        control.run(Operation::EndReconciliation);
         assert_eq!(since(&control), None);
         control.run(Operation::PauseDeletions { paused: true });
         control.run(Operation::BeginGeneration { generation: 3, recovered_node: NodeId(1) });
-        control.run(Operation::LetUnknownGo);
+        control.run(Operation::EndReconciliation);
         assert!(since(&control).is_some(), "an operator has paused them too");
     }
 

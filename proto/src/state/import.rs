@@ -296,14 +296,14 @@ mod tests {
 
     #[test]
     fn a_check_does_not_outlast_its_finish() {
-        use AdoptionMode::{Owned, Parted, Parting, Returning};
+        use AdoptionMode::{Finished, Finishing, Owned, Returning};
 
-        for (next, is_kept) in [(Parted, true), (Owned, false), (Returning, false)] {
+        for (next, is_kept) in [(Finished, true), (Owned, false), (Returning, false)] {
             let (mut control, bucket) = adopted();
             set_mode(&mut control, bucket, Some(Owned));
             settled(&mut control, import_check(bucket));
 
-            for mode in [Parting, next] {
+            for mode in [Finishing, next] {
                 let row: Bucket = rows::get(&control.tables, &key::bucket(bucket)).unwrap();
                 let change = MigrationChange::Mode { generation: row.generation, mode: Some(mode) };
                 settled(&mut control, Operation::ChangeMigration { bucket, change });

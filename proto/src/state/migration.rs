@@ -9,7 +9,7 @@ use crate::response::Response;
 use crate::row::key_rules::KeyRules;
 use crate::row::migration::{Audit, Migration};
 use crate::row::source_bucket::AdoptionMode::{
-    self, Clearing, Closing, Indexing, Owned, Parted, Parting, ReadOnly, Returning, Shared,
+    self, Clearing, Closing, Finished, Finishing, Indexing, Owned, ReadOnly, Returning, Shared,
 };
 use crate::row::{Bucket, Versioning};
 use crate::state::bucket;
@@ -105,12 +105,12 @@ fn leads_to(from: AdoptionMode, to: Option<AdoptionMode>) -> bool {
     match from {
         ReadOnly | Shared => to == Some(Indexing),
         Indexing => to == Some(Clearing),
-        Owned => matches!(to, Some(Returning | Parting)),
+        Owned => matches!(to, Some(Returning | Finishing)),
         Returning => matches!(to, Some(Closing | Owned)),
         Closing => matches!(to, Some(Clearing | Returning | Owned)),
         Clearing => matches!(to, Some(Shared | Indexing)),
-        Parting => matches!(to, Some(Parted | Returning | Owned)),
-        Parted => to.is_none(),
+        Finishing => matches!(to, Some(Finished | Returning | Owned)),
+        Finished => to.is_none(),
     }
 }
 
@@ -126,14 +126,14 @@ fn enter(
         Some(Indexing) => {
             Migration { audit: Some(new_audit(context, 0)), last_audit: None, ..former }
         }
-        Some(Parting) => Migration { audit: Some(new_audit(context, 1)), ..former },
-        Some(Owned | Returning | Closing | Clearing | Parted) => former,
+        Some(Finishing) => Migration { audit: Some(new_audit(context, 1)), ..former },
+        Some(Owned | Returning | Closing | Clearing | Finished) => former,
     };
     bucket::change_extras(context, row.id, |extras| {
         extras.migration = migration;
         extras.source_bucket.take_if(|_| mode.is_none());
     });
-    if !matches!(mode, None | Some(Parting | Parted)) {
+    if !matches!(mode, None | Some(Finishing | Finished)) {
         forget_source_check(context, row.id);
     }
     if mode == Some(Shared) {

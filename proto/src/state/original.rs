@@ -144,7 +144,7 @@ pub(crate) fn purge(context: &mut Context<'_>, bucket: BucketId) -> ApplyResult 
         {
             PURGED_ROWS_MAX
         }
-        Some(AdoptionMode::Parted) if totals.originals == 0 => 0,
+        Some(AdoptionMode::Finished) if totals.originals == 0 => 0,
         Some(_) | None => return Err(Rejection::Superseded),
     };
     let heads = scan(context.tables, &key::rows_of_bucket(Prefix::Head, bucket)).take(heads_max);

@@ -40,7 +40,7 @@ pub(crate) fn mark_buckets(context: &mut Context<'_>, user: UserId) {
 
 /// Begins a round of dividing quotas, which is numbered by its log position. A user's quota covers all of its
 /// buckets.
-pub(crate) fn begin_sharing(context: &mut Context<'_>, id: BucketId) -> ApplyResult {
+pub(crate) fn begin_quota_round(context: &mut Context<'_>, id: BucketId) -> ApplyResult {
     let row: Bucket = rows::get(context.tables, &key::bucket(id)).ok_or(Rejection::NoSuchBucket)?;
     let user = user_rules::of(context.tables, row.owner).quota;
     let buckets = match user == Quota::default() {

@@ -155,7 +155,7 @@ pub async fn note_key(
         if counts && observation.is_explained() {
             break;
         }
-        if !bucket.tell(&observation, Occasion::Forwarded { etag }).await? {
+        if !bucket.commit_observation(&observation, Occasion::Forwarded { etag }).await? {
             sleep(limits::BACKOFF_FIRST * attempt).await;
             continue;
         }
@@ -175,6 +175,6 @@ pub async fn note_key(
     Ok(counts
         && !matches!(
             bucket.mode_now().await?,
-            None | Some(AdoptionMode::Parting | AdoptionMode::Parted)
+            None | Some(AdoptionMode::Finishing | AdoptionMode::Finished)
         ))
 }

@@ -266,5 +266,5 @@ async fn is_still_current(
     let owned = MigratingBucket::open(ctx, bucket.clone()).await?;
     let seen = owned.look(key).await?;
     let is_same_row = seen.head.as_ref().is_some_and(|head| head.id == original.id);
-    Ok(is_same_row && owned.tell(&seen, Occasion::Doubt).await?)
+    Ok(is_same_row && owned.commit_observation(&seen, Occasion::Doubt).await?)
 }

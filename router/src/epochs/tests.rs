@@ -133,11 +133,11 @@ async fn keys_tell_of_no_entry_that_their_node_lacks() {
     assert_eq!(told().await, 0);
     epochs.acknowledge(SHARD, 39);
     assert_eq!(told().await, 39);
-    epochs.stay_within(Behind);
+    epochs.set_own_log(Behind);
     assert_eq!(told().await, 32);
 
     let (_, _, idle) = world(None);
-    idle.stay_within(Behind);
+    idle.set_own_log(Behind);
     assert_eq!(idle.allocate(SHARD).await.unwrap().key.acknowledged(), 32, "without any PUT");
 }
 

@@ -81,7 +81,7 @@ impl MigratingBucket {
     /// An audit compares only listed keys and those that have not moved, so it misses this write.
     async fn report_direct_write(&self, key: &ObjectKey) -> Result<(), Error> {
         let seen = self.look(key).await?;
-        if seen.is_explained() || self.tell(&seen, Occasion::Doubt).await? {
+        if seen.is_explained() || self.commit_observation(&seen, Occasion::Doubt).await? {
             return Ok(());
         }
         Err(changing())
@@ -134,7 +134,7 @@ impl MigratingBucket {
     pub async fn index_unlisted(&self, seen: &Observation) -> Result<bool, Error> {
         self.cancel_finish().await?;
 
-        let is_indexed = self.tell(seen, Occasion::Unlisted).await?;
+        let is_indexed = self.commit_observation(seen, Occasion::Unlisted).await?;
         if is_indexed {
             tracing::info!(bucket = %self.row.name, key = %seen.key, "an object that the source did not list was indexed");
         }
@@ -145,7 +145,7 @@ impl MigratingBucket {
     pub(super) async fn cancel_finish(&self) -> Result<(), Error> {
         let catalog = &*self.ctx.catalog;
         let row = settle_bucket(catalog, bucket(&self.ctx, self.row.id).await?).await?;
-        if row.rules.adoption != Some(AdoptionMode::Parting) {
+        if row.rules.adoption != Some(AdoptionMode::Finishing) {
             return Ok(());
         }
 

@@ -135,7 +135,7 @@ impl MigratingBucket {
             return Ok(None);
         };
         if !seen.is_explained() {
-            return self.tell(seen, Occasion::Doubt).await.map(|_| None);
+            return self.commit_observation(seen, Occasion::Doubt).await.map(|_| None);
         }
         let (began, change) = (
             Instant::now(),
@@ -336,7 +336,7 @@ impl Claim<'_> {
         match outcome {
             Err(error) if error.status() == StatusCode::PRECONDITION_FAILED => {
                 let now = self.bucket.look(&self.seen.key).await?;
-                self.bucket.tell(&now, Occasion::Doubt).await?;
+                self.bucket.commit_observation(&now, Occasion::Doubt).await?;
 
                 // Nothing has changed, so the next attempt would fail in the same way.
                 let is_unchanged = now.found == self.seen.found && now.head == self.seen.head;

@@ -20,7 +20,7 @@ use vaultaire_learner::live;
 use vaultaire_learner::live::day::{BucketRules, Day};
 use vaultaire_learner::live::terms::Terms;
 use vaultaire_learner::logs::{Log, files};
-use vaultaire_learner::model::forecaster::{Learnt, Training};
+use vaultaire_learner::model::forecaster::{TrainedForecaster, Training};
 use vaultaire_learner::model::{train, weights};
 use vaultaire_learner::objects::forecasts::{Forecaster, Object};
 use vaultaire_learner::objects::history::{self, Window};
@@ -85,7 +85,8 @@ fn measure(args: &Args) -> Result<Value, Error> {
     let progress = Progress::default();
     let begun = Instant::now();
     let training = |given| Training { seed: args.seed, given, train: &train::train };
-    let learnt = Learnt::new(&LoggedObjects::new(&log, 1), window, training(None), &progress)?;
+    let learnt =
+        TrainedForecaster::new(&LoggedObjects::new(&log, 1), window, training(None), &progress)?;
     let learnt_s = begun.elapsed().as_secs_f64();
     let (mut asking, mut objects, mut forecasts) = (Duration::ZERO, Vec::new(), 0_usize);
     let mut ask = |objects: &[Object]| -> Result<(), Error> {

@@ -18,7 +18,7 @@ use vaultaire_learner::bill::decisions::RecordingOptions;
 use vaultaire_learner::guard;
 use vaultaire_learner::lifecycle::file::LifecycleFile;
 use vaultaire_learner::logs::{Log, files};
-use vaultaire_learner::model::forecaster::{Learnt, Train, Training};
+use vaultaire_learner::model::forecaster::{Train, TrainedForecaster, Training};
 use vaultaire_learner::model::{Model, train};
 use vaultaire_learner::objects::history::Window;
 use vaultaire_learner::objects::source::LoggedObjects;
@@ -83,7 +83,7 @@ impl Comparison<'_> {
         let window = Window::of(self.log, self.args.charge_from)?;
         let objects = LoggedObjects::new(self.log, self.threads.get());
         let training = Training { seed: self.args.seed, given: None, train };
-        let learnt = Learnt::new(&objects, window, training, &Progress::default())?;
+        let learnt = TrainedForecaster::new(&objects, window, training, &Progress::default())?;
         let learnt_s = begun.elapsed().as_secs_f64();
         let mut reports: BTreeMap<&str, Report> = BTreeMap::new();
         reports.insert("instant tiers", self.report(&learnt, false)?);
@@ -94,7 +94,11 @@ impl Comparison<'_> {
         Ok(json!({ "learnt_s": learnt_s, "all_s": all_s, "reports": reports }))
     }
 
-    fn report<M: Model>(&self, learnt: &Learnt<M>, archives: bool) -> Result<Report, Error> {
+    fn report<M: Model>(
+        &self,
+        learnt: &TrainedForecaster<M>,
+        archives: bool,
+    ) -> Result<Report, Error> {
         let options = Options {
             charge_from_s: self.args.charge_from,
             policies: vec![learned::NAME.to_owned()],

@@ -102,7 +102,7 @@ impl Drop for Process {
 }
 
 impl Model for Trees<'_> {
-    fn voices(&self, seen: &[f32]) -> Result<Vec<Vec<f32>>, Error> {
+    fn member_predictions(&self, seen: &[f32]) -> Result<Vec<Vec<f32>>, Error> {
         let rows = seen.len() / COUNT;
         let of_part = rows * OUTPUTS * size_of::<f32>();
         let mut bytes = vec![0; of_part * PARTS as usize];

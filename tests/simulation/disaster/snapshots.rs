@@ -80,7 +80,7 @@ pub async fn strike(site: &mut Site) -> Option<Duration> {
     }
     members.commit(GroupId::CONTROL, keep(0)).await;
     // Deletions wait where stores know more than the rows, until an operator has looked.
-    members.commit(GroupId::CONTROL, Operation::LetUnknownGo).await;
+    members.commit(GroupId::CONTROL, Operation::EndReconciliation).await;
     let load = Load::begin(site, History::after(&others.history, &found));
     sleep(site.plan.chaos).await;
     let clients = load.end().await;

@@ -81,7 +81,7 @@ pub async fn abort_uploads(node: &Node, ready: &RunningNode) -> Result<(), Strin
 }
 
 /// Lets sweeps delete what no row knows, like `vaultaire cluster reconcile --let-go`.
-pub async fn let_unknown_go(node: &Node, ready: &RunningNode) -> Result<(), String> {
+pub async fn end_reconciliation(node: &Node, ready: &RunningNode) -> Result<(), String> {
     let options = Options { adopts: true, ..Options::default() };
     let (events, mut ignored) = mpsc::channel(1);
     let (proposer, targets) = (proposer(node, ready), Arc::clone(&ready.gateway.targets));
@@ -89,13 +89,13 @@ pub async fn let_unknown_go(node: &Node, ready: &RunningNode) -> Result<(), Stri
     let ignores = async { while ignored.recv().await.is_some() {} };
     let (adopted, ()) = tokio::join!(verifier.adopt_epochs(), ignores);
     adopted.map_err(|error| error.to_string())?;
-    commit(node, ready, Operation::LetUnknownGo).await
+    commit(node, ready, Operation::EndReconciliation).await
 }
 
 /// Puts missing copies back whose bytes lie elsewhere, like `vaultaire cluster reconcile`.
 pub async fn reconcile(node: &Node, ready: &RunningNode) -> Result<(), String> {
     let (proposer, targets) = (proposer(node, ready), Arc::clone(&ready.gateway.targets));
-    let options = Options { unswept: true, reunites: true, ..Options::default() };
+    let options = Options { unswept: true, relinks: true, ..Options::default() };
     let (events, mut ignored) = mpsc::channel(1);
     let verifier = Verifier::new(proposer, node.registry(), targets, options, events);
     let ignores = async { while ignored.recv().await.is_some() {} };

@@ -11,7 +11,7 @@ use vaultaire_proto::NodeId;
 
 use super::Site;
 use super::load::Load;
-use super::succession::{let_unknown_go, recover_quorum, wanted};
+use super::succession::{end_reconciliation, recover_quorum, wanted};
 use crate::audit;
 use crate::history::History;
 use crate::node::{Node, Nodes, ProcessEnd, RunningNode};
@@ -72,7 +72,7 @@ async fn go_apart(site: &mut Site) -> Result<(), String> {
     }
     let before = audit::listed(&world).await;
     for (node, ready) in &survivors {
-        let_unknown_go(node, ready).await?;
+        end_reconciliation(node, ready).await?;
     }
     sleep(SWEPT_IN).await;
     let after = audit::listed(&world).await;

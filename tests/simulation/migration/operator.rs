@@ -89,7 +89,7 @@ async fn push_on(
     match migration.mode {
         _ if !is_claimed => migration.own(OwnOptions::default()).await,
         _ if rolls_back => migration.roll_back().await,
-        AdoptionMode::Indexing | AdoptionMode::Parting | AdoptionMode::Parted => Ok(()),
+        AdoptionMode::Indexing | AdoptionMode::Finishing | AdoptionMode::Finished => Ok(()),
         AdoptionMode::Owned => {
             migration.keep_originals(false).await?;
             send_originals(world, migration, dice).await?;

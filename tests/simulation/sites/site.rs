@@ -108,7 +108,7 @@ impl Site {
             begun.expect("the generation is new");
         }
         settle::settle_all(&proposer).await.expect("a catalog in memory never fails");
-        control(&proposer, Operation::LetUnknownGo).await;
+        control(&proposer, Operation::EndReconciliation).await;
 
         self.process = self.machine.start(local.copy(), generation);
     }

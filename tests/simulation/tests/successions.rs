@@ -153,7 +153,7 @@ impl Division {
         self.assert_there(known, "deleted while deletions wait").await;
         let before = audit::listed(&self.world).await;
         self.keep_for_backups(ready, Duration::ZERO).await;
-        let discard = succession::let_unknown_go(&self.alone, ready).await;
+        let discard = succession::end_reconciliation(&self.alone, ready).await;
         discard.unwrap_or_else(|why| self.fail(&why));
         sleep(WORKS * 2).await;
         // Some of what a survivor knows was gone before.

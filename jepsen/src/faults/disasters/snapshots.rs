@@ -61,7 +61,7 @@ pub async fn rollback(Scene { cluster, bucket, .. }: Scene<'_>) -> Result<Vec<Vi
     cluster.start_node(newest, None).await?;
     site.wait_until_settled().await?;
     site.wait_until_copied().await?;
-    let_unknown_go(&site, &bucket).await?;
+    end_reconciliation(&site, &bucket).await?;
     Ok(bucket.lost(0..OBJECTS, "acknowledged before the first snapshot").await)
 }
 
@@ -76,15 +76,15 @@ pub async fn rewind(Scene { cluster, bucket, .. }: Scene<'_>) -> Result<Vec<Viol
     cluster.start_all(None).await?;
     sleep(SWEPT).await;
     site.salvage(&bucket.url()).await?;
-    let_unknown_go(&site, &bucket).await?;
+    end_reconciliation(&site, &bucket).await?;
     Ok(bucket.lost(0..OBJECTS, "acknowledged after the snapshots, and taken back").await)
 }
 
 /// Gateways have run all the time, and leave one more blob in each epoch that the rows have forgotten. The
 /// sweeps of a real cluster go on for a week and find those; here they end within seconds.
-async fn let_unknown_go(site: &Site, bucket: &SideBucket) -> Result<(), Error> {
+async fn end_reconciliation(site: &Site, bucket: &SideBucket) -> Result<(), Error> {
     bucket.put_all(LATER).await?;
-    site.let_unknown_go().await
+    site.end_reconciliation().await
 }
 
 /// Copies the data directories of these nodes while all of them are suspended.

@@ -37,7 +37,7 @@ pub async fn recover(Scene { cluster, bucket, node }: Scene<'_>) -> Result<Vec<V
         }
     }
     join_all_to(cluster, node).await?;
-    site.let_unknown_go().await?;
+    site.end_reconciliation().await?;
     Ok(bucket.lost(0..OBJECTS, "acknowledged before a recovery").await)
 }
 
@@ -58,7 +58,7 @@ pub async fn restore(Scene { cluster, bucket, node }: Scene<'_>) -> Result<Vec<V
     site.reconcile().await?;
     let mut violations = bucket.lost(0..OBJECTS, "moved after the backup").await;
     site.salvage(&bucket.url()).await?;
-    site.let_unknown_go().await?;
+    site.end_reconciliation().await?;
     violations.extend(bucket.lost(OBJECTS..2 * OBJECTS, "written after the backup").await);
     Ok(violations)
 }

@@ -251,7 +251,7 @@ impl<'a> Round<'a> {
         site.remove_data(0)?;
         site.restore(0, &backup).await?;
         world.start_and_confirm_time(&mut self.clusters[region]).await?;
-        site.let_unknown_go().await?;
+        site.end_reconciliation().await?;
         self.load().await;
 
         self.set_links(Way::Open);

@@ -5,7 +5,7 @@ use super::*;
 use crate::digest::adopted::AdoptedObjects;
 use crate::digest::events::Tagging;
 use crate::lifecycle::tags::StoreRules;
-use crate::live::day::WayUp;
+use crate::live::day::CopyBack;
 
 const GIGABYTE: u64 = 1 << 30;
 const LONG_AGO_S: u64 = START_S - 400 * DAY_S;
@@ -42,7 +42,12 @@ fn moved(key: &str, from: &str) -> Vec<NoteLine> {
     notes.map(|(at_s, note)| (at_s, "b".to_owned(), key.to_owned(), note)).into()
 }
 
-fn plan(lines: &str, notes: Vec<NoteLine>, stocked: Vec<StockedObject>, way_up: WayUp) -> Planned {
+fn plan(
+    lines: &str,
+    notes: Vec<NoteLine>,
+    stocked: Vec<StockedObject>,
+    copy_back: CopyBack,
+) -> Planned {
     let (book, rules, stock) = (books::builtin(), StoreRules::default(), stock(stocked));
     let digests =
         [by_day(lines, Vec::new()), by_day("", notes)].map(|days| update(None, &days, None).0);
@@ -51,12 +56,12 @@ fn plan(lines: &str, notes: Vec<NoteLine>, stocked: Vec<StockedObject>, way_up: 
         join: Join { buckets: vec!["b".to_owned()], entries, stock: &stock },
         interpreter: AdoptedObjects { book: &book, rules: &rules, first_s: START_S, now_s: NOW_S },
     };
-    plan_for(&objects, &book, BucketRules { in_place: Some(way_up), ..watched(&book) }, NOW_S)
+    plan_for(&objects, &book, BucketRules { in_place: Some(copy_back), ..watched(&book) }, NOW_S)
 }
 
 /// In millionths of a dollar.
 fn saved(lines: &str, notes: Vec<NoteLine>, stocked: Vec<StockedObject>) -> i64 {
-    (plan(lines, notes, stocked, WayUp::Closed).savings.saved() + 500).div_euclid(1_000)
+    (plan(lines, notes, stocked, CopyBack::Closed).savings.saved() + 500).div_euclid(1_000)
 }
 
 /// A gigabyte costs $0.023, $0.0125 or $0.004 a month, the move $0.00002, and a read there $0.03001.
@@ -110,8 +115,8 @@ fn without_a_way_up_only_what_is_clearly_dead_goes_where_reads_cost() {
         StockedObject { written_s: at(70), ..object("dead/young", "STANDARD") },
         StockedObject { size_bytes: 100_000, ..object("dead/small", "STANDARD") },
     ]);
-    let [closed, open] = [WayUp::Closed, WayUp::Open].map(|way_up| {
-        let planned = plan(&lines, moved("regretted", "STANDARD"), stocked.clone(), way_up);
+    let [closed, open] = [CopyBack::Closed, CopyBack::Open].map(|copy_back| {
+        let planned = plan(&lines, moved("regretted", "STANDARD"), stocked.clone(), copy_back);
         let book = books::builtin();
         let moves = planned
             .proposals

@@ -5,7 +5,7 @@ use std::io::{self, Read};
 
 use super::Proposal;
 use crate::objects::hazards::{Forecast, Hazards};
-use crate::planner::Seat;
+use crate::planner::CurrentTier;
 use crate::spill;
 use crate::spill::fields::{
     read_number, read_signed, read_text, write_bytes, write_number, write_signed,
@@ -63,7 +63,7 @@ impl spill::Record for Proposal {
             .chain([requests_q8, sent_q8])
             .for_each(|number| write_number(out, number.into()));
         write_number(out, self.seat.is_some().into());
-        if let Some(Seat { tier, duration_left, idle, has_copy }) = self.seat {
+        if let Some(CurrentTier { tier, duration_left, idle, has_copy }) = self.seat {
             [tier as u64, has_copy.into()].into_iter().for_each(|number| write_number(out, number));
             [duration_left, idle].into_iter().for_each(|time| write_signed(out, time));
         }
@@ -117,7 +117,7 @@ fn read_hazards(from: &mut impl Read) -> io::Result<Hazards> {
     Ok(hazards)
 }
 
-fn read_seat(from: &mut impl Read) -> io::Result<Seat> {
+fn read_seat(from: &mut impl Read) -> io::Result<CurrentTier> {
     let (tier, has_copy) = (read_number(from)?, read_flag(from)?);
-    Ok(Seat { tier, has_copy, duration_left: read_signed(from)?, idle: read_signed(from)? })
+    Ok(CurrentTier { tier, has_copy, duration_left: read_signed(from)?, idle: read_signed(from)? })
 }

@@ -81,7 +81,7 @@ struct Reader<'a> {
     /// Whether the last page says that more follow.
     is_cut: bool,
     /// Why a row could not be kept. The parser passes on errors of its own type only.
-    unkept: Option<Error>,
+    storage_error: Option<Error>,
 }
 
 pub fn is_one(beginning: &str) -> bool {
@@ -98,17 +98,17 @@ pub fn read(input: Input, bucket: &str, log: &mut dyn Listings) -> Result<(), Er
     let allowance = Rc::new(Cell::new(RECORD_BYTES_MAX));
     let bounded = BoundedReader { reader, allowance: Rc::clone(&allowance) };
     let mut json = serde_json::Deserializer::from_reader(BufReader::new(bounded));
-    let (entry, tally, has_folders, is_cut, unkept) = Default::default();
+    let (entry, tally, has_folders, is_cut, storage_error) = Default::default();
     let part = Part::Contents;
     let mut reader =
-        Reader { bucket, log, allowance, entry, tally, part, has_folders, is_cut, unkept };
+        Reader { bucket, log, allowance, entry, tally, part, has_folders, is_cut, storage_error };
     loop {
         reader.part = Part::Contents;
         let is_last = json.deserialize_any(&mut reader).and_then(|()| match json.end() {
             Err(error) if error.is_syntax() => Ok(false),
             end => end.map(|()| true),
         });
-        reader.unkept.take().map_or(Ok(()), Err)?;
+        reader.storage_error.take().map_or(Ok(()), Err)?;
         if is_last.map_err(|source| origin.json_failed(KIND, source))? {
             break;
         }
@@ -207,7 +207,7 @@ impl<'de> Visitor<'de> for &mut Reader<'_> {
                 Part::NextToken | Part::IsTruncated | Part::Other => {}
             }
             if let Err(error) = self.log.check_room() {
-                return Err(de::Error::custom(self.unkept.insert(error)));
+                return Err(de::Error::custom(self.storage_error.insert(error)));
             }
         }
         Ok(())

@@ -113,7 +113,7 @@ async fn health_and_reflection_need_no_token_and_everything_else_does() {
 /// A request for which a method changes something, if any does.
 fn changing_request(method: &str) -> Bytes {
     match method {
-        "Verify" => encode(&admin::VerifyRequest { reunite: true, ..Default::default() }),
+        "Verify" => encode(&admin::VerifyRequest { relinks: true, ..Default::default() }),
         "ResolveStrays" => {
             encode(&admin::ResolveStraysRequest { decision: 1, ..Default::default() })
         }

@@ -92,7 +92,7 @@ fn is_dry_run(request: &dyn Any) -> bool {
         SalvageRequest => request.validate_only,
         ResolveStraysRequest => request.decision() == admin::StrayDecision::Unspecified,
         RestoreObjectsRequest => request.speed.is_empty(),
-        VerifyRequest => !(request.reunite || request.restore_archived || request.add_block_checksums),
+        VerifyRequest => !(request.relinks || request.restore_archived || request.add_block_checksums),
     } else false)
 }
 
@@ -211,7 +211,7 @@ fn garbage_hold(request: &admin::KeepBytesRequest) -> String {
 
 fn check(request: &admin::VerifyRequest) -> String {
     let effects = [
-        request.reunite.then_some("relinks the copies that it finds"),
+        request.relinks.then_some("relinks the copies that it finds"),
         request.restore_archived.then_some("restores archived blobs"),
         request.add_block_checksums.then_some("adds block checksums"),
     ];

@@ -76,7 +76,7 @@ impl Found {
         let request = admin::VerifyRequest {
             checksums: args.checksums,
             unswept: true,
-            reunite: true,
+            relinks: true,
             read_clouds: args.read_clouds,
             restore_archived: args.restore,
             ..admin::VerifyRequest::default()

@@ -176,7 +176,7 @@ impl PeerPool {
     fn answer<T>(&self, answer: Result<Response<T>, Status>) -> Result<T, CallError> {
         answer.map(Response::into_inner).map_err(|status| {
             if Reason::of(&status) == Some(Reason::Fenced) {
-                self.give_way(status.message());
+                self.stop_as_superseded(status.message());
             }
             to_call_error(&status)
         })

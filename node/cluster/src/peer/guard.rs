@@ -70,7 +70,7 @@ impl Guard {
         }
         if theirs > ours {
             let fenced = Exclusion::fenced(theirs, ours);
-            self.pool.give_way(&fenced.message);
+            self.pool.stop_as_superseded(&fenced.message);
             return Err(status::of_exclusion(&Exclusion::peer_fenced(here, &fenced)));
         }
         if self.is_removed(from) {

@@ -140,7 +140,7 @@ impl PeerPool {
     }
 
     /// Stops this node, because the cluster was recovered without it.
-    pub fn give_way(&self, why: &str) {
+    pub fn stop_as_superseded(&self, why: &str) {
         self.superseded.send_replace(Some(why.to_owned()));
     }
 

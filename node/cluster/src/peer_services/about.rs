@@ -31,7 +31,7 @@ pub struct NodeReporter {
 
 impl NodeReporter {
     /// The current state of this node. Disk sizes are zero if they cannot be read.
-    pub fn tell(&self) -> wire::DescribeResponse {
+    pub fn report(&self) -> wire::DescribeResponse {
         let space = statvfs(&self.data_dir).map(Space::from).unwrap_or_default();
         let groups = self.directory.all().into_iter().map(|replica| {
             let metrics = replica.metrics();

@@ -49,9 +49,9 @@ async fn ensure_sole(pool: &PeerPool, about: &NodeReporter) -> Result<(), Error>
         return Ok(());
     };
     let request = pool.request(node, Some(ANSWER_MAX), wire::DescribeRequest {});
-    let before_ms = about.tell().uptime_ms;
+    let before_ms = about.report().uptime_ms;
     let Ok(answer) = PeerClient::new(channel).describe(request).await else { return Ok(()) };
-    if (before_ms..=about.tell().uptime_ms).contains(&answer.get_ref().uptime_ms) {
+    if (before_ms..=about.report().uptime_ms).contains(&answer.get_ref().uptime_ms) {
         return Ok(());
     }
     let why = format!(

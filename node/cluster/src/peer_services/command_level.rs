@@ -130,7 +130,7 @@ pub async fn describe(
     node: NodeId,
 ) -> Result<wire::DescribeResponse, String> {
     if node == pool.node() {
-        return Ok(about.tell());
+        return Ok(about.report());
     }
     answer(pool.describe(node, ANSWER_WAIT_MAX)).await
 }

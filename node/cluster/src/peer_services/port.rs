@@ -260,7 +260,7 @@ impl Peer for PeerHandler {
     }
 
     async fn describe(&self, _: Request<wire::DescribeRequest>) -> Reply<wire::DescribeResponse> {
-        Ok(Response::new(self.about.tell()))
+        Ok(Response::new(self.about.report()))
     }
 
     async fn get_digest(

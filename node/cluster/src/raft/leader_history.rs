@@ -58,7 +58,7 @@ impl LeaderHistory {
 
     /// An entry that was purged here, or replaced by a snapshot, cannot be compared.
     fn has(&self, id: &LogId) -> bool {
-        let own = self.log.term_at(id.index()).filter(|_| self.log.tells_of(id.index()));
+        let own = self.log.term_at(id.index()).filter(|_| self.log.knows_applied_entry(id.index()));
         own.is_none_or(|term| term == id.committed_leader_id().term)
     }
 }

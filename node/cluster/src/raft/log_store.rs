@@ -83,7 +83,7 @@ impl LogStore {
     }
 
     /// Whether this log shows which entry was applied at an index. It does not if a snapshot covers the index.
-    pub fn tells_of(&self, index: u64) -> bool {
+    pub fn knows_applied_entry(&self, index: u64) -> bool {
         index > self.installed.load(Ordering::Acquire)
     }
 

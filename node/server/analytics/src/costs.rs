@@ -115,7 +115,7 @@ pub async fn of_bucket(
         .saturating_sub(known.iter().map(|(bytes, _)| bytes).sum());
     let book = gather::bucket_book(&ctx.history.objects, bucket).await.ok();
     let spared_month_nano_usd =
-        book.as_ref().map(|book| price_spared(book, &read.costs, compression_saved_bytes));
+        book.as_ref().map(|book| compression_saving(book, &read.costs, compression_saved_bytes));
     let month_nano_usd = book.map(|book| {
         known
             .iter()
@@ -134,7 +134,11 @@ pub async fn of_bucket(
 
 /// The monthly value of the bytes that compression saves: extrapolated from the scanned objects, or else at the hot
 /// tier's price.
-fn price_spared(book: &Book, read: &[admin::StorageCost], compression_saved_bytes: u64) -> i64 {
+fn compression_saving(
+    book: &Book,
+    read: &[admin::StorageCost],
+    compression_saved_bytes: u64,
+) -> i64 {
     let read_bytes: u64 = read.iter().map(|cost| cost.compression_saved_bytes).sum();
     let month: i64 = read.iter().filter_map(|cost| cost.spared_month_nano_usd).sum();
     match (i128::from(month) * i128::from(compression_saved_bytes)).checked_div(read_bytes.into()) {

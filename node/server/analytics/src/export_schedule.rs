@@ -26,14 +26,14 @@ const TAKEOVER_AFTER_S: u64 = 6 * 60 * 60;
 /// The first Sunday of 1970. AWS writes weekly inventories on Sundays too.
 const SUNDAY_S: u64 = 3 * DAY_S;
 
-pub struct NightShift {
+pub struct ExportScheduler {
     pub ctx: Arc<AnalyticsContext>,
     pub leads: Leads,
     /// The day on which outdated read statistics were last removed.
     pub tidied_day: u64,
 }
 
-impl NightShift {
+impl ExportScheduler {
     pub async fn step(&mut self) {
         if !self.ctx.control.is_gateway
             && let Err(error) = self.do_what_is_due().await

@@ -58,7 +58,7 @@ pub struct RecoveryContext {
 
 handlers! {
     context: RecoveryContext;
-    LetUnknownGoRequest => let_unknown_go, |_| Effect::on("deletions");
+    LetUnknownGoRequest => end_reconciliation, |_| Effect::on("deletions");
     DeclareRollbackRequest => declare_rollback, |_| Effect::on("deletions");
 }
 
@@ -68,12 +68,12 @@ async fn declare_rollback(
     _request: admin::DeclareRollbackRequest,
 ) -> Result<admin::DeclareRollbackResponse, Error> {
     ctx.control.ensure_groups()?;
-    rollback::keep_unknown(&ctx.proposer, &ctx.control.command_levels).await?;
+    rollback::require_reconciliation(&ctx.proposer, &ctx.control.command_levels).await?;
     Ok(admin::DeclareRollbackResponse {})
 }
 
 /// Resumes deletions after a recovery. First registers the write epochs of unknown blobs, so that sweeps can find them.
-async fn let_unknown_go(
+async fn end_reconciliation(
     ctx: &RecoveryContext,
     request: admin::LetUnknownGoRequest,
 ) -> Result<admin::LetUnknownGoResponse, Error> {
@@ -90,13 +90,13 @@ async fn let_unknown_go(
     let adopted = Verifier::of_admin(&ctx.verify, options, events).adopt_epochs();
     let (adopted, ()) = tokio::join!(adopted, async { while ignored.recv().await.is_some() {} });
     adopted?;
-    ctx.control.propose("deletions", Operation::LetUnknownGo).await?;
+    ctx.control.propose("deletions", Operation::EndReconciliation).await?;
     Ok(admin::LetUnknownGoResponse {})
 }
 
 /// Relinks the blobs that have moved, and counts the other findings.
 async fn reconcile(ctx: &RecoveryContext, options: Options) -> Result<Tally, Error> {
-    let options = Options { unswept: true, reunites: true, ..options };
+    let options = Options { unswept: true, relinks: true, ..options };
     let (events, mut received) = mpsc::channel(EVENTS_MAX);
     let checking = Verifier::of_admin(&ctx.verify, options, events).run();
 

@@ -57,7 +57,7 @@ use vaultaire_runtime::health::repair::RepairCounts;
 
 use crate::data::DataContext;
 use crate::region_clients::RegionClients;
-use crate::region_clients::holders::Rests;
+use crate::region_clients::holders::RetryDelays;
 use crate::repair::batch::ShardRepair;
 use crate::repair::checkpoints::CheckpointFile;
 use crate::repair::copy_policies::CopyPolicies;
@@ -86,7 +86,7 @@ pub struct Repairer {
     shards: BTreeMap<GroupId, ShardProgress>,
     damaged: DamagedCopyQueue,
     lost_garbage: LostGarbage,
-    paid_removals: Rests<Location>,
+    paid_removals: RetryDelays<Location>,
     policies: CopyPolicies,
     checkpoints: CheckpointFile,
 }
@@ -122,7 +122,7 @@ impl Repairer {
             shards: BTreeMap::new(),
             damaged: DamagedCopyQueue::default(),
             lost_garbage: LostGarbage::default(),
-            paid_removals: Rests::new(retries::PAID_RETRY_AFTER_MAX),
+            paid_removals: RetryDelays::new(retries::PAID_RETRY_AFTER_MAX),
             policies: CopyPolicies::default(),
             checkpoints: CheckpointFile::default(),
         }

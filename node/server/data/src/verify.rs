@@ -1,6 +1,6 @@
 //! Verifies the catalog against the stored data while the node serves. `rows` checks that every referenced blob exists
 //! and is intact, and `orphans` then checks that every stored blob has a row. Damaged copies are reported to the repair
-//! worker. After a restore or rollback of the metadata, `reunion` relinks blobs that had moved since.
+//! worker. After a restore or rollback of the metadata, `relinking` relinks blobs that had moved since.
 
 mod blocks;
 pub mod compare;
@@ -12,7 +12,7 @@ pub mod missing_copies;
 mod duplicates;
 pub mod lost_versions;
 mod lost_keys;
-mod reunion;
+mod relinking;
 pub mod tally;
 pub mod rows;
 pub mod calls;
@@ -59,7 +59,7 @@ use crate::verify::checkpoint::Start;
 use crate::verify::compare::Comparer;
 use crate::verify::missing_copies::MissingCopies;
 use crate::verify::outages::Outages;
-use crate::verify::reunion::Reunion;
+use crate::verify::relinking::Relinking;
 use crate::verify::rows::Unchecked;
 use crate::verify::running::RunningChecks;
 
@@ -83,7 +83,7 @@ pub struct Options {
     /// Whether to register unknown write epochs of earlier generations, so that sweeps can delete their blobs.
     pub adopts: bool,
     /// Whether to relink missing copies to identical blobs elsewhere, while deletions are paused after a recovery.
-    pub reunites: bool,
+    pub relinks: bool,
     /// Whether unencrypted blobs in clouds are read to identify them.
     pub reads_clouds: bool,
     /// How many more of those bytes may be read even without `reads_clouds`.
@@ -152,7 +152,7 @@ pub struct Verifier {
     log_bucket: Option<BucketId>,
     /// Whether deletions are paused because the metadata was restored or rolled back.
     keeps_unknown: bool,
-    reunion: Option<Reunion>,
+    relinking: Option<Relinking>,
     salvaged: lost_versions::SalvagedVersions,
     /// Decrypts the object names in the labels of unknown blobs. `None`: they stay encrypted.
     keys: Option<Arc<KeyRing>>,
@@ -190,7 +190,7 @@ impl Verifier {
             progress: VerifyProgress::default(),
             log_bucket: None,
             keeps_unknown: false,
-            reunion: options.reunites.then(Reunion::default),
+            relinking: options.relinks.then(Relinking::default),
             salvaged: lost_versions::SalvagedVersions::default(),
             keys: None,
             lost_keys: BTreeMap::new(),
@@ -223,10 +223,10 @@ impl Verifier {
         let status = status.await?;
         self.log_bucket = status.log_bucket;
         self.keeps_unknown = status.unreconciled_since.is_some();
-        if let Some(reunion) = &mut self.reunion {
+        if let Some(relinking) = &mut self.relinking {
             let rows =
                 queries::backends(self.proposer.catalog(), Consistency::Linearizable).await?;
-            reunion
+            relinking
                 .lost_backends
                 .extend(rows.iter().filter(|row| row.state.is_gone()).map(|row| row.id));
         }
@@ -245,7 +245,7 @@ impl Verifier {
         let rows = queries::backends(self.proposer.catalog(), Consistency::Linearizable).await?;
         self.report_unchecked(&rows).await?;
         self.check_backends(&rows).await?;
-        self.reunite().await?;
+        self.relink_missing().await?;
         if self.options.unswept {
             self.report_closed(&rows).await?;
         }

@@ -176,7 +176,7 @@ async fn compare(
         (audit.example, audit.differences) =
             (example, audit.differences + differences.len() as u64);
     }
-    let told = all(differences.iter().map(|seen| tell(migration, seen))).await?;
+    let told = all(differences.iter().map(|seen| commit_observation(migration, seen))).await?;
     // A key that has meanwhile changed in the cluster may still hide an out-of-band write, so the step is repeated.
     if told.len() < differences.len() && migration.mode.is_owned() {
         return Ok(MigrationChange::Audited { audit: former, is_over: false });
@@ -238,7 +238,7 @@ async fn examine(
         .and_then(Fingerprint::of)
         .is_some_and(|original| Some(original) != seen.found)
     {
-        tell(migration, &seen).await?;
+        commit_observation(migration, &seen).await?;
     }
     Ok(None)
 }
@@ -275,6 +275,14 @@ async fn confirm(
         .then_some(second))
 }
 
-async fn tell(migration: &MigrationState<'_>, seen: &Observation) -> Result<Option<()>, Error> {
-    Ok(migration.bucket.tell(seen, Occasion::Doubt).await.map_err(failed)?.then_some(()))
+async fn commit_observation(
+    migration: &MigrationState<'_>,
+    seen: &Observation,
+) -> Result<Option<()>, Error> {
+    Ok(migration
+        .bucket
+        .commit_observation(seen, Occasion::Doubt)
+        .await
+        .map_err(failed)?
+        .then_some(()))
 }

@@ -13,7 +13,7 @@ use vaultaire_proto::command::migration::MigrationChange;
 use vaultaire_proto::rejection::RejectionKind;
 use vaultaire_proto::row::migration::Migration;
 use vaultaire_proto::row::source_bucket::AdoptionMode::{
-    Clearing, Closing, Indexing, Owned, Parted, Parting, ReadOnly, Returning, Shared,
+    Clearing, Closing, Finished, Finishing, Indexing, Owned, ReadOnly, Returning, Shared,
 };
 use vaultaire_proto::{BucketId, Operation, Response};
 use vaultaire_router::migration::Migrator;
@@ -23,8 +23,8 @@ use vaultaire_storage::backoff::Backoff;
 use crate::copies::FinalCheck;
 use crate::listings::OpenListings;
 use crate::progress::Progress;
-use crate::remains::Deleter;
 use crate::rollback::{self, SourceCheck};
+use crate::source_deletion::Deleter;
 use crate::uploads::UploadWait;
 use crate::{MigrationState, PAUSE, audit, unanswered, write_back};
 
@@ -103,14 +103,14 @@ impl MigrationController {
                 audit::advance(migration, &mut self.listings, &mut self.upload_wait).boxed().await
             }
             Owned => self.keep(context, migration).boxed().await,
-            Parting => self.part(context, migration).boxed().await,
+            Finishing => self.part(context, migration).boxed().await,
             Returning | Closing if migration.is_versioned() => {
                 rollback::step(migration, &mut self.source_check).boxed().await
             }
             Returning | Closing => {
                 write_back::step(context, migration, &mut self.deleter, &self.limits).boxed().await
             }
-            Clearing | Parted => self.purge(migration).boxed().await,
+            Clearing | Finished => self.purge(migration).boxed().await,
         };
         match outcome {
             Err(error @ Error::DeletionsPaused) => Ok(Progress::Held(error.to_string())),
@@ -157,7 +157,7 @@ impl MigrationController {
         let has_copies = totals.stale_objects > 0 || migration.is_versioned();
         let next = match migration.check_parting(&totals, terms.is_store_gone) {
             Err(_) => Owned,
-            Ok(()) if terms.is_store_gone => Parted,
+            Ok(()) if terms.is_store_gone => Finished,
             Ok(()) if totals.stale_objects > 0 && !terms.keeps_originals => {
                 // Deleted objects may have hidden others from the listing, which only an audit after the last deletion
                 // shows.
@@ -175,7 +175,7 @@ impl MigrationController {
             // After `finish`, the operator may have chosen to keep the source objects.
             Ok(()) => match migration.doubt_completeness(&totals).await? {
                 Some(doubt) => return Ok(Progress::Held(doubt)),
-                None => Parted,
+                None => Finished,
             },
         };
         migration.enter(Some(next)).await.map(|()| Progress::Made)
@@ -198,7 +198,7 @@ impl MigrationController {
             // A source bucket that must stay unchanged keeps its ownership marker, unless it is used again.
             let is_left_alone = migration.migration.terms.is_store_gone
                 || migration.is_versioned()
-                || migration.keeps_source_unchanged && migration.mode == Parted;
+                || migration.keeps_source_unchanged && migration.mode == Finished;
             if !is_left_alone && self.failures < OWNERSHIP_MARKER_FAILURES_MAX {
                 migration
                     .ownership_marker()

@@ -1,5 +1,5 @@
 //! Verifies the cluster's copies of migrated objects before their originals (the objects in the source bucket) are
-//! given up, and tracks the originals that must stay. `remains` deletes the others.
+//! given up, and tracks the originals that must stay. `source_deletion` deletes the others.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -166,7 +166,7 @@ async fn check_kept(migration: &MigrationState<'_>, key: &ObjectKey) -> Result<(
 
 /// Points an object whose copy is damaged back at its original in the source bucket. That cancels a `finish`.
 pub async fn revert(migration: &MigrationState<'_>, damaged: DamagedCopy) -> Result<(), Error> {
-    if migration.mode == AdoptionMode::Parting {
+    if migration.mode == AdoptionMode::Finishing {
         // Checked first: if the original is gone, the bucket stays in this mode and keeps showing why it cannot finish.
         migration.bucket.find_original(&damaged).await.map_err(failed)?;
         cancel_finish(migration).await?;

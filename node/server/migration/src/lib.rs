@@ -4,7 +4,7 @@
 //!
 //! In reading order: `orders` (operator commands), `remaining` (lists the remaining work), `controller` (the step for
 //! each mode), `audit` (indexes the source bucket, and compares the rows with its `listings`), `cutover` (makes the
-//! catalog authoritative), `uploads` (delays that for multipart uploads), `copies` (verifies moved objects), `remains`
+//! catalog authoritative), `uploads` (delays that for multipart uploads), `copies` (verifies moved objects), `source_deletion`
 //! (deletes source objects), `write_back` (the rollback). `tiers::mover` copies the data. For a versioned bucket,
 //! `versions` has the audit and `rollback` the rollback.
 
@@ -16,7 +16,7 @@ mod audit;
 mod cutover;
 mod uploads;
 mod copies;
-mod remains;
+mod source_deletion;
 mod write_back;
 mod versions;
 mod rollback;

@@ -11,7 +11,7 @@ use vaultaire_proto::row::history::SourceVersioning;
 use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::migration::{MigrationTerms, OutOfBandWrite, SourceTotals};
 use vaultaire_proto::row::source_bucket::AdoptionMode::{
-    Clearing, Closing, Indexing, Owned, Parted, Parting, ReadOnly, Returning, Shared,
+    Clearing, Closing, Finished, Finishing, Indexing, Owned, ReadOnly, Returning, Shared,
 };
 use vaultaire_proto::{ObjectKey, Operation, TimeMs};
 use vaultaire_router::migration::is_fenced;
@@ -70,8 +70,8 @@ impl MigrationState<'_> {
         self.change(MigrationChange::Claimed { checks_writes, checks_deletions }).await?;
         match self.mode {
             ReadOnly | Shared | Clearing => return self.begin_indexing(options, versions).await,
-            Returning | Closing | Parting => self.enter(Some(Owned)).await?,
-            Indexing | Owned | Parted => {}
+            Returning | Closing | Finishing => self.enter(Some(Owned)).await?,
+            Indexing | Owned | Finished => {}
         }
         self.change(MigrationChange::BeginAudit).await
     }
@@ -196,10 +196,10 @@ impl MigrationState<'_> {
 
         match self.mode {
             Indexing => self.enter(Some(Clearing)).await,
-            Owned | Parting => self.enter(Some(Returning)).await,
+            Owned | Finishing => self.enter(Some(Returning)).await,
             // Clearing the obstacle makes the controller retry at once, whatever its backoff.
             Returning => self.change(MigrationChange::Obstacle(String::new())).await,
-            ReadOnly | Shared | Closing | Clearing | Parted => self.check_not_parted(),
+            ReadOnly | Shared | Closing | Clearing | Finished => self.check_not_parted(),
         }
     }
 
@@ -207,7 +207,7 @@ impl MigrationState<'_> {
     /// objects.
     pub async fn finish(&self, is_store_gone: bool) -> Result<(), Error> {
         let name = &self.row().name;
-        if !matches!(self.mode, Owned | Parting) {
+        if !matches!(self.mode, Owned | Finishing) {
             return Err(Error::Unmet(format!(
                 "the cluster must own the bucket first: run `vaultaire adopt {name} --mode own`, \
                  and wait until `vaultaire adopt status {name}` confirms it"
@@ -222,7 +222,7 @@ impl MigrationState<'_> {
         }
 
         self.change(MigrationChange::StoreGone(is_store_gone)).await?;
-        if self.mode == Owned { self.enter(Some(Parting)).await } else { Ok(()) }
+        if self.mode == Owned { self.enter(Some(Finishing)).await } else { Ok(()) }
     }
 
     /// A warning that unlisted objects may be missed, for a source bucket that is not emptied and whose listings may be
@@ -244,7 +244,7 @@ impl MigrationState<'_> {
         &self,
         objects: &[(ObjectKey, Option<String>)],
     ) -> Result<Vec<bool>, Error> {
-        if !matches!(self.mode, Owned | Parting) {
+        if !matches!(self.mode, Owned | Finishing) {
             return Err(Error::Unmet(
                 "keys can be looked up only between the cutover and the end of a migration"
                     .to_owned(),
@@ -318,7 +318,7 @@ impl MigrationState<'_> {
     pub async fn compare(&self) -> Result<(), Error> {
         self.check_has_rows()?;
         match self.mode {
-            Indexing | Owned | Parting => self.change(MigrationChange::BeginAudit).await,
+            Indexing | Owned | Finishing => self.change(MigrationChange::BeginAudit).await,
             _ => Err(Error::Unmet(
                 "the bucket's migration is ending, so there is nothing to compare".to_owned(),
             )),
@@ -388,7 +388,7 @@ impl MigrationState<'_> {
     }
 
     fn check_not_parted(&self) -> Result<(), Error> {
-        match self.mode == Parted {
+        match self.mode == Finished {
             true => Err(Error::Unmet(
                 "the bucket is detached from its source, and is about to become an ordinary bucket"
                     .to_owned(),

@@ -16,7 +16,7 @@ use vaultaire_proto::{BucketName, GroupId, ObjectKey};
 use vaultaire_runtime::workers::WorkerContext;
 
 use crate::progress::Progress;
-use crate::remains::Deleter;
+use crate::source_deletion::Deleter;
 use crate::{FRESH, KEYS_AT_ONCE, MigrationState, STEP_MAX};
 
 const PAGE: usize = 256;
@@ -54,7 +54,7 @@ struct Refusals {
 }
 
 /// The action that a round takes for a key.
-enum Errand {
+enum KeyAction {
     Wait(String),
     /// The size is zero if the source bucket has the bytes already.
     Send {
@@ -169,9 +169,9 @@ impl Round<'_> {
         let errands: Vec<_> = stream::iter(looks).buffered(KEYS_AT_ONCE).try_collect().await?;
         for errand in errands {
             match errand {
-                Errand::Wait(why) => _ = self.held.get_or_insert(why),
-                Errand::Send { key, size_bytes } => objects.push((key, size_bytes)),
-                Errand::Delete(row) => deleted.push(row),
+                KeyAction::Wait(why) => _ = self.held.get_or_insert(why),
+                KeyAction::Send { key, size_bytes } => objects.push((key, size_bytes)),
+                KeyAction::Delete(row) => deleted.push(row),
             }
         }
         for batch in deleted.chunks(KEYS_AT_ONCE) {
@@ -201,17 +201,17 @@ impl Round<'_> {
         Ok(())
     }
 
-    async fn errand(&self, shard: GroupId, row: PendingWriteBack) -> Result<Errand, Error> {
+    async fn errand(&self, shard: GroupId, row: PendingWriteBack) -> Result<KeyAction, Error> {
         if let Some(why) = self.hindrance(shard, &row).await? {
-            return Ok(Errand::Wait(format!("{:?} {why}", row.key.as_str())));
+            return Ok(KeyAction::Wait(format!("{:?} {why}", row.key.as_str())));
         }
         let (catalog, bucket) = (self.context.proposer.catalog(), self.migration.row().id);
         let head = queries::version_without_parts(catalog, FRESH, bucket, row.key.clone(), None);
         let Some(head) = head.await?.and_then(VersionEntry::object) else {
-            return Ok(Errand::Delete(row));
+            return Ok(KeyAction::Delete(row));
         };
         let is_there = head.is_original() || row.is_moved && row.stale_object.is_some();
-        Ok(Errand::Send { key: row.key, size_bytes: if is_there { 0 } else { head.size_bytes } })
+        Ok(KeyAction::Send { key: row.key, size_bytes: if is_there { 0 } else { head.size_bytes } })
     }
 
     /// Why a key is skipped in this round.

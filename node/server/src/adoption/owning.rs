@@ -35,7 +35,7 @@ const UNENCRYPTED: &str = "the source bucket encrypts new objects, but the clust
     nothing until you run `vaultaire encryption export`";
 
 /// Fails if the catalog could diverge from the source bucket, or if migrated objects would lose their encryption.
-pub async fn check_fit(
+pub async fn check_migratable(
     ctx: &AdoptionContext,
     source_bucket: &SourceBucket,
     survey: &Survey,
@@ -94,7 +94,7 @@ pub fn foreign_ownership_marker(
 }
 
 /// Starts the migration or the rollback that leads to the requested mode.
-pub async fn steer(
+pub async fn change_mode(
     ctx: &AdoptionContext,
     adopted: &Adopted,
     mode: admin::AdoptionMode,
@@ -248,7 +248,7 @@ pub async fn status(
         Some(AdoptionMode::Returning | AdoptionMode::Closing | AdoptionMode::Clearing) => {
             "returning"
         }
-        Some(AdoptionMode::Parting | AdoptionMode::Parted) => "finishing",
+        Some(AdoptionMode::Finishing | AdoptionMode::Finished) => "finishing",
         Some(AdoptionMode::ReadOnly | AdoptionMode::Shared) | None => {
             if problems.is_empty() && survey.is_some_and(|survey| survey.ownership_marker.is_some())
             {

@@ -214,7 +214,7 @@ impl Engine {
         stopwatch.lap("backends and initial metadata");
         let epochs =
             Epochs::new(proposer.shared_catalog(), Arc::clone(&clock) as _, node, incarnation);
-        epochs.stay_within(rollback::AppliedEntries::of(&groups));
+        epochs.set_own_log(rollback::AppliedEntries::of(&groups));
         epochs.avoid(UsedEpochs {
             catalog: proposer.shared_catalog(),
             registry: Arc::clone(&backends.registry),

@@ -22,7 +22,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use vaultaire_analytics::export_schedule::{self, NightShift};
+use vaultaire_analytics::export_schedule::{self, ExportScheduler};
 use vaultaire_analytics::inventory::context::AnalyticsContext;
 use vaultaire_analytics::postgres::changes::{self, ChangeSenders};
 use vaultaire_cluster::gateway::{nearest, roster};
@@ -179,7 +179,7 @@ pub fn spawn_all(
             => |worker, node| worker.step(&node.context);
         "homecoming", failback::PAUSE, () => |(), node| node.ready.check_failback();
 
-        "inventories", export_schedule::PAUSE, NightShift { ctx: Arc::clone(&parts.analytics), leads: Arc::clone(&context.leads), tidied_day: 0 }
+        "inventories", export_schedule::PAUSE, ExportScheduler { ctx: Arc::clone(&parts.analytics), leads: Arc::clone(&context.leads), tidied_day: 0 }
             => |shift, _| shift.step();
         "postgres", changes::PAUSE, ChangeSenders::default()
             => |senders, node| senders.step(&node.analytics, &node.context);

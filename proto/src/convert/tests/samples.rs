@@ -390,7 +390,7 @@ fn quotas() -> Vec<(&'static str, Operation)> {
         ("change_bucket.quota", change(BucketChange::Quota(quota()))),
         ("change_bucket.archive", change(BucketChange::Archive(Some(archive_rules())))),
         ("change_user_rules.user_quota", Operation::ChangeUserRules(user_quota)),
-        ("begin_sharing", Operation::BeginSharing { bucket }),
+        ("begin_sharing", Operation::BeginQuotaRound { bucket }),
         (
             "share_quota",
             Operation::ShareQuota(ShareQuota { round: 8192, raises: true, shares: vec![share] }),
@@ -714,8 +714,8 @@ fn object() -> Vec<(&'static str, Operation)> {
         ("set_cloud_backups", Operation::SetCloudBackups { enabled: true }),
         ("note_recovery_secret", Operation::NoteRecoverySecret { saved: true }),
         ("keep_for_backups", Operation::KeepForBackups { kept_ms: 604_800_000 }),
-        ("let_unknown_go", Operation::LetUnknownGo),
-        ("keep_unknown", Operation::KeepUnknown),
+        ("let_unknown_go", Operation::EndReconciliation),
+        ("keep_unknown", Operation::RequireReconciliation),
         ("confirm_time", Operation::ConfirmTime { since: TimeMs(1), now: TimeMs(2) }),
         (
             "adopt_epoch",

@@ -92,7 +92,7 @@ impl KeyRows<'_> {
             return;
         }
         if self.is_original()
-            || self.pending_write_back.is_none() && self.mode != AdoptionMode::Parting
+            || self.pending_write_back.is_none() && self.mode != AdoptionMode::Finishing
         {
             return self.follow(context, found, false);
         }
@@ -109,7 +109,7 @@ impl KeyRows<'_> {
         context: &mut Context<'_>,
         found: Option<&Fingerprint>,
     ) -> Result<(), Rejection> {
-        if self.mode == AdoptionMode::Parting {
+        if self.mode == AdoptionMode::Finishing {
             return Err(Rejection::NotDue);
         }
 
@@ -142,7 +142,7 @@ impl KeyRows<'_> {
         };
         let is_claimed =
             self.pending_write_back.as_ref().is_some_and(|row| row.is_claimed(context.now));
-        if is_claimed || self.mode == AdoptionMode::Parting {
+        if is_claimed || self.mode == AdoptionMode::Finishing {
             return Err(Rejection::NotDue);
         }
         pending_write_back::remove_out_of_band_write(context, self.bucket, self.key);

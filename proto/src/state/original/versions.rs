@@ -101,7 +101,7 @@ impl KeyRows<'_> {
         let is_out_of_band =
             pending_write_back::out_of_band_write(context.tables, self.bucket, self.key).is_some();
         // A bucket that is finishing takes no new originals.
-        let is_finishing = self.mode == AdoptionMode::Parting;
+        let is_finishing = self.mode == AdoptionMode::Finishing;
 
         match occasion {
             Occasion::Doubt | Occasion::Forwarded { .. } => self.report(context, &difference),

@@ -208,7 +208,7 @@ fn an_unlisted_object_does_not_replace_what_a_client_wrote() {
 
 #[test]
 fn a_finishing_bucket_takes_no_unlisted_object() {
-    let mut shard = shard_in(AdoptionMode::Parting);
+    let mut shard = shard_in(AdoptionMode::Finishing);
     assert_eq!(report_unlisted(&mut shard), Response::Rejected(Rejection::NotDue));
     assert_eq!(head(&shard), None);
 }

@@ -37,7 +37,7 @@ pub async fn harmful(cloud: &Cloud) -> Result<Vec<String>, Error> {
         || lifecycle::rules(&rules).iter().any(leads_to_tiering)
     {
         match configuration(cloud, "intelligent-tiering").await? {
-            Some(tierings) => harmful.extend(told_tierings(&tierings, &prefix)),
+            Some(tierings) => harmful.extend(describe_tierings(&tierings, &prefix)),
             None => harmful.push(
                 "the Intelligent-Tiering configurations of the bucket are malformed, and may archive blobs"
                     .to_owned(),
@@ -82,7 +82,7 @@ fn told(configuration: &Value, prefix: &str) -> Vec<String> {
 }
 
 /// Describes the configurations that archive idle objects of the class `INTELLIGENT_TIERING`.
-fn told_tierings(tierings: &Value, prefix: &str) -> Vec<String> {
+fn describe_tierings(tierings: &Value, prefix: &str) -> Vec<String> {
     let all = tierings["IntelligentTieringConfigurations"].as_array().into_iter().flatten();
     let harmful =
         all.filter(|tiering| tiering["Status"] != "Disabled" && lifecycle::covers(tiering, prefix));
@@ -202,7 +202,7 @@ mod tests {
                  <AccessTier>ARCHIVE_ACCESS</AccessTier></Tiering></IntelligentTieringConfiguration>\
                  </ListBucketIntelligentTieringConfigurationsOutput>"
             );
-            let told = told_tierings(&lifecycle::parse(document.as_bytes()).unwrap(), "vault/");
+            let told = describe_tierings(&lifecycle::parse(document.as_bytes()).unwrap(), "vault/");
             assert_eq!(told.len(), usize::from(is_harmful), "{filter} {status}: {told:?}");
             assert!(told.iter().all(|told| told.contains("\"idle\"")), "{told:?}");
         }

@@ -53,13 +53,13 @@ pub fn counts(number: u64) -> Range<u64> {
 
 /// Where a blob is if it is in a pack.
 #[derive(Clone, Debug)]
-pub(super) struct Seat {
+pub(super) struct PackSlot {
     /// The pack's path below `blobs/`.
     path: String,
     number: u64,
 }
 
-impl Seat {
+impl PackSlot {
     /// `None`: the key does not belong to a write epoch. Backups, for example, must be findable by file name.
     pub fn of(key: &BackendKey) -> Option<Self> {
         let (folder, name) = key.as_str().rsplit_once('/')?;

@@ -42,7 +42,7 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
     }
     let recovered_node = QuorumRecovery::find(&settings).await?;
     let plan = &recovered_node.plan;
-    ensure_meant(plan, &args.abandon)?;
+    ensure_takeover_confirmed(plan, &args.abandon)?;
     recovered_node.recover_quorum()?;
     let abandoned: Vec<u64> = plan.abandoned.iter().map(|(node, _)| node.0).collect();
     let value = json!({
@@ -55,7 +55,7 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
 }
 
 /// Requires `--abandon` to name exactly the lost nodes, so that a copied command line cannot abandon any by accident.
-fn ensure_meant(plan: &RecoveryPlan, said: &[u64]) -> Result<(), Error> {
+fn ensure_takeover_confirmed(plan: &RecoveryPlan, said: &[u64]) -> Result<(), Error> {
     let mut said: Vec<NodeId> = said.iter().copied().map(NodeId).collect();
     said.sort_unstable();
     said.dedup();

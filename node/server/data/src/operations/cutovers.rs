@@ -78,7 +78,7 @@ async fn describe(proposer: &Proposer, bucket: &Bucket) -> Result<admin::Operati
                     .await?;
             extras.migration.obstacle
         }
-        None | Some(AdoptionMode::Owned | AdoptionMode::Parting | AdoptionMode::Parted) => {
+        None | Some(AdoptionMode::Owned | AdoptionMode::Finishing | AdoptionMode::Finished) => {
             String::new()
         }
         Some(

@@ -116,10 +116,10 @@ async fn packs_are_merged_when_deleted_bytes_must_go_unless_unknown_ones_are_kep
     }
     census(&tiers).await;
     tiers.world.clock.advance_ms(ERASE_WITHIN_MS);
-    control(&tiers, Operation::KeepUnknown).await;
+    control(&tiers, Operation::RequireReconciliation).await;
     census(&tiers).await;
     assert_eq!(packs(&tiers, 1..39).await.len(), 2);
-    control(&tiers, Operation::LetUnknownGo).await;
+    control(&tiers, Operation::EndReconciliation).await;
     census(&tiers).await;
     let merged = packs(&tiers, 1..39).await;
     assert_eq!(merged.len(), 1);

@@ -28,7 +28,7 @@ pub async fn step(registry: &Registry, pool: &PeerPool) {
             continue;
         }
         if let Err(error @ StorageError::Superseded { .. }) = backend.identify().await {
-            pool.give_way(&error.to_string());
+            pool.stop_as_superseded(&error.to_string());
         }
     }
 }

@@ -184,7 +184,7 @@ impl Metadata {
         }
 
         let former = self.former()?;
-        ensure_meant(&former, settings, &request.taken_over)?;
+        ensure_takeover_confirmed(&former, settings, &request.taken_over)?;
         self.ensure_stopped(&former, node, settings).await?;
 
         let doubts = completeness::doubts(
@@ -385,7 +385,7 @@ async fn first_usable(
 
 /// Requires `--take-over` for all shared stores. The original cluster may still be running out of this machine's reach,
 /// and would stop once its stores are taken over.
-fn ensure_meant(
+fn ensure_takeover_confirmed(
     former: &FormerCluster,
     settings: &Settings,
     taken_over: &[String],

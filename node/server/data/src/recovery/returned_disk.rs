@@ -33,7 +33,7 @@ pub async fn take_over(
     }
 
     // Deletions must be paused before a sweep can see the disk's blobs.
-    rollback::keep_unknown(proposer, support).await?;
+    rollback::require_reconciliation(proposer, support).await?;
     identity::write(&claim.identity(), &disk.path)
         .map_err(|source| Error::file("write the identity of", &disk.path, source))?;
 

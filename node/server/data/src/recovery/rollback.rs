@@ -88,13 +88,18 @@ pub async fn check(
          what was acknowledged since. Nothing is deleted until you run `vaultaire cluster \
          reconcile`, which lists the unreferenced data"
     );
-    keep_unknown(proposer, support).await
+    require_reconciliation(proposer, support).await
 }
 
 /// Pauses deletions until an operator has decided about the blobs that no row knows.
-pub async fn keep_unknown(proposer: &Proposer, support: &CommandLevelCheck) -> Result<(), Error> {
-    support.ensure(&Operation::KeepUnknown).await?;
-    proposer.commit_accepted("deletions", GroupId::CONTROL, Operation::KeepUnknown).await?;
+pub async fn require_reconciliation(
+    proposer: &Proposer,
+    support: &CommandLevelCheck,
+) -> Result<(), Error> {
+    support.ensure(&Operation::RequireReconciliation).await?;
+    proposer
+        .commit_accepted("deletions", GroupId::CONTROL, Operation::RequireReconciliation)
+        .await?;
     close_all_epochs(proposer).await
 }
 

@@ -184,13 +184,13 @@ fn hindrance(Remote { name, is_paused, foreign_region, .. }: &Remote) -> Option<
 
 /// A table of exponential backoffs, one for each item that has failed.
 #[derive(Debug)]
-pub struct Rests<K> {
+pub struct RetryDelays<K> {
     pause_max: Duration,
     /// The end of each backoff, its length, and the failure that caused it.
     resting: Mutex<BTreeMap<K, (Instant, Duration, String)>>,
 }
 
-impl<K: Ord> Rests<K> {
+impl<K: Ord> RetryDelays<K> {
     pub fn new(pause_max: Duration) -> Self {
         Self { pause_max, resting: Mutex::default() }
     }
@@ -224,12 +224,12 @@ impl<K: Ord> Rests<K> {
 #[derive(Debug)]
 pub struct Holders {
     clients: Arc<RegionClients>,
-    silent: Rests<String>,
+    silent: RetryDelays<String>,
 }
 
 impl Holders {
     pub fn new(clients: Arc<RegionClients>) -> Self {
-        Self { clients, silent: Rests::new(REST_MAX) }
+        Self { clients, silent: RetryDelays::new(REST_MAX) }
     }
 
     /// The name of a remote that has the version. Its bytes are not read.
@@ -313,7 +313,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn what_fails_again_rests_longer_until_it_succeeds() {
-        let rests = Rests::new(3 * REST_MIN);
+        let rests = RetryDelays::new(3 * REST_MIN);
         for pause in [1, 2, 3, 3].map(|times| REST_MIN * times) {
             assert!(rests.failed("us", "it is down"));
             assert!(!rests.failed("us", "the same outage"));

@@ -19,7 +19,7 @@ use super::move_sources::MoveSources;
 use crate::backends::condition::is_in_cloud;
 use crate::data::DataContext;
 use crate::data::retention::Retention;
-use crate::region_clients::holders::Rests;
+use crate::region_clients::holders::RetryDelays;
 use crate::repair::fetcher::Fetcher;
 use crate::repair::lost_logs;
 
@@ -42,7 +42,7 @@ pub struct ShardRepair<'step> {
     pub fetcher: Option<&'step Fetcher>,
     pub move_sources: &'step MoveSources,
     /// The backoffs of copies whose removal failed after a billed read.
-    pub paid_removals: &'step Rests<Location>,
+    pub paid_removals: &'step RetryDelays<Location>,
     pub shard: GroupId,
     pub states: &'step BackendStates,
     pub has_uneven_tier: bool,

@@ -18,7 +18,7 @@ use vaultaire_storage::backoff::Backoff;
 use super::batch::ShardRepair;
 use crate::backends::condition::is_in_cloud;
 use crate::data::DataContext;
-use crate::repair::retries::{PAID_RETRY_AFTER_MAX, Rest};
+use crate::repair::retries::{PAID_RETRY_AFTER_MAX, RetryDelay};
 
 const PAGE: usize = 128;
 
@@ -60,7 +60,7 @@ pub struct DamageReview {
     current: RepairCounts,
     last: RepairCounts,
     is_retrying: bool,
-    retry_rest: Option<Rest>,
+    retry_rest: Option<RetryDelay>,
     /// A hash of the recorded copies that backups retain, in this pass and in the last. `None`: there are none.
     retained: Option<DefaultHasher>,
     last_retained: Option<u64>,
@@ -80,7 +80,7 @@ impl DamageReview {
     /// Reviews one page.
     pub(super) async fn advance(&mut self, repair: ShardRepair<'_>) -> Result<(), Error> {
         if self.next.is_none() {
-            self.is_retrying = !Rest::lasts(self.retry_rest);
+            self.is_retrying = !RetryDelay::lasts(self.retry_rest);
         }
 
         let from = self.next.unwrap_or(first_location(BackendId(0)));
@@ -177,7 +177,7 @@ impl DamageReview {
         if self.last == RepairCounts::default() && retained.is_none() {
             self.retry_rest = None;
         } else if self.is_retrying {
-            self.retry_rest = Some(Rest::after(self.retry_rest, RETRY_BACKOFF));
+            self.retry_rest = Some(RetryDelay::after(self.retry_rest, RETRY_BACKOFF));
         }
     }
 }

@@ -12,7 +12,7 @@ use vaultaire_router::reader::ObjectReader;
 use vaultaire_storage::pipeline::encrypt::MasterKey;
 
 use crate::region_clients::RegionClients;
-use crate::region_clients::holders::{Holders, Rests};
+use crate::region_clients::holders::{Holders, RetryDelays};
 
 /// The longest backoff. Corruption in the remote copy shows only at the end of a transfer, and each attempt is billed.
 const BROKEN_REST_MAX: Duration = Duration::from_secs(24 * 60 * 60);
@@ -24,7 +24,7 @@ pub struct Fetcher {
     pub keys: Arc<KeyRing>,
     pub throttle: Arc<Throttle>,
     /// The backoffs of copies whose transfer from a remote has failed.
-    pub broken: Rests<(Location, String)>,
+    pub broken: RetryDelays<(Location, String)>,
 }
 
 impl Fetcher {
@@ -39,7 +39,7 @@ impl Fetcher {
             holders: Holders::new(clients),
             keys,
             throttle,
-            broken: Rests::new(BROKEN_REST_MAX),
+            broken: RetryDelays::new(BROKEN_REST_MAX),
         }
     }
 

@@ -14,7 +14,7 @@ use vaultaire_storage::error::Error as StorageError;
 use crate::backends::blob_copy::CopyError;
 use crate::backends::blob_label;
 use crate::backends::condition::is_in_cloud;
-use crate::region_clients::holders::Rests;
+use crate::region_clients::holders::RetryDelays;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
 use crate::repair::retries::PAID_RETRY_AFTER_MAX;
 
@@ -32,12 +32,12 @@ pub async fn sources_of(catalog: &dyn Catalog, copy: Location) -> Result<Vec<Mov
 #[derive(Debug)]
 pub struct MoveSources {
     /// The backoffs of corrupt sources, because each attempt may pay for reading one whole.
-    corrupt: Rests<Location>,
+    corrupt: RetryDelays<Location>,
 }
 
 impl Default for MoveSources {
     fn default() -> Self {
-        Self { corrupt: Rests::new(PAID_RETRY_AFTER_MAX) }
+        Self { corrupt: RetryDelays::new(PAID_RETRY_AFTER_MAX) }
     }
 }
 

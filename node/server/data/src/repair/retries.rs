@@ -1,4 +1,4 @@
-//! The exponential backoff between repair attempts. A `Rest` is one such pause.
+//! The exponential backoff between repair attempts. A `RetryDelay` is one such pause.
 
 use std::time::Duration;
 
@@ -9,12 +9,12 @@ use vaultaire_storage::backoff::Backoff;
 pub const PAID_RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Rest {
+pub struct RetryDelay {
     until: Instant,
     pause: Duration,
 }
 
-impl Rest {
+impl RetryDelay {
     pub fn after(previous: Option<Self>, backoff: Backoff) -> Self {
         let pause = backoff.after(previous.map_or(Duration::ZERO, |rest| rest.pause));
         Self { until: Instant::now() + pause, pause }

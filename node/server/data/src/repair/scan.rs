@@ -20,7 +20,7 @@ use super::batch::{BatchResults, ShardRepair, Task};
 use super::checkpoints::Checkpoint;
 use super::{COPIES_IN_FLIGHT, PAGE, rebalance, retained};
 use crate::packs::compaction::Compactor;
-use crate::repair::retries::Rest;
+use crate::repair::retries::RetryDelay;
 
 /// The pause after a pass that changed nothing, doubled each time.
 pub const REST_MIN: Duration = Duration::from_secs(5);
@@ -46,10 +46,10 @@ pub struct Scan {
     pass: Pass,
     /// The results of the last complete pass.
     last: Tally,
-    pub rest: Option<Rest>,
-    balance_rest: Option<Rest>,
+    pub rest: Option<RetryDelay>,
+    balance_rest: Option<RetryDelay>,
     /// A failed copy can itself make a backend fail and recover, so retries have a backoff too.
-    retry_rest: Option<Rest>,
+    retry_rest: Option<RetryDelay>,
     is_retry_wanted: bool,
     /// How many passes are urgent, beginning with the current one. They do not rebalance.
     urgent_passes: u8,
@@ -155,16 +155,16 @@ impl Scan {
         repair: ShardRepair<'_>,
         publish: impl Fn(RepairCounts),
     ) -> Result<bool, Error> {
-        if self.is_retry_wanted && !Rest::lasts(self.retry_rest) {
+        if self.is_retry_wanted && !RetryDelay::lasts(self.retry_rest) {
             self.is_retry_wanted = false;
-            self.retry_rest = Some(Rest::after(self.retry_rest, BACKOFF));
-            self.rest = self.rest.map(Rest::ended);
-            self.balance_rest = self.balance_rest.map(Rest::ended);
+            self.retry_rest = Some(RetryDelay::after(self.retry_rest, BACKOFF));
+            self.rest = self.rest.map(RetryDelay::ended);
+            self.balance_rest = self.balance_rest.map(RetryDelay::ended);
             self.urgent_passes = self.urgent_passes.max(1);
         }
 
         let mut balances = self.balances(repair).await?;
-        if Rest::lasts(self.rest) && balances.is_empty() && self.pass.turns == 0 {
+        if RetryDelay::lasts(self.rest) && balances.is_empty() && self.pass.turns == 0 {
             return Ok(false);
         }
 
@@ -219,7 +219,8 @@ impl Scan {
     }
 
     async fn balances(&self, repair: ShardRepair<'_>) -> Result<Vec<Balance>, Error> {
-        if !repair.has_uneven_tier || self.urgent_passes > 0 || Rest::lasts(self.balance_rest) {
+        if !repair.has_uneven_tier || self.urgent_passes > 0 || RetryDelay::lasts(self.balance_rest)
+        {
             return Ok(Vec::new());
         }
 
@@ -303,11 +304,12 @@ impl Scan {
             return self.hurry();
         }
         if self.urgent_passes == 0 {
-            self.rest = Some(Rest::after(self.rest, BACKOFF));
+            self.rest = Some(RetryDelay::after(self.rest, BACKOFF));
         }
         if has_balanced {
             let is_stuck = tally.results.rebalanced == 0;
-            self.balance_rest = is_stuck.then(|| Rest::after(self.balance_rest, BALANCE_BACKOFF));
+            self.balance_rest =
+                is_stuck.then(|| RetryDelay::after(self.balance_rest, BALANCE_BACKOFF));
         }
     }
 }

@@ -24,7 +24,7 @@ use vaultaire_storage::backends::memory::faults::Faults;
 use super::scan::{REST_MAX, REST_MIN};
 use super::{PAGE, Repairer};
 use crate::garbage::tests::{add_memory, collect as collect_garbage};
-use crate::repair::retries::Rest;
+use crate::repair::retries::RetryDelay;
 use crate::world::{SHARD, TestCluster};
 
 const BYTES: &[u8] = b"the bytes of an object";
@@ -142,7 +142,7 @@ impl Pool {
         self.live().await.iter().map(|location| location.backend.0).collect()
     }
 
-    fn rest(&self) -> Option<Rest> {
+    fn rest(&self) -> Option<RetryDelay> {
         self.repairer.shards[&SHARD].scan.rest
     }
 

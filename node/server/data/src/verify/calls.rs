@@ -23,7 +23,7 @@ handlers! {
 
 /// A check that relinks copies, adds checksums or orders paid restores gets an audit record.
 fn effect(request: &admin::VerifyRequest) -> Effect {
-    let changes = request.reunite || request.restore_archived || request.add_block_checksums;
+    let changes = request.relinks || request.restore_archived || request.add_block_checksums;
     Effect::on(&request.backend).unless(!changes)
 }
 

@@ -46,20 +46,20 @@ impl Verifier {
         let is_readable =
             !matches!(examined.obstacle, Some(Obstacle::Archived | Obstacle::Unreadable(_)));
         let may_be_duplicate = self.keeps_unknown && is_readable && !is_upload;
-        let Some(reunion) = self.reunion.as_mut().filter(|_| may_be_duplicate) else {
+        let Some(relinking) = self.relinking.as_mut().filter(|_| may_be_duplicate) else {
             return self.report_unknown(unknown, examined).await;
         };
 
-        reunion.possible_duplicates.push((unknown, examined));
-        if reunion.possible_duplicates.len() >= BATCH_MAX {
+        relinking.possible_duplicates.push((unknown, examined));
+        if relinking.possible_duplicates.len() >= BATCH_MAX {
             Box::pin(self.check_duplicates()).await?;
         }
         Ok(())
     }
 
     pub(super) async fn check_duplicates(&mut self) -> Result<(), Error> {
-        let Some(reunion) = &mut self.reunion else { return Ok(()) };
-        let batch = std::mem::take(&mut reunion.possible_duplicates);
+        let Some(relinking) = &mut self.relinking else { return Ok(()) };
+        let batch = std::mem::take(&mut relinking.possible_duplicates);
         if batch.is_empty() {
             return Ok(());
         }

@@ -27,7 +27,7 @@ pub async fn options(
         backend,
         unswept: request.unswept,
         adopts: false,
-        reunites: request.reunite,
+        relinks: request.relinks,
         reads_clouds: request.read_clouds,
         cloud_read_bytes: 0,
         restores_archived: request.restore_archived,

@@ -23,7 +23,7 @@ use vaultaire_storage::envelope::Envelope;
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pack::index::PackIndex;
 
-use crate::verify::reunion::Reunion;
+use crate::verify::relinking::Relinking;
 use crate::verify::unknown_blob::UnknownBlob;
 use crate::verify::{Finding, Options, Verifier, imported, lost_versions};
 
@@ -144,7 +144,7 @@ impl Verifier {
             }
 
             for unknown in blobs {
-                if self.reunion.as_mut().is_some_and(|reunion| reunion.finds(&unknown)) {
+                if self.relinking.as_mut().is_some_and(|relinking| relinking.finds(&unknown)) {
                     continue;
                 }
                 if !is_reported && rolled_back.is_none() {
@@ -176,7 +176,7 @@ impl Verifier {
         let location = listed.location;
 
         let whole = Vec::from_iter((!kept.contains(&location.key)).then_some(listed));
-        let seeks_objects = self.options.unswept || self.reunion.is_some();
+        let seeks_objects = self.options.unswept || self.relinking.is_some();
         if location.key.form != BlobForm::Pack || !seeks_objects {
             return Ok((whole, None));
         }
@@ -258,7 +258,7 @@ impl Verifier {
         if is_gone && !self.keeps_unknown {
             return Ok(());
         }
-        if self.reunion.as_ref().is_some_and(Reunion::has_overflowed) {
+        if self.relinking.as_ref().is_some_and(Relinking::has_overflowed) {
             obstacle.get_or_insert(Obstacle::Undecided("too many copies are missing for one run"));
         }
         if attributes.key.is_empty() {
@@ -273,7 +273,7 @@ impl Verifier {
         }
 
         let may_be_salvaged = self.keeps_unknown
-            && self.reunion.is_some()
+            && self.relinking.is_some()
             && obstacle.is_none()
             && !attributes.envelope.is_some_and(Envelope::is_retained);
         let is_lost_version =

@@ -189,11 +189,11 @@ impl Verifier {
     async fn report_copy(&mut self, blob: &LiveBlob, found: CopyStatus) -> Result<(), Error> {
         let size_bytes = blob.recorded.size_bytes;
         let mut is_remembered = false;
-        if let Some(reunion) = &mut self.reunion
+        if let Some(relinking) = &mut self.relinking
             && let Some(loss) =
-                Loss::of(&found, reunion.lost_backends.contains(&blob.location.backend))
+                Loss::of(&found, relinking.lost_backends.contains(&blob.location.backend))
         {
-            is_remembered = reunion.misses(blob.location, size_bytes, loss);
+            is_remembered = relinking.misses(blob.location, size_bytes, loss);
         }
 
         let suggests_damage = found.suggests_damage();
@@ -286,7 +286,7 @@ impl Verifier {
             }
             other => other.suggests_damage(),
         };
-        is_certain && self.reunion.is_none()
+        is_certain && self.relinking.is_none()
     }
 
     /// Reports once each backend whose copies were not checked: there may be millions of them. Some

@@ -71,7 +71,7 @@ impl Run {
         let names = messages::display_names(&ctx).await?;
 
         // These searches keep more state than a checkpoint has.
-        let is_search = request.unswept || request.reunite || request.restore_archived;
+        let is_search = request.unswept || request.relinks || request.restore_archived;
         let may_be_stored = request.outlasts_call
             && !is_search
             && stored_operations::are_supported(&ctx.proposer, Consistency::Stale).await?;

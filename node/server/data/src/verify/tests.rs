@@ -329,9 +329,9 @@ async fn only_the_same_bytes_take_the_place_of_missing_ones() {
     assert!(forged != PLANS && crc64nvme(forged) == crc64nvme(PLANS));
     world.upload(forged).await;
     world.close_epoch().await;
-    let keep = Operation::KeepUnknown;
+    let keep = Operation::RequireReconciliation;
     world.context.proposer.commit_accepted("it", GroupId::CONTROL, keep).await.unwrap();
-    let options = Options { unswept: true, reunites: true, ..Options::default() };
+    let options = Options { unswept: true, relinks: true, ..Options::default() };
     let (summary, findings) = run(&world, options).await;
     assert_eq!((summary.found_again, summary.dangling), (0, 1), "{findings:?}");
 
@@ -389,9 +389,13 @@ async fn neither_a_corrupt_copy_nor_a_renamed_object_is_relinked() {
         keys.push(key.to_string());
     }
     world.close_epoch().await;
-    context.proposer.commit_accepted("it", GroupId::CONTROL, Operation::KeepUnknown).await.unwrap();
+    context
+        .proposer
+        .commit_accepted("it", GroupId::CONTROL, Operation::RequireReconciliation)
+        .await
+        .unwrap();
 
-    let options = Options { unswept: true, reunites: true, ..Options::default() };
+    let options = Options { unswept: true, relinks: true, ..Options::default() };
     let (_, findings) = run(&world, options).await;
     let relinked = findings.iter().find(|finding| finding.kind == FindingKind::FoundAgain);
     assert_eq!(relinked.unwrap().backend_key, keys[2]);
@@ -420,9 +424,12 @@ async fn the_last_intact_copy_replaces_a_truncated_one_on_its_backend() {
         world.backend.put(&key.backend_key(cluster), &label, None, body).await.unwrap();
     }
     world.close_epoch().await;
-    proposer.commit_accepted("it", GroupId::CONTROL, Operation::KeepUnknown).await.unwrap();
+    proposer
+        .commit_accepted("it", GroupId::CONTROL, Operation::RequireReconciliation)
+        .await
+        .unwrap();
 
-    let options = Options { unswept: true, reunites: true, ..Options::default() };
+    let options = Options { unswept: true, relinks: true, ..Options::default() };
     let (summary, findings) = run(world, options).await;
     assert_eq!(summary.found_again, 1, "{findings:?}");
 }

@@ -118,7 +118,7 @@ impl Plan {
         self.other_groups(&file, here);
         let is_only_here = |name: &&String| !file.users.contains_key(*name) && !is_local(name);
         for name in here.users.keys().filter(is_only_here) {
-            self.tell(format!("user {name}"), Outcome::OnlyHere, "");
+            self.report(format!("user {name}"), Outcome::OnlyHere, "");
         }
         for (name, wanted) in &file.buckets {
             self.bucket(name, wanted, &file, here, namesakes);
@@ -248,7 +248,7 @@ impl Plan {
                 self.change(restriction, Outcome::Added, "", Step::RestrictUser { name: name() });
             }
             Some(found) if found.is_only_restricted() && !wanted.is_restricted => {
-                self.tell(restriction, Outcome::OnlyHere, "");
+                self.report(restriction, Outcome::OnlyHere, "");
             }
             Some(_) => {}
         }
@@ -291,11 +291,11 @@ impl Plan {
             (true, true) => self.steps.push((subject, step)),
             (true, false) if is_revocation => {
                 self.steps.insert(0, (subject.clone(), step));
-                self.tell(subject, Outcome::Replaced, wanted);
+                self.report(subject, Outcome::Replaced, wanted);
             }
             (true, false) => self.change(subject, Outcome::Replaced, wanted, step),
             (false, true) => {}
-            (false, false) => self.tell(subject, Outcome::OnlyHere, found),
+            (false, false) => self.report(subject, Outcome::OnlyHere, found),
         }
     }
 
@@ -343,7 +343,7 @@ impl Plan {
             let has_quota = wanted.quota != Limits::default();
             if has_quota || !wanted.policy.is_empty() || !wanted.cors.is_empty() {
                 let why = "there is no such bucket here";
-                self.tell(format!("rules of bucket {bucket}"), Outcome::LeftOut, why);
+                self.report(format!("rules of bucket {bucket}"), Outcome::LeftOut, why);
             }
             return;
         };
@@ -385,7 +385,7 @@ impl Plan {
                 let secret_key = Secret::new(&key.secret_key);
                 let credentials = Credentials { access_key: access_key.clone(), secret_key };
                 if is_well_known(&credentials) {
-                    self.tell(subject, Outcome::LeftOut, "it is a well-known default");
+                    self.report(subject, Outcome::LeftOut, "it is a well-known default");
                     continue;
                 }
 
@@ -431,7 +431,7 @@ impl Plan {
         for (access_key, key) in &here.keys {
             if !file.keys.contains_key(access_key) && !is_local(&key.user) {
                 let note = format!("of {}", key.user);
-                self.tell(format!("access key {access_key}"), Outcome::OnlyHere, &note);
+                self.report(format!("access key {access_key}"), Outcome::OnlyHere, &note);
             }
         }
     }
@@ -441,10 +441,10 @@ impl Plan {
         if outcome != Outcome::OnlyHere {
             self.steps.push((subject.clone(), step));
         }
-        self.tell(subject, outcome, note);
+        self.report(subject, outcome, note);
     }
 
-    fn tell(&mut self, subject: String, outcome: Outcome, note: &str) {
+    fn report(&mut self, subject: String, outcome: Outcome, note: &str) {
         let outcome = outcome.into();
         self.differences.push(Difference {
             subject,

@@ -1,5 +1,5 @@
 //! Schedules the replication backlog of one link (a bucket and one destination). The backlog is catalog rows in
-//! separate queues (lanes), such as those for new, existing and failed versions. A `Board` tracks in memory which rows
+//! separate queues (lanes), such as those for new, existing and failed versions. A `LinkScheduler` tracks in memory which rows
 //! are queued, in flight or backing off. If it is lost, the rows are read and sent again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -21,7 +21,7 @@ const RESTING_MAX: usize = 10_000;
 
 /// A backlog row, and the lane that holds it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Parcel {
+pub struct BacklogItem {
     pub lane: Lane,
     pub row: Unsent,
 }
@@ -29,8 +29,8 @@ pub struct Parcel {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Job {
     /// Asks which of these versions the destination lacks.
-    Offer(Vec<Parcel>),
-    Send(Parcel),
+    Offer(Vec<BacklogItem>),
+    Send(BacklogItem),
 }
 
 /// The outcome of sending a row.
@@ -109,7 +109,7 @@ struct Cursor {
 }
 
 #[derive(Debug, Default)]
-pub struct Board {
+pub struct LinkScheduler {
     cursors: BTreeMap<Lane, Cursor>,
     new: VecDeque<Job>,
     /// The jobs of the other lanes, which wait behind new versions.
@@ -126,7 +126,7 @@ pub struct Board {
     pub deliveries: Vec<Delivery>,
 }
 
-impl Board {
+impl LinkScheduler {
     /// The row number from which a lane should be read now, if any.
     pub fn wants(&mut self, link: &Link, lane: Lane, now: Instant) -> Option<u64> {
         let backlog = link.backlog(lane);
@@ -165,7 +165,7 @@ impl Board {
                 continue;
             }
             self.busy.insert(row.number);
-            parcels.push(Parcel { lane, row });
+            parcels.push(BacklogItem { lane, row });
         }
 
         match lane {
@@ -189,10 +189,10 @@ impl Board {
     }
 
     /// Records the outcomes of a job.
-    pub fn finish(&mut self, outcomes: Vec<(Parcel, TransferOutcome)>, now: Instant) {
+    pub fn finish(&mut self, outcomes: Vec<(BacklogItem, TransferOutcome)>, now: Instant) {
         self.running -= 1;
         for (parcel, outcome) in outcomes {
-            let Parcel { lane, row: Unsent { number, revision, .. } } = parcel;
+            let BacklogItem { lane, row: Unsent { number, revision, .. } } = parcel;
             let is_missing = outcome == TransferOutcome::Missing;
             let refusal = match outcome {
                 TransferOutcome::Failed(_) if planted::is(PlantedFault::SentBeforeTaken) => None,
@@ -247,7 +247,7 @@ impl Board {
         }
     }
 
-    fn note_full(&mut self, Parcel { lane, row }: &Parcel, now: Instant) {
+    fn note_full(&mut self, BacklogItem { lane, row }: &BacklogItem, now: Instant) {
         // A plain S3 service may get a newer version of the key in the place of a deletion.
         if !needs_space(row) {
             return self.rest(row.number, now);
@@ -259,7 +259,7 @@ impl Board {
 
         if *lane == Lane::New {
             self.new.retain(|job| match job {
-                Job::Send(Parcel { row, .. }) if needs_space(row) => {
+                Job::Send(BacklogItem { row, .. }) if needs_space(row) => {
                     self.busy.remove(&row.number);
                     false
                 }
@@ -340,7 +340,7 @@ mod tests {
     }
 
     /// Reads what the board asks for of three rows, and starts all that it lets start.
-    fn started(board: &mut Board, now: Instant) -> Vec<Parcel> {
+    fn started(board: &mut LinkScheduler, now: Instant) -> Vec<BacklogItem> {
         if let Some(from) = board.wants(&link(3), Lane::New, now) {
             board.take(Lane::New, (from..3).map(row).collect(), true, now);
         }
@@ -351,7 +351,7 @@ mod tests {
 
     #[test]
     fn only_a_row_that_has_failed_is_sent_again_and_later_each_time() {
-        let (mut board, start) = (Board::default(), Instant::now());
+        let (mut board, start) = (LinkScheduler::default(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
         let [first, second, _still_running] = started(&mut board, start).try_into().unwrap();
         board.finish(vec![(first.clone(), TransferOutcome::Failed("cut".to_owned()))], start);
@@ -366,8 +366,8 @@ mod tests {
 
     #[test]
     fn deletions_pass_the_writes_that_a_full_destination_refuses() {
-        let (mut board, start) = (Board::default(), Instant::now());
-        let numbers = |board: &mut Board, count: u64, now| {
+        let (mut board, start) = (LinkScheduler::default(), Instant::now());
+        let numbers = |board: &mut LinkScheduler, count: u64, now| {
             if let Some(from) = board.wants(&link(count), Lane::New, now) {
                 let page = (from..count).map(|number| Unsent { hides: number == 5, ..row(number) });
                 board.take(Lane::New, page.collect(), true, now);
@@ -378,8 +378,8 @@ mod tests {
             });
             numbers.collect::<Vec<_>>()
         };
-        let finish = |board: &mut Board, row, outcome, now| {
-            board.finish(vec![(Parcel { lane: Lane::New, row }, outcome)], now);
+        let finish = |board: &mut LinkScheduler, row, outcome, now| {
+            board.finish(vec![(BacklogItem { lane: Lane::New, row }, outcome)], now);
         };
         let full = || TransferOutcome::Full("full".to_owned());
 
@@ -398,7 +398,7 @@ mod tests {
 
     #[test]
     fn a_blocked_destination_is_tried_with_one_row_until_it_takes_one() {
-        let (mut board, start) = (Board::default(), Instant::now());
+        let (mut board, start) = (LinkScheduler::default(), Instant::now());
         for parcel in started(&mut board, start) {
             board.finish(vec![(parcel, TransferOutcome::Blocked("full".to_owned()))], start);
         }

@@ -110,7 +110,7 @@ impl ReplicaSender {
             let task = if has_links {
                 tokio::spawn(shipment.run())
             } else {
-                tokio::spawn(shipment.take_leave())
+                tokio::spawn(shipment.send_final_report())
             };
             self.shipments.insert(
                 name,

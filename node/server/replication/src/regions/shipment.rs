@@ -40,7 +40,7 @@ use vaultaire_runtime::workers::WorkerContext;
 use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::region::{Region, RegionError};
 
-use crate::regions::board::{Board, Job};
+use crate::regions::board::{Job, LinkScheduler};
 use crate::regions::destination::Destinations;
 use crate::regions::transfer::Transfer;
 use crate::regions::transfer::foreign::WriteOrder;
@@ -82,7 +82,7 @@ pub struct Shipment {
     shard: GroupId,
     remote: String,
     region: Arc<dyn Region>,
-    boards: Mutex<BTreeMap<LinkName, (Board, Arc<Transfer>)>>,
+    boards: Mutex<BTreeMap<LinkName, (LinkScheduler, Arc<Transfer>)>>,
     delivered: Notify,
     limit: Arc<Throttle>,
     destinations: Destinations,
@@ -146,7 +146,7 @@ impl Shipment {
     }
 
     /// Tells the remote that no link is left, so that it stops showing a recovery point that will never advance.
-    pub async fn take_leave(self) {
+    pub async fn send_final_report(self) {
         if let Err(error) = self.note(Occasion::Progress).await {
             tracing::debug!(shard = %self.shard, remote = self.remote, %error, "the recovery point could not be updated on a remote");
         }
@@ -221,7 +221,7 @@ impl Shipment {
         for LinkProgress { link, .. } in &links {
             let name = (link.bucket, link.id);
             if !self.boards.lock().contains_key(&name) {
-                let board = (Board::default(), Arc::new(self.transfer(link).await?));
+                let board = (LinkScheduler::default(), Arc::new(self.transfer(link).await?));
                 self.boards.lock().insert(name, board);
             }
             for lane in [Lane::New, Lane::Existing, Lane::Failed] {
@@ -274,7 +274,11 @@ impl Shipment {
         link.source(self.context.proposer.catalog().cluster().cluster, self.shard)
     }
 
-    fn with_board<T>(&self, name: LinkName, change: impl FnOnce(&mut Board) -> T) -> Option<T> {
+    fn with_board<T>(
+        &self,
+        name: LinkName,
+        change: impl FnOnce(&mut LinkScheduler) -> T,
+    ) -> Option<T> {
         self.boards.lock().get_mut(&name).map(|(board, _)| change(board))
     }
 

@@ -32,7 +32,7 @@ use vaultaire_storage::error::Class;
 use vaultaire_storage::region::{Payload, Region, RegionError};
 
 use self::permission::Authority;
-use crate::regions::board::{Job, Parcel, TransferOutcome};
+use crate::regions::board::{BacklogItem, Job, TransferOutcome};
 use crate::regions::lineage::shared_epoch;
 
 /// The parts of one object that are in flight at once, so that the connection stays busy while one is synced.
@@ -62,7 +62,7 @@ impl From<CatalogError> for TransferOutcome {
 
 impl Transfer {
     /// Returns an outcome for each row of the job.
-    pub async fn run(&self, job: Job) -> Vec<(Parcel, TransferOutcome)> {
+    pub async fn run(&self, job: Job) -> Vec<(BacklogItem, TransferOutcome)> {
         if let Some(store) = self.region.foreign() {
             return self.run_foreign(store, job).await;
         }
@@ -104,7 +104,10 @@ impl Transfer {
         Ok(found.filter(|entry| entry.id() == row.version))
     }
 
-    async fn offer(&self, parcels: &[Parcel]) -> Result<Vec<TransferOutcome>, TransferOutcome> {
+    async fn offer(
+        &self,
+        parcels: &[BacklogItem],
+    ) -> Result<Vec<TransferOutcome>, TransferOutcome> {
         let mut outcomes = vec![TransferOutcome::Arrived; parcels.len()];
         let mut offers = BTreeMap::<Authority, Vec<(usize, Replica)>>::new();
         for (place, parcel) in parcels.iter().enumerate() {
@@ -146,7 +149,7 @@ impl Transfer {
         Ok(outcomes)
     }
 
-    async fn send(&self, parcel: &Parcel) -> Result<TransferOutcome, TransferOutcome> {
+    async fn send(&self, parcel: &BacklogItem) -> Result<TransferOutcome, TransferOutcome> {
         if let Some(removal) = parcel.row.removal {
             let authority = self.authority(parcel, None).await?;
             return self.send_removal(&parcel.row, removal, authority).await;
@@ -352,8 +355,12 @@ impl Transfer {
         Ok(named.filter(|id| !id.is_empty()).or(own))
     }
 
-    async fn replica(&self, parcel: &Parcel, entry: VersionEntry) -> Result<Replica, CatalogError> {
-        let Parcel { lane, row } = parcel;
+    async fn replica(
+        &self,
+        parcel: &BacklogItem,
+        entry: VersionEntry,
+    ) -> Result<Replica, CatalogError> {
+        let BacklogItem { lane, row } = parcel;
         let number =
             number::of(&self.proposer, (self.bucket, self.order.link), parcel, &entry).await?;
 

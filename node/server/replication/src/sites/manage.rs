@@ -56,7 +56,7 @@ async fn remove(
 
     // The other sites are notified first, since afterwards neither side accepts the other's key.
     let told: Vec<SiteMember> = if is_own { roster.peers().collect() } else { vec![site.clone()] };
-    let answers = join_all(told.iter().map(|one| tell(ctx, &roster, one, &site))).await;
+    let answers = join_all(told.iter().map(|one| announce_removal(ctx, &roster, one, &site))).await;
     let is_acknowledged =
         told.iter().all(|site| is_own && site.is_pending) || answers.iter().any(Result::is_ok);
     if let Some(Err(error)) = answers.into_iter().next().filter(|_| !is_acknowledged && !is_forced)
@@ -147,7 +147,7 @@ fn has_backlog(one: &SiteDirection) -> bool {
     counted > 0 || one.has_unsent_buckets || one.lacks_recovery_point
 }
 
-async fn tell(
+async fn announce_removal(
     ctx: &ReplicationContext,
     roster: &Roster,
     site: &SiteMember,

@@ -9,7 +9,7 @@ use rustix::fs::Mode;
 use rustix::io::Errno;
 use vaultaire_proto::BackendKey;
 
-use super::Seat;
+use super::PackSlot;
 use super::index::Index;
 use super::table::{Record, SLOT_BYTES, Slot, Table};
 use crate::backends::disk::page_cache::{open_cached, read_cached};
@@ -26,7 +26,7 @@ const CACHE_RETRIES: usize = 2;
 
 /// `None`: no pack has this blob.
 pub async fn member(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<Option<Record>, Error> {
-    let Some(seat) = Seat::of(key) else { return Ok(None) };
+    let Some(seat) = PackSlot::of(key) else { return Ok(None) };
     if let Ok(found) = from_cache(root, &seat) {
         return Ok(found);
     }
@@ -47,7 +47,7 @@ pub async fn member(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<Option<Rec
 
 /// Looks for a member that the table of its pack has lost. This may read the whole pack.
 pub async fn lost_member(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<Option<Record>, Error> {
-    let Some(seat) = Seat::of(key) else { return Ok(None) };
+    let Some(seat) = PackSlot::of(key) else { return Ok(None) };
     let key = key.clone();
     let rebuild = |file: &File| Ok(Index::read(file)?.table);
     root.blocking(IoKind::Read, "get", move |root| from_disk(root, &seat, &key, rebuild)).await
@@ -68,14 +68,14 @@ pub fn size_if_unindexed(root: &DiskRoot, path: &str) -> io::Result<Option<u64>>
 
 /// Whether a pack is known to have this blob. Blocks.
 pub fn has(root: &DiskRoot, key: &BackendKey) -> bool {
-    Seat::of(key)
+    PackSlot::of(key)
         .is_some_and(|seat| matches!(from_disk(root, &seat, key, Table::read), Ok(Some(_))))
 }
 
 /// The page cache cannot answer the lookup, so the disk must be read.
 struct AskDisk;
 
-fn from_cache(root: &DiskRoot, seat: &Seat) -> Result<Option<Record>, AskDisk> {
+fn from_cache(root: &DiskRoot, seat: &PackSlot) -> Result<Option<Record>, AskDisk> {
     if let Some(file) = root.open_packs.get(&seat.path) {
         // The file may have been deleted or replaced since, so only a member that it has counts.
         if !rustix::fs::fstat(&file).is_ok_and(|stat| stat.st_nlink > 0) {
@@ -96,7 +96,11 @@ fn from_cache(root: &DiskRoot, seat: &Seat) -> Result<Option<Record>, AskDisk> {
     found
 }
 
-fn from_cached_file(root: &DiskRoot, file: &File, seat: &Seat) -> Result<Option<Record>, AskDisk> {
+fn from_cached_file(
+    root: &DiskRoot,
+    file: &File,
+    seat: &PackSlot,
+) -> Result<Option<Record>, AskDisk> {
     let slot = read_cached(root, file, Slot::place(seat.number).start as u64, SLOT_BYTES as u64);
     match (slot.len() == SLOT_BYTES).then(|| Slot::decode(&slot)) {
         Some(Slot::Taken(entry)) if entry.number == seat.number => {
@@ -110,7 +114,7 @@ fn from_cached_file(root: &DiskRoot, file: &File, seat: &Seat) -> Result<Option<
 
 fn from_disk(
     root: &DiskRoot,
-    seat: &Seat,
+    seat: &PackSlot,
     key: &BackendKey,
     read_table: fn(&File) -> io::Result<Table>,
 ) -> Result<Option<Record>, Error> {

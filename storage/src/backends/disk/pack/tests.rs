@@ -260,5 +260,5 @@ fn stored_slots_never_change() {
     };
     assert_eq!(table::Slot::decode(&stored), table::Slot::Taken(entry));
     assert_eq!(table::Slot::place(entry.number), 64..96);
-    assert_eq!(Seat::of(&key(entry.number)).unwrap().path, "w/epoch/%1");
+    assert_eq!(PackSlot::of(&key(entry.number)).unwrap().path, "w/epoch/%1");
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use vaultaire_proto::BackendKey;
 
-use super::Seat;
+use super::PackSlot;
 use super::file::PackFile;
 use crate::backends::disk::pack_queue::{Answer, Changes, NewMember};
 use crate::backends::disk::root::{DiskRoot, IoKind};
@@ -40,7 +40,7 @@ async fn submit(
     key: &BackendKey,
     queue: impl FnOnce(&mut Changes, u64, Answer),
 ) -> Result<bool, Error> {
-    let Some(Seat { path, number }) = Seat::of(key) else { return Ok(false) };
+    let Some(PackSlot { path, number }) = PackSlot::of(key) else { return Ok(false) };
     root.unless_hanging(async {
         let (answer, answered) = oneshot::channel();
         let has_writer = {

@@ -83,7 +83,7 @@ impl TierTransfer {
         let bucket = queries::bucket_by_id(self.ctx.proposer.catalog(), FRESH, self.bucket.id);
         match bucket.await?.map(|bucket| bucket.rules.adoption) {
             Some(
-                None | Some(AdoptionMode::Owned | AdoptionMode::Parting | AdoptionMode::Parted),
+                None | Some(AdoptionMode::Owned | AdoptionMode::Finishing | AdoptionMode::Finished),
             ) => Ok(()),
             Some(Some(_)) | None => Err(Error::Unmet(format!(
                 "the migration of {} was rolled back, so its objects stay in the source bucket; \

@@ -98,7 +98,7 @@ impl Plan {
 
             remove_user(file, &name);
             let why = format!("its SSO account is user {local_name} here");
-            self.tell(format!("user {name}"), Outcome::LeftOut, &why);
+            self.report(format!("user {name}"), Outcome::LeftOut, &why);
         }
     }
 
@@ -120,7 +120,7 @@ impl Plan {
 
             let subject = format!("user {name}");
             if deleted_ms > times(&file.history.users, &name).created_ms {
-                self.tell(subject, Outcome::LeftOut, USER_DELETED_HERE);
+                self.report(subject, Outcome::LeftOut, USER_DELETED_HERE);
             } else if !has_seen_deletion {
                 let why = format!(
                     "its SSO account belongs to the deleted user {local_name} here. Delete it in the source cluster too, or admit it with `vaultaire user create` and `vaultaire user link`"

@@ -48,7 +48,7 @@ impl Plan {
             }
             None => return,
             Some(Outcome::OnlyHere) if is_later => Outcome::Deleted,
-            Some(Outcome::OnlyHere) => return self.tell(subject, Outcome::OnlyHere, ""),
+            Some(Outcome::OnlyHere) => return self.report(subject, Outcome::OnlyHere, ""),
             Some(outcome) => outcome,
         };
 
@@ -59,7 +59,7 @@ impl Plan {
             return self.keep_local_change(subject, there, revokes);
         }
         if outcome == Outcome::Added && supersedes(local, there) {
-            return self.tell(subject, Outcome::LeftOut, DELETED_HERE);
+            return self.report(subject, Outcome::LeftOut, DELETED_HERE);
         }
 
         // Even a Deny could exempt the wrong person.
@@ -85,7 +85,7 @@ impl Plan {
         if needs_action {
             self.skip_revocations(subject, &why, there);
         } else {
-            self.tell(subject, Outcome::LeftOut, &why);
+            self.report(subject, Outcome::LeftOut, &why);
         }
     }
 
@@ -112,7 +112,7 @@ impl Plan {
         };
 
         if !(may_be_later && revokes(&found.policy, &wanted.policy)) {
-            self.tell(subject, Outcome::LeftOut, &why);
+            self.report(subject, Outcome::LeftOut, &why);
         } else if namesake.is_some() {
             self.require_action(subject, &format!("{why}. {FIX_SOURCE}"));
         } else {

@@ -38,7 +38,7 @@ impl Plan {
         for (name, local) in &here.history.users {
             let is_outdated = local.deleted_ms > times(&file.history.users, name).created_ms;
             if is_outdated && remove_user(&mut file, name) {
-                self.tell(format!("user {name}"), Outcome::LeftOut, USER_DELETED_HERE);
+                self.report(format!("user {name}"), Outcome::LeftOut, USER_DELETED_HERE);
             }
         }
         self.accounts_deleted_here(&mut file, &here);
@@ -99,7 +99,7 @@ impl Plan {
                 let user_deleted_ms = times(&here.history.users, &key.user).deleted_ms;
                 let has_user = user_deleted_ms <= times(&file.history.users, &key.user).created_ms;
                 let why = if has_user { DELETED_HERE } else { "its user was deleted here" };
-                self.tell(format!("access key {id}"), Outcome::LeftOut, why);
+                self.report(format!("access key {id}"), Outcome::LeftOut, why);
             }
         }
     }
@@ -176,7 +176,7 @@ impl Plan {
             let step = Step::UserStatus { name: user.to_owned(), is_disabled: true, at_ms };
             self.change(format!("status of user {user}"), Outcome::Replaced, "disabled", step);
         }
-        self.tell(format!("deletion of user {user}"), Outcome::LeftOut, why);
+        self.report(format!("deletion of user {user}"), Outcome::LeftOut, why);
         remove_user(file, user);
     }
 
@@ -194,7 +194,7 @@ impl Plan {
         let is_decided = here.users.get(user).is_some_and(|found| found.is_disabled)
             || times(&here.history.users, user).status_changed_ms > tombstone.deleted_ms;
         if is_decided {
-            self.tell(subject, Outcome::LeftOut, why);
+            self.report(subject, Outcome::LeftOut, why);
             return;
         }
 

@@ -20,7 +20,7 @@ impl Plan {
         if there.changed_ms == 0 && revokes {
             self.require_action(subject, ORDER_UNKNOWN);
         } else {
-            self.tell(subject, Outcome::LeftOut, CHANGED_HERE);
+            self.report(subject, Outcome::LeftOut, CHANGED_HERE);
         }
     }
 
@@ -77,14 +77,14 @@ impl Plan {
 
     fn leave_out_group(&mut self, group: &str, file: &mut Identities, here: &mut Identities) {
         file.groups.remove(group);
-        self.tell(format!("group {group}"), Outcome::LeftOut, DELETED_HERE);
+        self.report(format!("group {group}"), Outcome::LeftOut, DELETED_HERE);
 
         for (name, wanted) in &mut file.users {
             let Some(index) = wanted.groups.iter().position(|one| one == group) else { continue };
             wanted.groups.remove(index);
             // Losing the last group must not lift the user's restriction.
             wanted.is_restricted = true;
-            self.tell(format!("group {group} of user {name}"), Outcome::LeftOut, DELETED_HERE);
+            self.report(format!("group {group} of user {name}"), Outcome::LeftOut, DELETED_HERE);
 
             // The file still ends the memberships that this one replaced.
             if wanted.groups.is_empty()
@@ -117,7 +117,7 @@ impl Plan {
             }
             (false, true) if supersedes(local, there) => {
                 *wanted = T::default();
-                self.tell(subject, Outcome::LeftOut, DELETED_HERE);
+                self.report(subject, Outcome::LeftOut, DELETED_HERE);
             }
             (false, false) if is_outdated && *wanted != *found => {
                 T::clone_from(wanted, found);

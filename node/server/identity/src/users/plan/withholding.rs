@@ -70,7 +70,7 @@ impl Plan {
 
             self.mark_withheld(&subject, &format!("withheld because of user {}", users[0]));
             if revocations.iter().any(|step| !matches!(step, Step::RestrictUser { .. })) {
-                self.tell(subject.clone(), Outcome::Replaced, "only the revocations");
+                self.report(subject.clone(), Outcome::Replaced, "only the revocations");
             }
             self.steps.extend(revocations.into_iter().map(|step| (subject.clone(), step)));
             affected.extend(users);

@@ -203,7 +203,7 @@ async fn read(store: &Store<'_>, place: &str, present_folder: &str) -> Result<In
             hot,
             now_s,
             stats: InventoryStats::default(),
-            unkept: None,
+            storage_error: None,
         };
         inventory::read(&folder.path().join(MANIFEST), None, &mut rows)?;
         rows.check_room()?;
@@ -335,7 +335,7 @@ struct Rows {
     hot: String,
     now_s: u64,
     stats: InventoryStats,
-    unkept: Option<LearnerError>,
+    storage_error: Option<LearnerError>,
 }
 
 impl Listings for Rows {
@@ -350,13 +350,13 @@ impl Listings for Rows {
         let class = listing.class.unwrap_or(&self.hot).to_owned();
         let added =
             self.sorter.add(stocked(listing.key.to_owned(), listing.size_bytes, written_s, class));
-        self.unkept = self.unkept.take().or(added.err());
+        self.storage_error = self.storage_error.take().or(added.err());
     }
 
     /// No plan moves noncurrent versions.
     fn add_noncurrent(&mut self, _: listings::Listing<'_>) {}
 
     fn check_room(&mut self) -> Result<(), LearnerError> {
-        self.unkept.take().map_or(Ok(()), Err)
+        self.storage_error.take().map_or(Ok(()), Err)
     }
 }

@@ -16,7 +16,7 @@ use vaultaire_learner::digest::joined::{DigestedObjects, Join};
 use vaultaire_learner::digest::{Digest, Traffic};
 use vaultaire_learner::lifecycle::tags::StoreRules;
 use vaultaire_learner::live::copies::CopyHistory;
-use vaultaire_learner::live::day::{BucketRules, Day, WayUp};
+use vaultaire_learner::live::day::{BucketRules, CopyBack, Day};
 use vaultaire_learner::live::savings::Savings;
 use vaultaire_learner::live::terms::{self, Terms};
 use vaultaire_learner::live::{self, Planned};
@@ -329,7 +329,7 @@ impl AdoptedNight<'_> {
             packed_since_s: 0,
             sharding: None,
             own_rule: None,
-            in_place: Some(if may_copy { WayUp::Open } else { WayUp::Closed }),
+            in_place: Some(if may_copy { CopyBack::Open } else { CopyBack::Closed }),
         };
         let entries = vec![vec![reads.digest.entries(&reads.bucket), journal.entries()]];
         let (inputs, from_s) = (Arc::clone(inputs), self.adopted_s());

@@ -37,7 +37,7 @@ use vaultaire_storage::region::{Payload, RegionError};
 
 use self::step::{Change, Step};
 use super::{PARTS_AT_ONCE, Transfer};
-use crate::regions::board::{Job, Parcel, TransferOutcome};
+use crate::regions::board::{BacklogItem, Job, TransferOutcome};
 
 /// How long a write may take to take effect after its last byte was sent.
 const LANDING: Duration = Duration::from_secs(5);
@@ -72,15 +72,15 @@ struct Leader {
 }
 
 /// Why a key was not brought up to date.
-enum Setback {
+enum TransferError {
     Here(TransferOutcome),
     There(RegionError),
 }
 
 /// The transfer of one backlog row.
-struct Errand<'a> {
+struct RowTransfer<'a> {
     transfer: &'a Transfer,
-    parcel: &'a Parcel,
+    parcel: &'a BacklogItem,
     store: &'a ForeignStore,
     far: RemoteKey<'a>,
 }
@@ -148,19 +148,19 @@ impl Debug for Leader {
     }
 }
 
-impl From<TransferOutcome> for Setback {
+impl From<TransferOutcome> for TransferError {
     fn from(outcome: TransferOutcome) -> Self {
         Self::Here(outcome)
     }
 }
 
-impl From<CatalogError> for Setback {
+impl From<CatalogError> for TransferError {
     fn from(error: CatalogError) -> Self {
         Self::Here(error.into())
     }
 }
 
-impl From<RegionError> for Setback {
+impl From<RegionError> for TransferError {
     fn from(error: RegionError) -> Self {
         Self::There(error)
     }
@@ -171,7 +171,7 @@ impl Transfer {
         &self,
         store: &ForeignStore,
         job: Job,
-    ) -> Vec<(Parcel, TransferOutcome)> {
+    ) -> Vec<(BacklogItem, TransferOutcome)> {
         let parcel = match job {
             // A store can only be asked about one key at a time.
             Job::Offer(parcels) => {
@@ -184,13 +184,17 @@ impl Transfer {
         };
         let outcome = match self.take_turn(store, &parcel).await {
             Ok(()) => TransferOutcome::Arrived,
-            Err(Setback::Here(outcome)) => outcome,
-            Err(Setback::There(error)) => self.foreign_outcome(error),
+            Err(TransferError::Here(outcome)) => outcome,
+            Err(TransferError::There(error)) => self.foreign_outcome(error),
         };
         vec![(parcel, outcome)]
     }
 
-    async fn take_turn(&self, store: &ForeignStore, parcel: &Parcel) -> Result<(), Setback> {
+    async fn take_turn(
+        &self,
+        store: &ForeignStore,
+        parcel: &BacklogItem,
+    ) -> Result<(), TransferError> {
         sleep_until(self.order.quiet_at).await;
         self.let_writer_go_first(&parcel.row).await?;
         let (row, turn) = (&parcel.row, self.order.turn(&parcel.row.key));
@@ -214,7 +218,7 @@ impl Transfer {
         }
         store.check_versioning(&self.destination).await?;
         let far = store.key(&self.destination, &row.key).await?;
-        let errand = Errand { transfer: self, parcel, store, far };
+        let errand = RowTransfer { transfer: self, parcel, store, far };
         if row.is_whole || row.removal.is_some() {
             *reached = errand.bring_up_to_date().await?.max(*reached);
         } else {
@@ -264,9 +268,9 @@ impl Transfer {
     }
 }
 
-impl Errand<'_> {
+impl RowTransfer<'_> {
     /// Returns the version that the destination has for the key afterwards. `None`: that is not known.
-    async fn bring_up_to_date(&self) -> Result<Option<VersionId>, Setback> {
+    async fn bring_up_to_date(&self) -> Result<Option<VersionId>, TransferError> {
         // After a write failed its condition: the result of the preceding HEAD, and the error code.
         let mut refused: Option<(Option<RemoteObject>, String)> = None;
         for _ in 0..ATTEMPTS_MAX {
@@ -304,7 +308,7 @@ impl Errand<'_> {
                     }
                     return Ok(reached);
                 }
-                Err(Setback::There(RegionError::Refused { code, .. }))
+                Err(TransferError::There(RegionError::Refused { code, .. }))
                     if is_conditional
                         && ["NoSuchKey", "NotImplemented", "PreconditionFailed"]
                             .contains(&code.as_str()) =>
@@ -324,20 +328,20 @@ impl Errand<'_> {
     }
 
     /// Cleans up after a failure. A multipart upload is kept for resumption only if it was interrupted.
-    async fn after(&self, setback: Setback) -> Setback {
+    async fn after(&self, setback: TransferError) -> TransferError {
         match &setback {
-            Setback::There(RegionError::Unreachable(_) | RegionError::Garbled(_)) => {
+            TransferError::There(RegionError::Unreachable(_) | RegionError::Garbled(_)) => {
                 sleep(LANDING).await
             }
-            Setback::There(RegionError::Refused { code, .. })
+            TransferError::There(RegionError::Refused { code, .. })
                 if ["RequestTimeout", "SlowDown"].contains(&code.as_str()) => {}
-            Setback::There(_) | Setback::Here(_) => self.far.forget_upload().await,
+            TransferError::There(_) | TransferError::Here(_) => self.far.forget_upload().await,
         }
         setback
     }
 
     /// Replicates changed tags and locks. They apply only to the current object, and never revive one.
-    async fn update_attributes(&self) -> Result<(), Setback> {
+    async fn update_attributes(&self) -> Result<(), TransferError> {
         let current = self.far.head().await?;
         match self.transfer.find(&self.parcel.row, false).await? {
             Some(entry) if Standing::of(current.as_ref(), &entry) == Standing::Same => {
@@ -351,14 +355,14 @@ impl Errand<'_> {
         &self,
         current: Option<&RemoteObject>,
         entry: &VersionEntry,
-    ) -> Result<(), Setback> {
+    ) -> Result<(), TransferError> {
         let (Some(current), VersionEntry::Object(version)) = (current, entry) else {
             return Ok(());
         };
         self.confirm_lead().await?;
         match self.far.update(current, version, self.transfer.proposer.clock().now()).await {
             Ok(()) => Ok(()),
-            Err(error) => Err(self.after(Setback::There(error)).await),
+            Err(error) => Err(self.after(TransferError::There(error)).await),
         }
     }
 
@@ -367,11 +371,11 @@ impl Errand<'_> {
         change: &Change,
         current: Option<&RemoteObject>,
         condition: Condition<'_>,
-    ) -> Result<(), Setback> {
+    ) -> Result<(), TransferError> {
         let transfer = self.transfer;
         let Change::Put(put) = change else {
             self.confirm_lead().await?;
-            return self.far.add_marker(condition).await.map_err(Setback::There);
+            return self.far.add_marker(condition).await.map_err(TransferError::There);
         };
         let (row, version) = &**put;
         match transfer.reader.check_readable(version) {
@@ -400,7 +404,11 @@ impl Errand<'_> {
                 0,
                 version.size_bytes,
             )?);
-            return self.far.put(headers, md5, payload, condition).await.map_err(Setback::There);
+            return self
+                .far
+                .put(headers, md5, payload, condition)
+                .await
+                .map_err(TransferError::There);
         };
         // The parts stay as they are, so the ETag does too, except under SSE-KMS.
         let upload = self.far.upload(headers, version.id, current).await?;
@@ -411,11 +419,11 @@ impl Errand<'_> {
             let md5 = content_md5::of(transfer, &row.key, version, place).await?;
             let payload =
                 transfer.payload(replica, version, place, parts[place].blob.content_bytes())?;
-            self.far.put_part(upload, place, md5, payload).await.map_err(Setback::There)
+            self.far.put_part(upload, place, md5, payload).await.map_err(TransferError::There)
         });
         sending.buffer_unordered(PARTS_AT_ONCE).try_collect::<()>().await?;
         self.confirm_lead().await?;
-        self.far.complete(upload, condition).await.map_err(Setback::There)
+        self.far.complete(upload, condition).await.map_err(TransferError::There)
     }
 
     async fn confirm_lead(&self) -> Result<(), TransferOutcome> {

@@ -10,13 +10,13 @@ use vaultaire_proto::{
     BucketId, CatalogError, Consistency, LinkId, Operation, RequestId, Response,
 };
 
-use crate::regions::board::Parcel;
+use crate::regions::board::BacklogItem;
 
 /// Returns the backlog row's number, or a new one if tags or locks have changed since the row was numbered.
 pub async fn of(
     proposer: &Proposer,
     (bucket, link): (BucketId, LinkId),
-    Parcel { lane, row }: &Parcel,
+    BacklogItem { lane, row }: &BacklogItem,
     entry: &VersionEntry,
 ) -> Result<u64, CatalogError> {
     if !may_have_changed(entry) {
@@ -120,7 +120,7 @@ mod tests {
         let proposer = &world.context.proposer;
         let rows =
             queries::unsent(proposer.catalog(), Consistency::Stale, SHARD, link, Lane::New, 0, 1);
-        let parcel = Parcel { lane: Lane::New, row: rows.await.unwrap().remove(0) };
+        let parcel = BacklogItem { lane: Lane::New, row: rows.await.unwrap().remove(0) };
 
         for changes in 0..3 {
             let key = parcel.row.key.clone();

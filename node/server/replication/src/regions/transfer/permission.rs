@@ -9,7 +9,7 @@ use vaultaire_proto::{Consistency, ObjectKey};
 use vaultaire_router::regions::owner_permissions::RuleChange;
 
 use super::Transfer;
-use crate::regions::board::{Parcel, TransferOutcome};
+use crate::regions::board::{BacklogItem, TransferOutcome};
 
 /// On whose authority a change is sent, from the most limited to the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,7 +59,7 @@ impl Authority {
 impl Transfer {
     pub(super) async fn authority(
         &self,
-        parcel: &Parcel,
+        parcel: &BacklogItem,
         entry: Option<&VersionEntry>,
     ) -> Result<Authority, CatalogError> {
         Ok(Authority::of_change(&self.rules().await?, &parcel.row.key, entry, parcel.lane))
@@ -68,7 +68,7 @@ impl Transfer {
     /// Fails if this region's policies stop the change.
     pub(super) async fn authorize(
         &self,
-        parcel: &Parcel,
+        parcel: &BacklogItem,
         entry: &VersionEntry,
     ) -> Result<Authority, TransferOutcome> {
         let authority = self.authority(parcel, Some(entry)).await?;

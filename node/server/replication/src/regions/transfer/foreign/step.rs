@@ -9,7 +9,7 @@ use vaultaire_proto::row::tombstone::Removal;
 use vaultaire_proto::{CatalogError, Consistency, VersionId};
 use vaultaire_storage::region::foreign::description::{RemoteObject, Standing};
 
-use super::{Errand, Setback};
+use super::{RowTransfer, TransferError};
 use crate::regions::board::TransferOutcome;
 use crate::regions::newest::Search;
 
@@ -28,12 +28,12 @@ pub(super) enum Change {
     AddMarker,
 }
 
-impl Errand<'_> {
+impl RowTransfer<'_> {
     /// The step for the row of a version or a delete marker.
     pub(super) async fn step_forward(
         &self,
         current: Option<&RemoteObject>,
-    ) -> Result<Step, Setback> {
+    ) -> Result<Step, TransferError> {
         let row = self.search().successor(&self.parcel.row).await?;
         let is_own = row.version == self.parcel.row.version;
         let Some(entry) = self.transfer.find(&row, true).await? else {
@@ -62,7 +62,10 @@ impl Errand<'_> {
 
     /// The step for the row of a removal. If the destination serves a version that a client has permanently deleted
     /// here, the remaining version is written over it. The deleted one stays there as a noncurrent version.
-    pub(super) async fn step_back(&self, current: Option<&RemoteObject>) -> Result<Step, Setback> {
+    pub(super) async fn step_back(
+        &self,
+        current: Option<&RemoteObject>,
+    ) -> Result<Step, TransferError> {
         let serves_erased = self.is_erased(current).await?;
 
         if let Some(row) = self.search().remaining(&self.parcel.row).await? {

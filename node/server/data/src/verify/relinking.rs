@@ -51,7 +51,7 @@ type Likeness = (GroupId, u64);
 
 /// The missing copies, and the blobs without a row that may match them.
 #[derive(Debug, Default)]
-pub(super) struct Reunion {
+pub(super) struct Relinking {
     pub lost_backends: BTreeSet<BackendId>,
     pub possible_duplicates: Vec<(UnknownBlob, Examination)>,
     missing: BTreeMap<Likeness, Vec<(Location, Loss)>>,
@@ -59,7 +59,7 @@ pub(super) struct Reunion {
     unknown: BTreeMap<Likeness, Vec<UnknownBlob>>,
 }
 
-impl Reunion {
+impl Relinking {
     /// Remembers a missing copy. Returns false if there are too many.
     pub fn misses(&mut self, copy: Location, size_bytes: u64, loss: Loss) -> bool {
         self.missing_count += 1;
@@ -131,10 +131,10 @@ enum Verdict {
 
 impl Verifier {
     /// Relinks the blobs that are proven identical, and reports the rest as missing or unknown.
-    pub(super) async fn reunite(&mut self) -> Result<(), Error> {
-        let Some(reunion) = &mut self.reunion else { return Ok(()) };
-        let missing = std::mem::take(&mut reunion.missing);
-        let mut unknown = std::mem::take(&mut reunion.unknown);
+    pub(super) async fn relink_missing(&mut self) -> Result<(), Error> {
+        let Some(relinking) = &mut self.relinking else { return Ok(()) };
+        let missing = std::mem::take(&mut relinking.missing);
+        let mut unknown = std::mem::take(&mut relinking.unknown);
 
         for (likeness, copies) in missing {
             if let Some(candidates) = unknown.remove(&likeness) {
