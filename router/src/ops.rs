@@ -1,4 +1,4 @@
-//! One S3 operation per file, or those of one small setting. Each first checks access to its bucket,
+//! One S3 operation per file, or those of one small setting. Each first checks the caller's permission,
 //! and returns a response or an error. None of them knows HTTP connections, Raft, or how a backend
 //! stores bytes.
 

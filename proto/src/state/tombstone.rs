@@ -70,7 +70,7 @@ fn protects_current_version(reader: &dyn Reader, bucket: BucketId, row: &Tombsto
         && version::head(reader, bucket, &row.key).is_some_and(|head| head.id < row.version)
 }
 
-/// Whether a link may have skipped a removal, which only a pass over the tombstones can deliver.
+/// Whether replication to some destination may have skipped a removal, which only a scan of all tombstones can deliver.
 fn awaits_pass(reader: &dyn Reader, bucket: BucketId) -> bool {
     let links = link::of_bucket(reader, Some(bucket));
     links.iter().any(|link| !link.is_removed && (link.skipped > 0 || link.is_passing()))

@@ -46,7 +46,7 @@ pub async fn with_bucket(
     prefetched: Option<FoundEntry>,
 ) -> Result<(Bucket, AuthorizedVersion), Error> {
     let bucket = super::named_bucket(ctx, call).await?;
-    // Only an admitted request may wait for other regions, or learn who owns the bucket.
+    // Only an authorized request may wait for other regions, or learn who owns the bucket.
     if bucket.rules.has_replication || super::check_owner(call, &bucket).is_err() {
         Box::pin(super::admit(ctx, call, &bucket)).await?;
     }
@@ -169,7 +169,7 @@ async fn guard_by_rules(
     let selector = query::version(wanted.version)?;
     let version = rules::existing(ctx, bucket.id, key, selector).await?;
     let existing = match &version {
-        // Its tags are at the source bucket of the bucket.
+        // The object is still in the source bucket of a migration, and so are its tags.
         Some(version) if !needs_write_back(version) => Existing::Unread,
         version => Existing::Version(version.as_ref()),
     };

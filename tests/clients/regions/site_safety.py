@@ -167,7 +167,7 @@ def half_restored_site(case):
 
 
 def restored_among_new_sites(case):
-    """A restored site is not ready while it reaches no other site, since one that it does not know may have later writes."""
+    """A restored site is not ready while it reaches no other site, since an unknown one may have later writes."""
     eu, us = joined(case, "eu", "us", shards=1)
     restore = back_up(eu)
     us.kill()

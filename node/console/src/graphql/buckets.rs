@@ -1,5 +1,5 @@
 //! The GraphQL resolvers for buckets and their objects. They read the catalog directly, so each field checks the
-//! permission that the equivalent S3 request would need.
+//! permission that the equivalent S3 request would need. Callers who may view the cluster see all buckets and their totals.
 
 use std::cell::OnceCell;
 

@@ -56,7 +56,7 @@ pub struct KeyRing {
 }
 
 impl KeyRing {
-    /// The number of the key for new objects. 0: there is none.
+    /// The number of the key that was added last. 0: there is none.
     pub fn newest(&self) -> u32 {
         self.keys.last().map_or(0, |row| row.number)
     }

@@ -1,5 +1,8 @@
-//! Lists and spawns the background workers of a node. Those that handle blobs are in `storage`. Only the writer of
-//! the access log is started elsewhere, because shutdown needs it too.
+//! Lists and spawns the background workers of a node. Those that handle blobs are in `storage`. The console starts its
+//! own, and the writer of the access log is started elsewhere, because shutdown needs it too.
+//!
+//! The names of workers are released. `custody` runs migrations, `homecoming` checks for failback, `generations` detects
+//! a recovery of the cluster without this node, and `settle` completes changes that have not reached every shard.
 
 /// Spawns a worker for each line: its name, its pause, what it keeps between steps, and its step.
 macro_rules! spawn {

@@ -79,7 +79,7 @@ pub struct Member {
     pub description: BlobDescription,
 }
 
-/// Reads a pack without its disk. Returns the members that are whole, and how many are damaged.
+/// Reads a pack file offline, for `vaultaire backend unpack`. Returns the members that are whole, and how many are damaged.
 pub fn unpack(file: &File) -> io::Result<(Vec<Member>, usize)> {
     let Index { table, is_complete } = Index::read(file)?;
     let mut whole = Vec::new();

@@ -4,6 +4,9 @@
 //! bucket that was created since. A call reports success only once its response is stored. If it ends
 //! earlier, a repeat runs the handler. It then fails if a resource of the first run has been deleted, and
 //! `idempotency` keeps each command from applying twice.
+//!
+//! A response that is too large or has a secret is not stored, and its repeat gets an error. During an upgrade,
+//! only the node that has answered keeps the response.
 
 use std::sync::Arc;
 
