@@ -66,7 +66,7 @@ record!(
 );
 record!(
     SiteMembership, "site membership",
-    { name, access_key, phase, sequence, peers, is_restored, encrypted_private_key, is_filling, removed_keys, removed_by, awaits_contact },
+    { name, access_key, phase, sequence, peers, is_restored, encrypted_private_key, is_filling, removed_keys, removed_by },
     renamed { joined_at: joined_at_ms }
 );
 record!(SiteView, "view of sites", { membership, entries });

@@ -61,15 +61,13 @@ pub struct SiteMembership {
     pub is_restored: bool,
     /// Encrypted by `secrets.key`. It never leaves this site.
     pub encrypted_private_key: Vec<u8>,
-    /// The site had no objects at its join, and has not received all of them yet. It takes no clients.
+    /// The site had no objects at its join, or was restored, and has not received all objects and changes of the
+    /// other sites since. It takes no clients.
     pub is_filling: bool,
     /// The access keys of the sites that were removed last, so that one which returns can be told.
     pub removed_keys: Vec<String>,
     /// The site that has removed this one while it was unreachable. Empty: none is known to have.
     pub removed_by: String,
-    /// The cluster was restored, and has not received changes from any other site since. The sites that
-    /// it knows may have been replaced, so their silence does not mean that nobody has later writes.
-    pub awaits_contact: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -126,11 +126,12 @@ pub(crate) fn capture_touched(context: &mut Context<'_>) {
     }
 }
 
+/// A restored site lacks later writes and revocations, so it is filled again like a new one.
 pub(crate) fn set_restored(context: &mut Context<'_>, is_restored: bool) {
     if let Some(row) = store::membership(context.tables) {
         let is_known = cluster_status::get(context.tables).command_level >= MIRROR_LEVEL;
-        let awaits_contact = row.awaits_contact || is_restored && is_known;
-        store::put_membership(context, &SiteMembership { is_restored, awaits_contact, ..row });
+        let is_filling = row.is_filling || is_restored && is_known;
+        store::put_membership(context, &SiteMembership { is_restored, is_filling, ..row });
     }
 }
 

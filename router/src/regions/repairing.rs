@@ -37,7 +37,9 @@ pub async fn is_repairing(ctx: &Context) -> Result<bool, CatalogError> {
     let rows = queries::backends(&*ctx.catalog, STALE).await?;
     for row in &rows {
         let lacks = match row.state {
-            BackendState::Lost => !row.settled || has_shared_copies(ctx, row.id).await?,
+            BackendState::Lost => {
+                !row.settled || has_shared_copies(&*ctx.catalog, &ctx.lost_copies, row.id).await?
+            }
             BackendState::Active | BackendState::Draining => {
                 is_alone(row, &rows)
                     && is_absent(ctx, row.id).await
@@ -99,7 +101,11 @@ async fn is_absent(ctx: &Context, id: BackendId) -> bool {
 }
 
 /// Whether a lost backend held replicated data. Also true until all rows have been examined.
-async fn has_shared_copies(ctx: &Context, backend: BackendId) -> Result<bool, CatalogError> {
+pub async fn has_shared_copies(
+    catalog: &dyn Catalog,
+    examined: &LostCopies,
+    backend: BackendId,
+) -> Result<bool, CatalogError> {
     let key = BlobKey {
         generation: 0,
         shard: GroupId(0),
@@ -108,11 +114,11 @@ async fn has_shared_copies(ctx: &Context, backend: BackendId) -> Result<bool, Ca
         seq: 0,
         form: BlobForm::Single,
     };
-    for shard in shard_commands::shards(&*ctx.catalog) {
-        let known = ctx.lost_copies.0.lock().get(&(backend, shard)).copied();
+    for shard in shard_commands::shards(catalog) {
+        let known = examined.0.lock().get(&(backend, shard)).copied();
         let Some(after) = known.unwrap_or(Some(Location { backend, key })) else { continue };
-        let after = pass_unshared(&*ctx.catalog, shard, after).await?;
-        ctx.lost_copies.0.lock().insert((backend, shard), after);
+        let after = pass_unshared(catalog, shard, after).await?;
+        examined.0.lock().insert((backend, shard), after);
         if after.is_some() {
             return Ok(true);
         }

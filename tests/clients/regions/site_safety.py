@@ -1,13 +1,14 @@
 """Cases in which sites must not drift apart unnoticed: by expiration, quotas, lost credentials or a restore."""
 
 import json
+import shutil
 from pathlib import Path
 
 from case import equal, eventually, keys, put, refused
 from cluster import ACCESS_KEY, BUCKET
 from failback import becomes_ready, home
 from harness import check
-from sites import READ, address, back_up, join, joined, new_site, notes, policy, reader, settled, token_of
+from sites import READ, address, back_up, join, joined, new_site, notes, outcome, policy, reader, settled, token_of
 
 
 def reports(site, code):
@@ -174,8 +175,12 @@ def restored_among_new_sites(case):
     restore()
 
     eu.cli("remote", "resume", "us")
-    becomes_unready(eu, "has reached no other site")
+    becomes_unready(eu, "may lack objects from us")
     eventually(lambda: reports(eu, "site_lags"), "the warning")
+
+    eu.kill()
+    eu.start()
+    becomes_unready(eu, "may lack objects from us")
 
     us.start()
     becomes_ready(eu)
@@ -196,6 +201,26 @@ def site_without_disk(case):
     disk.with_name("unmounted").replace(disk)
     eu.start()
     becomes_ready(eu)
+
+
+def site_without_its_objects(case):
+    """A site that has another disk for new objects still leaves its clients to the site that can read the old ones."""
+    eu, _ = sites = joined(case, "eu", "us", shards=1)
+    put(eu, "kept", b"x" * 200_000)
+    settled(*sites)
+
+    config = Path(eu.nodes[0].config)
+    config.write_text(config.read_text().replace('write_to = ["hot"]', 'write_to = ["hot", "spare"]'))
+    eu.configure("", '[backends.spare]\nkind = "disk"\npath = "spare"\n')
+    eu.kill()
+    shutil.rmtree(Path(eu.folder, "disk-1"))
+    eu.start()
+    becomes_unready(eu, "no reachable copy")
+
+    # The access log does not replicate, and its loss must not keep the clients away.
+    eu.cli("backend", "remove", "hot", "--lost", "--accept-loss", 10)
+    becomes_ready(eu)
+    eventually(lambda: outcome(eu.s3.get_object, Bucket=BUCKET, Key="kept") == "ok", "the repair")
 
 
 def expire_all_objects(site, bucket=BUCKET):

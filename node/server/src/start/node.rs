@@ -302,6 +302,7 @@ impl Node {
         let failback = Arc::new(Failback::new(
             engine.proposer.clone(),
             Arc::clone(&regions),
+            Arc::clone(&http_state.monitor) as _,
             settings.replication_requires_remote,
         ));
         self.ready.watch_regions(Arc::clone(&failback));

@@ -46,7 +46,6 @@ pub fn check(golden: &mut Golden) {
         is_restored: false,
         encrypted_private_key: Vec::new(),
         is_filling: false,
-        awaits_contact: false,
         removed_keys: Vec::new(),
         removed_by: String::new(),
     };

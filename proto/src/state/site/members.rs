@@ -43,7 +43,6 @@ pub(super) fn begin(
         is_filling: is_empty,
         removed_keys: Vec::new(),
         removed_by: String::new(),
-        awaits_contact: false,
     };
     store::put_membership(context, &membership);
 
@@ -124,8 +123,6 @@ pub(super) fn note_progress(
     pulled: Option<u64>,
     acknowledged: Option<u64>,
 ) {
-    membership.awaits_contact &= pulled.is_none();
-
     let former = membership.progress(access_key);
     membership.peers.retain(|peer| peer.access_key != access_key);
     membership.peers.push(PeerProgress {

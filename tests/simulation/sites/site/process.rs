@@ -84,11 +84,17 @@ impl Process {
 
         let clients = Arc::new(clients);
 
+        let health: Arc<dyn ClusterHealth> = Arc::new(WorkerHealth(Arc::clone(&data.metrics)));
         let replication = Arc::new(ReplicationContext {
             proposer: data.proposer.clone(),
             control: control.clone(),
             cipher: Arc::clone(&machine.cipher),
-            failback: Arc::new(Failback::new(data.proposer.clone(), Arc::clone(&clients), false)),
+            failback: Arc::new(Failback::new(
+                data.proposer.clone(),
+                Arc::clone(&clients),
+                Arc::clone(&health),
+                false,
+            )),
             regions: clients,
             reader: service.reader(),
             objects: InternalBucket {
@@ -98,7 +104,7 @@ impl Process {
                 epochs: Arc::clone(&data.epochs),
                 keys: Arc::new(KeyRing::new(metadata.clone(), secrets)),
             },
-            health: Arc::new(WorkerHealth(Arc::clone(&data.metrics))),
+            health,
             ca_file: None,
             requires_remote: false,
             stop: over.clone(),

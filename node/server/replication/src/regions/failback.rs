@@ -39,7 +39,9 @@ use vaultaire_proto::{BucketId, Consistency, LinkId, TimeMs};
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::error::code::Code;
 use vaultaire_router::regions::Regions;
+use vaultaire_router::regions::repairing::LostCopies;
 use vaultaire_router::sites;
+use vaultaire_runtime::health::ClusterHealth;
 use vaultaire_storage::region::{Region, RegionError};
 
 use self::senders::{Backlogs, Report};
@@ -61,6 +63,8 @@ const STALE: Consistency = Consistency::Stale;
 pub struct Failback {
     proposer: Proposer,
     clients: Arc<RegionClients>,
+    health: Arc<dyn ClusterHealth>,
+    lost_copies: LostCopies,
     requires_remote: bool,
     started: TimeMs,
     state: Mutex<State>,
@@ -76,9 +80,22 @@ struct Return {
 }
 
 impl Failback {
-    pub fn new(proposer: Proposer, clients: Arc<RegionClients>, requires_remote: bool) -> Self {
+    pub fn new(
+        proposer: Proposer,
+        clients: Arc<RegionClients>,
+        health: Arc<dyn ClusterHealth>,
+        requires_remote: bool,
+    ) -> Self {
         let started = proposer.clock().now();
-        Self { proposer, clients, requires_remote, started, state: Mutex::default() }
+        Self {
+            proposer,
+            clients,
+            health,
+            lost_copies: LostCopies::default(),
+            requires_remote,
+            started,
+            state: Mutex::default(),
+        }
     }
 
     /// Answers the health check. The first success begins the return of clients.
@@ -150,9 +167,9 @@ impl Failback {
             return Ok(Observation { removal, ..Observation::default() });
         }
 
-        let obstacle = match filling::obstacle(&self.proposer, &sites).await? {
+        let obstacle = match site_health::obstacle(&self.proposer, &sites, &remotes).await? {
             Some(why) => Some(why),
-            None => site_health::obstacle(&self.proposer, &sites, &remotes).await?,
+            None => filling::obstacle(&self.proposer, &sites).await?,
         };
         if remotes.is_empty() {
             let is_new = self.requires_remote && !filling::knows_another_region(catalog).await?;
@@ -168,6 +185,12 @@ impl Failback {
         let asked = remotes.iter().map(|remote| self.sender(remote, &old_notes));
         let senders = try_join_all(asked).await?;
         let is_empty = queries::buckets(catalog, STALE, None, String::new(), 1).await?.is_empty();
+
+        // Without another region, the remaining objects are better served here than nowhere.
+        let has_alternative = senders.iter().any(|sender| sender.region.is_some());
+        let problems = self.health.problems().filter(|_| has_alternative).unwrap_or_default();
+        let missing_data = site_health::missing_data(catalog, &self.lost_copies, &problems).await?;
+        let obstacle = obstacle.or(missing_data);
         Ok(Observation { senders, is_empty, obstacle, removal: None })
     }
 

@@ -1,5 +1,5 @@
-//! Keeps a site that starts without objects, such as the replacement of a lost one, from taking clients until the other
-//! sites have copied their objects to it. The recovery points that it has received show when that is complete.
+//! A site that begins without objects, as the replacement of a lost one does, or that was restored from a backup,
+//! takes no clients until all other sites have sent their objects. Its recovery points show when they have.
 
 use std::collections::BTreeSet;
 
@@ -70,16 +70,21 @@ pub async fn obstacle(proposer: &Proposer, sites: &SiteView) -> Result<Option<St
     }
 
     let gaps = gaps(proposer, sites).await?;
-    let why = match gaps.iter().find(|gap| !gap.is_accepted) {
+    let lack = match gaps.iter().find(|gap| !gap.is_accepted) {
         Some(Gap { bucket, site, .. }) => format!(
-            "this site is new, and bucket {bucket} still lacks objects from {site}: `vaultaire \
-             replication status` there shows why, and `vaultaire replication allow-stale-reads \
-             {bucket}` accepts the gap"
+            "bucket {bucket} may lack objects from {site}: `vaultaire replication status` there shows \
+             why, and `vaultaire replication allow-stale-reads {bucket}` accepts the gap"
         ),
-        None => "this site is new, and is still receiving buckets and identities: `vaultaire site \
-            status` shows the progress"
-            .to_owned(),
+        None => {
+            "is still receiving buckets and identities: `vaultaire site status` shows the progress"
+                .to_owned()
+        }
     };
+    let why = format!(
+        "this site is new or was restored, and {lack}. Until then it may accept revoked keys. Remove a \
+         site that is gone with `vaultaire site remove NAME --force`; but if sites have joined or were \
+         rebuilt after the backup, replace this one by an empty cluster"
+    );
     Ok(Some(why))
 }
 

@@ -9,11 +9,12 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::lifecycle::LifecycleState;
 use vaultaire_proto::row::replication::Remote;
 use vaultaire_proto::row::switchover::Switchover;
-use vaultaire_proto::row::{Bucket, NodePhase};
+use vaultaire_proto::row::{BackendState, Bucket, NodePhase};
 use vaultaire_proto::site::change::SiteQuery;
 use vaultaire_proto::site::digest::Agreement;
 use vaultaire_proto::site::membership::{SiteView, is_mirroring};
 use vaultaire_proto::{Catalog, Consistency, TimeMs};
+use vaultaire_router::regions::repairing::{LostCopies, has_shared_copies};
 use vaultaire_runtime::grpc::labels::full_backend;
 use vaultaire_runtime::health::code::Code;
 use vaultaire_runtime::health::{CLUSTER, Problem};
@@ -30,7 +31,10 @@ pub async fn problems(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
     let now = proposer.clock().now();
     let sites = queries::sites(proposer.catalog(), STALE, SiteQuery::Members).await?;
     let mut problems = of_mirroring(&sites);
-    problems.extend(missing_contact(&sites).map(|why| Problem::new(Code::SiteLags, CLUSTER, why)));
+    if queries::cluster_status(proposer.catalog(), STALE).await?.unreconciled_since.is_some() {
+        let lag = filling::obstacle(proposer, &sites).await?;
+        problems.extend(lag.map(|why| Problem::new(Code::SiteLags, CLUSTER, why)));
+    }
 
     let switchover = stored_switchovers::find(proposer, STALE, None).await?;
     if let Some(row) = switchover.filter(|row| row.blocked_until() > Some(now)) {
@@ -119,6 +123,26 @@ pub async fn obstacle(
     Ok(is_switched_over(proposer).await?.then(|| why.to_owned()))
 }
 
+/// Why clients would read more objects in another region. Corrupt objects, and lost ones that never replicated, do not count.
+pub async fn missing_data(
+    catalog: &dyn Catalog,
+    examined: &LostCopies,
+    problems: &[Problem],
+) -> Result<Option<String>, Error> {
+    let find = |code| problems.iter().find(|problem| problem.code == code).map(Problem::line);
+    if let Some(why) = find(Code::ObjectsUnavailable) {
+        return Ok(Some(why));
+    }
+
+    let Some(why) = find(Code::ObjectsUnreadable) else { return Ok(None) };
+    for row in queries::backends(catalog, STALE).await? {
+        if row.state == BackendState::Lost && has_shared_copies(catalog, examined, row.id).await? {
+            return Ok(Some(why));
+        }
+    }
+    Ok(None)
+}
+
 pub async fn incomplete_restore(
     proposer: &Proposer,
     sites: &SiteView,
@@ -143,19 +167,7 @@ pub async fn incomplete_restore(
              `vaultaire replication remote resume {name}`"
         )));
     }
-    Ok(missing_contact(sites))
-}
-
-fn missing_contact(sites: &SiteView) -> Option<String> {
-    let awaits_contact = sites.membership.as_ref()?.awaits_contact;
-    let peer = filling::peers(sites).into_iter().next().filter(|_| awaits_contact)?;
-
-    Some(format!(
-        "this site was restored and has reached no other site since, so it may lack writes and accept \
-         revoked keys. If a site has joined or was rebuilt after the backup, replace this site by a \
-         new, empty cluster. If no other site exists any more, run `vaultaire site remove {} --force`",
-        peer.name
-    ))
+    Ok(None)
 }
 
 async fn disk_missing_after_restore(catalog: &dyn Catalog) -> Result<Option<String>, Error> {

@@ -93,7 +93,7 @@ async fn obstacle(ctx: &ReplicationContext) -> Result<Option<String>, Error> {
     let removal = sites.membership.as_ref().and_then(SiteMembership::removal);
     let filling = filling::obstacle(proposer, &sites).await?;
     let restore = site_health::incomplete_restore(proposer, &sites, &remotes).await?;
-    Ok(removal.or(filling).or(restore))
+    Ok(removal.or(restore).or(filling))
 }
 
 /// Answers [`SiteRequest::AcceptWrites`].

@@ -101,10 +101,9 @@ impl Puller {
 
         // A pull that is marked as an audit acknowledges no changes, so a restored site marks its pulls that way.
         let membership = entries::view(&self.ctx, STALE, SiteQuery::Members).await?.membership;
-        let awaits_contact = membership.as_ref().is_some_and(|own| own.awaits_contact);
         let is_audit = membership.is_none_or(|membership| membership.is_restored);
         let progress = self.pull(SiteRequest::Pull { after: self.pulled, is_audit, waits }).await?;
-        if progress.until != self.pulled || awaits_contact {
+        if progress.until != self.pulled {
             let access_key = self.peer.access_key.clone();
             let note = SiteChange::NoteProgress {
                 access_key,
