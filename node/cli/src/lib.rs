@@ -134,11 +134,11 @@ pub fn main() -> ExitCode {
     let Err(error) = plant().and_then(|()| dispatch(cli)) else { return ExitCode::SUCCESS };
 
     let failure = Failure::of(&error);
-    output::print_note(&format!("error: {}", failure.message));
+    failure.print();
     if let Some(report) = applied::report() {
         output::print_note(&report);
     }
-    failure.print_code(output);
+    failure.print_json(output);
     ExitCode::from(error.exit() as u8)
 }
 
@@ -150,7 +150,7 @@ fn refuse_command_line(error: &clap::Error, output: Output) -> ExitCode {
 
     // If stderr is closed, the error cannot be reported.
     let _ = error.print();
-    Failure::of_command_line(error).print_code(output);
+    Failure::of_command_line(error).print_json(output);
     ExitCode::from(Exit::Usage as u8)
 }
 

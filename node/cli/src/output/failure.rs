@@ -13,7 +13,7 @@ const INVALID_ARGUMENT: &str = "invalid_argument";
 #[derive(Debug)]
 pub struct Failure {
     code: &'static str,
-    pub message: String,
+    message: String,
 }
 
 impl Failure {
@@ -29,16 +29,18 @@ impl Failure {
         Self { code: INVALID_ARGUMENT, message }
     }
 
-    /// Writes the last line of stderr. Stdout may already have the command's JSON value.
-    pub fn print_code(&self, output: Output) {
+    /// The code gets no line of its own, because scripts and service managers show only the last one.
+    pub fn print(&self) {
+        print_note(&format!("error: {} [{}]", self.message, self.code));
+    }
+
+    /// With `--json`, writes the last line of stderr. Stdout may already have the command's JSON value.
+    pub fn print_json(&self, output: Output) {
         let Self { code, message } = self;
 
-        print_note(&match output {
-            Output::People => format!("code: {code}"),
-            Output::Programs => {
-                json!({ "error": { "code": code, "message": message } }).to_string()
-            }
-        });
+        if output == Output::Programs {
+            print_note(&json!({ "error": { "code": code, "message": message } }).to_string());
+        }
     }
 }
 
