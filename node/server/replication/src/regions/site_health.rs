@@ -123,7 +123,8 @@ pub async fn obstacle(
     Ok(is_switched_over(proposer).await?.then(|| why.to_owned()))
 }
 
-/// Why clients would read more objects in another region. Corrupt objects, and lost ones that never replicated, do not count.
+/// Why clients would read more objects in another region. Corrupt objects do not count, and neither do
+/// lost ones that never replicated.
 pub async fn missing_data(
     catalog: &dyn Catalog,
     examined: &LostCopies,

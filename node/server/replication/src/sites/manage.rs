@@ -108,7 +108,9 @@ async fn require_intact_site(
 
     for site in roster.members().filter(|site| site.name != removed.name && !site.is_pending) {
         let refusal = match request_problem(ctx, roster, &site).await? {
-            Ok(None) | Err(SiteError::OlderRelease) => return Ok(()),
+            Ok(None) => return Ok(()),
+            // An earlier release cannot report its condition, which is no evidence that it is intact.
+            Err(SiteError::OlderRelease) => continue,
             Ok(Some(problem)) => Error::Unmet(format!(
                 "nothing was changed, because site {} may need the objects of {}: {}. Correct that, \
                  or pass --force",

@@ -281,7 +281,8 @@ impl State {
             if is_recovering && !sender.is_reachable {
                 reasons.push(format!(
                     "this region has lost data, and {} cannot be reached to send it again: if that \
-                     region is gone, delete the remote, remove the site with --force, or restart this node",
+                     region is gone, run `vaultaire site remove NAME --force` for a site, and otherwise \
+                     delete the remote or restart this node",
                     sender.name
                 ));
             }
