@@ -422,6 +422,11 @@ pub enum Operation {
         name: String,
         paused: bool,
     },
+    /// Records whether this cluster lacks data that a remote must send again.
+    AwaitRefill {
+        name: String,
+        is_awaited: bool,
+    },
     /// Stores the progress report of another region, which presents its last receipt, and returns the next receipt.
     NoteRecoveryPoints(RecoveryPointNote),
 

@@ -96,6 +96,9 @@ pub const STORED_OPERATION_LEVEL: u32 = 23;
 /// From this level on, sites mirror their buckets, and no quota refuses their replicas.
 pub const MIRROR_LEVEL: u32 = 23;
 
+/// From this level on, a remote records that it must send lost data again.
+pub const REFILL_LEVEL: u32 = 23;
+
 /// The level that every release can apply.
 pub const COMMAND_LEVEL_MIN: u32 = 1;
 

@@ -357,6 +357,9 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
         Operation::PutRemote(remote) => remote::put(context, remote),
         Operation::DeleteRemote { name } => remote::delete(context, name),
         Operation::PauseRemote { name, paused } => remote::pause(context, name, *paused),
+        Operation::AwaitRefill { name, is_awaited } => {
+            Ok(remote::await_refill(context, name, *is_awaited))
+        }
         Operation::NoteRecoveryPoints(note) => remote::note_recovery_points(context, note),
         Operation::CreateLogBucket => Ok(bucket::create_for_log(context)),
         Operation::SetTiering(set) => tiering::set(context, set),

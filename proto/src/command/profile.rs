@@ -210,6 +210,7 @@ impl Operation {
                 .with_bytes(remote.url.len() + remote.authority.len()).with_endpoint(&remote.endpoint),
             Self::DeleteRemote { .. }      => row(13, Control, Remembered),
             Self::PauseRemote { .. }       => row(13, Control, Remembered),
+            Self::AwaitRefill { .. }       => row(23, Control, Remembered),
             // A repeat only increments the round of the receipt.
             Self::NoteRecoveryPoints(note)          => row(13, Control, Harmless)
                 .with_bytes(note.recovery_points.len() * LISTED_PART_BYTES),

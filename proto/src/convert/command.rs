@@ -119,6 +119,7 @@ choice!(
         PutPriceBook { text },
         DeleteRemote { name },
         PauseRemote { name, paused },
+        AwaitRefill { name, is_awaited },
         ConfigureReplication { bucket, replication },
         ChangeLink { bucket, link, change },
         ReserveLinkNumber { bucket, link },

@@ -62,7 +62,7 @@ impl Field for Option<Box<LockHistory>> {
     }
 }
 
-record!(Remote, "remote", { name, url, access_key, encrypted_secret, authority, endpoint, is_paused, is_restored, foreign_region, omits_encryption, omits_tags });
+record!(Remote, "remote", { name, url, access_key, encrypted_secret, authority, endpoint, is_paused, is_restored, awaits_refill, foreign_region, omits_encryption, omits_tags });
 record!(Replication, "replication of a bucket", { role, rules }, absent Some(Self::default()));
 record!(
     ReplicationRule, "replication rule",

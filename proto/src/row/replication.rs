@@ -25,6 +25,8 @@ pub struct Remote {
     pub is_paused: bool,
     /// From level 22 on: whether a restore has paused it. Only `apply` sets it.
     pub is_restored: bool,
+    /// From level 23 on: whether this cluster has lost data that the remote has not sent again yet.
+    pub awaits_refill: bool,
     /// The signing region, if the remote is a plain S3 service and not a Vaultaire cluster.
     pub foreign_region: Option<String>,
     /// For an S3 service, from level 22 on: whether replicas go without encryption headers, and

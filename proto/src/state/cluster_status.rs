@@ -47,6 +47,7 @@ pub(crate) fn raise_command_level(context: &mut Context<'_>, command_level: u32)
     }
     if enables_mirroring {
         site::mirroring::refresh(context);
+        site::fill_if_restored(context);
     }
     response
 }

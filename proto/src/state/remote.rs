@@ -1,7 +1,7 @@
 //! Cross-region replication in the control group: the remotes that buckets replicate to, and the progress reports
 //! (*notes*) of the regions that replicate to this cluster.
 
-use crate::level::MIRROR_LEVEL;
+use crate::level::{MIRROR_LEVEL, REFILL_LEVEL};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::BucketExtras;
@@ -28,9 +28,10 @@ pub(crate) fn put(context: &mut Context<'_>, remote: &Remote) -> ApplyResult {
         return Err(Rejection::RoleAndRemote);
     }
     let row_key = key::remote(&remote.name);
-    let Remote { is_paused, is_restored, .. } =
+    let Remote { is_paused, is_restored, awaits_refill, .. } =
         rows::get(context.tables, &row_key).unwrap_or_default();
-    rows::put(context.tables, row_key, &Remote { is_paused, is_restored, ..remote.clone() });
+    let row = Remote { is_paused, is_restored, awaits_refill, ..remote.clone() };
+    rows::put(context.tables, row_key, &row);
     Ok(Response::Done)
 }
 
@@ -54,6 +55,14 @@ pub(crate) fn pause(context: &mut Context<'_>, name: &str, is_paused: bool) -> A
         site::set_restored(context, false);
     }
     Ok(Response::Done)
+}
+
+/// Does nothing if the remote was deleted, since nothing can be awaited from it.
+pub(crate) fn await_refill(context: &mut Context<'_>, name: &str, awaits_refill: bool) -> Response {
+    if let Some(row) = rows::get::<Remote>(context.tables, &key::remote(name)) {
+        rows::put(context.tables, key::remote(name), &Remote { awaits_refill, ..row });
+    }
+    Response::Done
 }
 
 /// Pauses all remotes after a recovery: a backup that is restored as a test must not write to other regions.
@@ -123,6 +132,11 @@ pub(crate) fn note_recovery_points(
             RecoveryPointNote { receipt, ..note }
         }
         Some(_) | None => {
+            let has_lost_data = note.receipt.history != 0;
+            if has_lost_data && cluster_status::get(context.tables).command_level >= REFILL_LEVEL {
+                await_refill(context, &note.sender, true);
+            }
+
             // A log that was rolled back comes to the same position again, but not at the same time.
             let name = context.writer().id_after(None).to_bytes();
             let receipt = Receipt { history: xxhash_rust::xxh3::xxh3_64(&name).max(1), round: 0 };

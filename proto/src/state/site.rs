@@ -135,6 +135,13 @@ pub(crate) fn set_restored(context: &mut Context<'_>, is_restored: bool) {
     }
 }
 
+/// The backup of an older release is restored at a level that cannot record the filling.
+pub(crate) fn fill_if_restored(context: &mut Context<'_>) {
+    if store::membership(context.tables).is_some_and(|row| row.is_restored) {
+        set_restored(context, true);
+    }
+}
+
 fn touch(context: &mut Context<'_>, subject: Subject) {
     if store::is_member(context.tables) {
         context.touched.insert(subject);

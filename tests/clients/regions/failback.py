@@ -5,7 +5,7 @@ import http.client
 import threading
 import time
 
-from case import client, equal, eventually, fill, put, refused, rules, set_rules
+from case import client, equal, eventually, fill, put, refused, rules, set_rules, versions
 from cluster import BUCKET
 from harness import check
 from load import at_work
@@ -264,3 +264,54 @@ def skipped_during_gap(case):
         becomes_ready(eu)
         with refused("ServiceUnavailable", "latest writes"):
             read(eu, "state")
+
+
+def interrupted_refill(case):
+    """A region that lost data stays unready after a restart while its sender is down, until the gap is accepted."""
+    eu, us = case.region("eu"), case.region("us")
+    case.connect(eu, us)
+    case.connect(us, eu, bytes_per_second=SLOW_BYTES_PER_SECOND)
+    for region in (eu, us):
+        region.make_versioned()
+    for sender, receiver in ((eu, us), (us, eu)):
+        sender.replicate(receiver)
+        sender.wait()
+
+    restore = back_up(eu)
+    fill(us, "later", 200)
+    us.wait()
+    restore()
+    eu.start()
+    eu.cli("remote", "resume", "us")
+    eventually(lambda: versions(eu), "the start of the refill")
+
+    us.kill()
+    eu.stop()
+    eu.start()
+    check(len(versions(eu)) < 200, "the refill was not interrupted")
+    stays_unready(eu, "has lost data", "cannot be reached")
+
+    eu.cli("replication", "allow-stale-reads", BUCKET)
+    becomes_ready(eu)
+    eu.cli("replication", "allow-stale-reads", BUCKET, "--for", "0s")
+    eu.stop()
+    eu.start()
+    becomes_ready(eu)
+
+
+def declared_rollback(case):
+    """A region that was rolled back waits for an unreachable sender, but only until it was refilled."""
+    eu, us = case.both_ways()
+    put(us, "state", b"new")
+    us.wait()
+
+    us.kill()
+    eu.cli("cluster", "declare-rollback")
+    stays_unready(eu, "has lost data", "cannot be reached")
+
+    us.start()
+    becomes_ready(eu)
+    us.kill()
+    eu.stop()
+    eu.start()
+    becomes_ready(eu)

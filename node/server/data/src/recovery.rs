@@ -68,7 +68,7 @@ async fn declare_rollback(
     _request: admin::DeclareRollbackRequest,
 ) -> Result<admin::DeclareRollbackResponse, Error> {
     ctx.control.ensure_groups()?;
-    rollback::require_reconciliation(&ctx.proposer, &ctx.control.command_levels).await?;
+    rollback::declare(&ctx.proposer, &ctx.control.command_levels).await?;
     Ok(admin::DeclareRollbackResponse {})
 }
 

@@ -102,6 +102,11 @@ impl Problem {
 pub trait ClusterHealth: Debug + Send + Sync {
     /// The result of the last check. `None` while the node starts, and after a failed check.
     fn problems(&self) -> Option<Vec<Problem>>;
+
+    /// Whether the problems include all unreadable objects. After a disk fails, that takes a repair scan.
+    fn is_complete(&self) -> bool {
+        self.problems().is_some()
+    }
 }
 
 /// The current problems of a node's workers.

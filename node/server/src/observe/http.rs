@@ -33,7 +33,7 @@ use vaultaire_runtime::metrics::{self, Metrics};
 use vaultaire_storage::cache::ReadCache;
 
 use crate::observe::http::page_guard::PageGuard;
-use crate::observe::monitor::HealthMonitor;
+use crate::observe::monitor::{ClusterCheck, HealthMonitor};
 use crate::observe::readiness::{NodeReadiness, check_leaders};
 
 const METRICS_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -219,7 +219,7 @@ async fn metrics_text(State(state): State<HttpState>) -> Response {
     // The lock keeps a concurrent scrape from clearing the series, which would reset pending alerts.
     let cluster = state.monitor.cluster.lock();
     match &*cluster {
-        Some(info) => {
+        Some(ClusterCheck { info, .. }) => {
             let problems = Vec::from_iter(info.problems.iter().map(Problem::from_admin));
             state.metrics.observe_health(&problems, &info.tolerance);
         }

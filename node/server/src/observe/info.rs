@@ -25,6 +25,7 @@ use vaultaire_runtime::health::{self, Board, Problem};
 use vaultaire_runtime::{admin, handlers};
 
 use crate::observe::broken_links;
+use crate::observe::monitor::ClusterCheck;
 use crate::observe::status::StatusContext;
 use crate::observe::tolerance::{self, Evidence};
 
@@ -43,9 +44,9 @@ pub async fn step(ctx: &StatusContext, board: &Board) {
     if ctx.monitor.is_configuration_due() {
         check_configuration(ctx).await;
     }
-    let checked = info(ctx, admin::GetInfoRequest {}).await.ok();
+    let checked = check_cluster(ctx).await.ok();
 
-    if let Some(info) = &checked {
+    if let Some(ClusterCheck { info, .. }) = &checked {
         let has_quorum = info.problems.iter().all(|one| one.code != Code::NoQuorum.name());
         board.set("health", ctx.monitor.silent_nodes.lock().update(&info.nodes, has_quorum));
     }
@@ -56,6 +57,10 @@ async fn info(
     ctx: &StatusContext,
     _: admin::GetInfoRequest,
 ) -> Result<admin::GetInfoResponse, Error> {
+    Ok(check_cluster(ctx).await?.info)
+}
+
+async fn check_cluster(ctx: &StatusContext) -> Result<ClusterCheck, Error> {
     let rows = queries::nodes(ctx.proposer.catalog(), Consistency::Stale).await?;
     let has_shrunk = rows.iter().any(|row| row.phase == NodePhase::Removed);
     let rows: Vec<NodeRow> =
@@ -92,13 +97,13 @@ async fn info(
         check_metadata(ctx, &nodes, counts, &counted_backends, &mut reported).await
     };
     let checked = bounded("the cluster", check).await;
-    let tolerance = checked.unwrap_or_else(|problem| {
+    let (tolerance, is_complete) = checked.unwrap_or_else(|problem| {
         reported.push(problem);
-        Vec::new()
+        (Vec::new(), false)
     });
 
     let status = status.unwrap_or_default();
-    Ok(admin::GetInfoResponse {
+    let info = admin::GetInfoResponse {
         problems: health::cluster::problems(&nodes, reported)
             .iter()
             .map(Problem::to_admin)
@@ -113,7 +118,8 @@ async fn info(
             blobs_by_disks: counts.by_disks.to_vec(),
             blobs_in_clouds: counts.in_stores,
         }),
-    })
+    };
+    Ok(ClusterCheck { info, is_complete })
 }
 
 /// The backends that some node has open. `None` if an earlier release does not report its own.
@@ -123,14 +129,15 @@ fn usable_backends(replies: &[NodeReply]) -> Option<BTreeSet<u32>> {
     is_known.then(|| reports.flat_map(|report| report.own_backends.clone()).collect())
 }
 
-/// Adds the problems that the metadata shows, and returns which failures the data would survive.
+/// Adds the problems that the metadata shows. Returns which failures the data would survive, and whether the repair
+/// scans have counted the blobs without the failed disks.
 async fn check_metadata(
     ctx: &StatusContext,
     nodes: &[admin::NodeInfo],
     blobs: BlobCounts,
     counted_backends: &BTreeSet<u32>,
     problems: &mut Vec<Problem>,
-) -> Result<Vec<admin::FailureTolerance>, Error> {
+) -> Result<(Vec<admin::FailureTolerance>, bool), Error> {
     let catalog = ctx.proposer.catalog();
     let targets = &ctx.backends.targets;
     let registry = &ctx.backends.registry;
@@ -156,6 +163,12 @@ async fn check_metadata(
     };
     let backends = queries::backends(catalog, Consistency::Stale).await?;
 
+    let is_scan_current = blobs.current_shards >= catalog.cluster().shards.into();
+    let is_counted = backends
+        .iter()
+        .filter(|row| row.node.is_some() && !row.state.is_gone() && has_failed(row))
+        .all(|row| is_scan_current && !counted_backends.contains(&row.id.0));
+
     let mut has_copies_on_failing_disk = false;
     for row in backends.iter().filter(|row| row.is_failing && !row.state.is_gone()) {
         has_copies_on_failing_disk |=
@@ -178,7 +191,7 @@ async fn check_metadata(
         has_remotes: region_clients::takes_part(catalog).await?,
         problems,
     };
-    Ok(evidence.tolerance())
+    Ok((evidence.tolerance(), is_counted))
 }
 
 async fn metadata_redundancy(

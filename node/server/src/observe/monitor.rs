@@ -15,10 +15,17 @@ pub const PAUSE: Duration = Duration::from_secs(5);
 /// The checks of the configuration read all users, buckets and share links.
 const CONFIGURATION_AGE_MAX: Duration = Duration::from_secs(5 * 60);
 
+#[derive(Debug)]
+pub struct ClusterCheck {
+    pub info: admin::GetInfoResponse,
+    /// See [`ClusterHealth::is_complete`].
+    pub is_complete: bool,
+}
+
 #[derive(Debug, Default)]
 pub struct HealthMonitor {
     /// `None` while the node starts, and after a failed check.
-    pub cluster: Mutex<Option<admin::GetInfoResponse>>,
+    pub cluster: Mutex<Option<ClusterCheck>>,
     pub policies: tokio::sync::Mutex<CopyPolicies>,
     pub silent_nodes: Mutex<SilentNodes>,
     configuration: Mutex<Option<(Instant, Vec<Problem>)>>,
@@ -43,6 +50,10 @@ impl HealthMonitor {
 
 impl ClusterHealth for HealthMonitor {
     fn problems(&self) -> Option<Vec<Problem>> {
-        Some(self.cluster.lock().as_ref()?.problems.iter().map(Problem::from_admin).collect())
+        Some(self.cluster.lock().as_ref()?.info.problems.iter().map(Problem::from_admin).collect())
+    }
+
+    fn is_complete(&self) -> bool {
+        self.cluster.lock().as_ref().is_some_and(|check| check.is_complete)
     }
 }

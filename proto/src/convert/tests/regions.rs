@@ -121,6 +121,7 @@ fn control_commands() -> Vec<(&'static str, Operation)> {
     vec![
         ("put_remote", Operation::PutRemote(remote)),
         ("delete_remote", Operation::DeleteRemote { name: us() }),
+        ("await_refill", Operation::AwaitRefill { name: us(), is_awaited: true }),
         ("pause_remote", Operation::PauseRemote { name: us(), paused: true }),
         ("note_marks", Operation::NoteRecoveryPoints(note)),
         ("change_bucket.replication", change(BucketChange::Replication(replication()))),

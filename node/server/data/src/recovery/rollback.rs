@@ -5,7 +5,7 @@
 //! Each disk has a mark with the shards' log position of a few seconds ago. In clouds a listing is enough, because
 //! every blob key encodes a log index that was acknowledged before the key was issued.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use vaultaire_cluster::catalog::commands::Proposer;
@@ -16,6 +16,7 @@ use vaultaire_cluster::raft::replica::Replica;
 use vaultaire_cluster::tables::table::Table;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::id::form::BlobForm;
+use vaultaire_proto::level::REFILL_LEVEL;
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{Epoch, EpochState, NodeRole};
 use vaultaire_proto::{BackendKey, BlobKey, Consistency, GroupId, NodeId, Operation};
@@ -88,7 +89,30 @@ pub async fn check(
          what was acknowledged since. Nothing is deleted until you run `vaultaire cluster \
          reconcile`, which lists the unreferenced data"
     );
+    declare(proposer, support).await
+}
+
+/// Records that the metadata lacks acknowledged changes.
+pub async fn declare(proposer: &Proposer, support: &CommandLevelCheck) -> Result<(), Error> {
+    await_refills(proposer).await?;
     require_reconciliation(proposer, support).await
+}
+
+/// Keeps clients at the regions that replicate here until they have sent the lost writes again, even if they cannot be
+/// reached now.
+async fn await_refills(proposer: &Proposer) -> Result<(), Error> {
+    let catalog = proposer.catalog();
+    let status = queries::cluster_status(catalog, Consistency::Linearizable).await?;
+    if status.command_level < REFILL_LEVEL {
+        return Ok(());
+    }
+
+    let notes = queries::recovery_point_notes(catalog, Consistency::Stale).await?;
+    for name in BTreeSet::from_iter(notes.into_iter().map(|note| note.sender)) {
+        let operation = Operation::AwaitRefill { name, is_awaited: true };
+        proposer.commit_accepted("a refill", GroupId::CONTROL, operation).await?;
+    }
+    Ok(())
 }
 
 /// Pauses deletions until an operator has decided about the blobs that no row knows.

@@ -13,6 +13,7 @@
 //! region, and must keep serving. Of two idle regions, the one with the later request stays ready.
 
 mod checks;
+mod refills;
 mod senders;
 mod state;
 
@@ -131,21 +132,30 @@ impl Failback {
 
     pub async fn step(&self) {
         let remotes = self.remotes(STALE).await.unwrap_or_default();
-        let names: Vec<&str> = remotes.iter().map(|remote| remote.name.as_str()).collect();
-        let needs_look = self.state.lock().needs_look(&names, Instant::now());
+        let needs_look = self.state.lock().needs_look(&remotes, Instant::now());
         if needs_look {
             self.look().await;
         }
     }
 
     async fn look(&self) {
-        let absence = self.state.lock().absence();
-        match self.observe().await {
-            Ok(observation) => self.state.lock().observe(absence, observation, Instant::now()),
-            Err(error) => {
-                tracing::debug!(%error, "other regions could not be checked for failback; will retry");
-            }
+        if let Err(error) = self.update_state().await {
+            tracing::debug!(%error, "other regions could not be checked for failback; will retry");
         }
+    }
+
+    async fn update_state(&self) -> Result<(), Error> {
+        let absence = self.state.lock().absence();
+        let observation = self.observe().await?;
+
+        // The end of a refill is stored before the node becomes ready, so that a restart does not undo it.
+        let changes = self.state.lock().refill_changes(&observation);
+        for (sender, is_awaited) in changes {
+            refills::record(&self.proposer, sender, is_awaited).await?;
+        }
+
+        self.state.lock().observe(absence, observation, Instant::now());
+        Ok(())
     }
 
     async fn remotes(&self, consistency: Consistency) -> Result<Vec<Remote>, Error> {
@@ -188,10 +198,12 @@ impl Failback {
 
         // Without another region, the remaining objects are better served here than nowhere.
         let has_alternative = senders.iter().any(|sender| sender.region.is_some());
+        let is_health_complete = self.health.is_complete();
         let problems = self.health.problems().filter(|_| has_alternative).unwrap_or_default();
         let missing_data = site_health::missing_data(catalog, &self.lost_copies, &problems).await?;
         let obstacle = obstacle.or(missing_data);
-        Ok(Observation { senders, is_empty, obstacle, removal: None })
+        let is_health_pending = has_alternative && !is_health_complete;
+        Ok(Observation { senders, is_empty, is_health_pending, obstacle, removal: None })
     }
 
     async fn sender(
@@ -199,6 +211,17 @@ impl Failback {
         remote: &Remote,
         old_notes: &[RecoveryPointNote],
     ) -> Result<Sender, Error> {
+        let mut sender = self.ask(remote, old_notes).await?;
+        sender.awaits_refill = remote.awaits_refill;
+
+        let is_recovering = remote.awaits_refill || self.state.lock().is_recovering(&remote.name);
+        if is_recovering && !sender.is_reachable {
+            sender.unknown = refills::interruption(&self.proposer, &remote.name).await?;
+        }
+        Ok(sender)
+    }
+
+    async fn ask(&self, remote: &Remote, old_notes: &[RecoveryPointNote]) -> Result<Sender, Error> {
         let mut sender = Sender { name: remote.name.clone(), ..Sender::default() };
         let Ok(region) = self.clients.of(remote) else { return Ok(sender) };
 

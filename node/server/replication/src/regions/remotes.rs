@@ -127,6 +127,7 @@ async fn put(
         endpoint,
         is_paused,
         is_restored: false,
+        awaits_refill: false,
         foreign_region: s3_region,
         omits_encryption,
         omits_tags,

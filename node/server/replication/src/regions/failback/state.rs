@@ -9,7 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use vaultaire_proto::BucketName;
-use vaultaire_proto::row::replication::RecoveryPointNote;
+use vaultaire_proto::row::replication::{RecoveryPointNote, Remote};
 use vaultaire_storage::region::Region;
 
 use super::Return;
@@ -26,6 +26,9 @@ const LOOK_CALM: Duration = Duration::from_secs(5);
 const LOOK_ALERT: Duration = Duration::from_secs(1);
 /// A sender with an older release is asked rarely: it answers every query with an error, which may alert its operators.
 const LOOK_OLDER: Duration = Duration::from_secs(10 * 60);
+/// How long an absence waits for health to show whether all objects can be read. A scan of a large cluster takes
+/// hours, but finds widespread damage in its first pages.
+const HEALTH_WAIT_MAX: Duration = Duration::from_secs(60);
 /// The most lagging buckets that the response to a health check names.
 const NAMED_MAX: usize = 5;
 
@@ -35,6 +38,8 @@ pub struct Observation {
     pub senders: Vec<Sender>,
     /// This cluster has no bucket.
     pub is_empty: bool,
+    /// Another region could serve, and health may not show yet that objects here cannot be read.
+    pub is_health_pending: bool,
     /// Why this region takes no clients, whatever the senders report.
     pub obstacle: Option<String>,
     /// The same, if another site has removed this one.
@@ -49,11 +54,20 @@ pub struct Sender {
     pub region: Option<Arc<dyn Region>>,
     /// Why its backlog is unknown.
     pub unknown: Option<String>,
+    /// The sender has delivered data that this region no longer has, and has not begun to send it again.
     pub has_lost_data: bool,
+    /// The metadata records that this region has not received all lost data from the sender yet.
+    pub awaits_refill: bool,
     pub is_from_notes: bool,
     /// The time since the sender's last client request.
     pub idle_ms: u64,
     pub lagging: Vec<Lagging>,
+}
+
+impl Sender {
+    fn is_caught_up(&self) -> bool {
+        self.unknown.is_none() && self.lagging.is_empty()
+    }
 }
 
 /// A bucket here that lacks writes of a sender.
@@ -105,8 +119,10 @@ pub struct State {
     /// Since when each sender has reported a problem for a lagging bucket.
     problems_since: BTreeMap<(String, BucketName), Instant>,
     /// The senders whose data this region has lost. Until they have sent it again, failback waits even for
-    /// their stalled buckets, and even while they are unreachable.
+    /// their stalled buckets, and even while they are unreachable. The metadata cannot record this during an upgrade.
     recovering_from: BTreeSet<String>,
+    /// Since when the current absence has waited for health.
+    health_pending_since: Option<Instant>,
     /// The stalled buckets that the last absence did not wait for, each with its description.
     held: BTreeMap<BucketName, String>,
     /// The last observed reason why another site has removed this one.
@@ -122,6 +138,7 @@ impl State {
         self.phase = Phase::default();
         self.absence += 1;
         self.old_notes = None;
+        self.health_pending_since = None;
     }
 
     /// Returns whether the check ends a gap, so that the other regions have to be asked again.
@@ -191,17 +208,32 @@ impl State {
         self.old_notes.get_or_insert(notes).clone()
     }
 
-    pub fn needs_look(&mut self, remotes: &[&str], now: Instant) -> bool {
+    pub fn is_recovering(&self, sender: &str) -> bool {
+        self.recovering_from.contains(sender)
+    }
+
+    /// The senders whose refill has begun (`true`) or ended, if the metadata does not record that yet.
+    pub fn refill_changes(&self, observation: &Observation) -> Vec<(String, bool)> {
+        let changes = observation.senders.iter().filter_map(|sender| {
+            let is_awaited = !sender.is_caught_up()
+                && (self.is_recovering(&sender.name)
+                    || self.shows_loss(sender, observation.is_empty));
+            (is_awaited != sender.awaits_refill).then(|| (sender.name.clone(), is_awaited))
+        });
+        changes.collect()
+    }
+
+    pub fn needs_look(&mut self, remotes: &[Remote], now: Instant) -> bool {
         if matches!(self.phase, Phase::Returning { until, .. } if until <= now) {
             self.phase = Phase::Home;
         }
-        if matches!(self.phase, Phase::Away { .. }) {
+        if matches!(self.phase, Phase::Away { .. }) || remotes.iter().any(|one| one.awaits_refill) {
             return true;
         }
 
         // Without health checks, the next one ends a gap and asks anyway.
         let is_watched = self.checks.are_arriving(now);
-        let has_new_remote = remotes.iter().any(|name| !self.reachable.contains_key(*name));
+        let has_new_remote = remotes.iter().any(|one| !self.reachable.contains_key(&one.name));
         let is_due = !self.reachable.is_empty() && self.next_look.is_none_or(|at| at <= now);
         has_new_remote || is_watched && is_due
     }
@@ -211,7 +243,7 @@ impl State {
             return;
         }
 
-        let Observation { senders, is_empty, obstacle, removal } = observation;
+        let Observation { senders, is_empty, is_health_pending, obstacle, removal } = observation;
         self.removal.clone_from(&removal);
         self.note_problems(&senders, now);
         let lost = senders.iter().filter(|sender| self.shows_loss(sender, is_empty));
@@ -223,6 +255,9 @@ impl State {
 
         if let Some(why) = removal.or(obstacle) {
             self.phase = Phase::Away { why };
+        } else if is_health_pending && self.waits_for_health(now) {
+            let why = "it is not yet known whether all objects in this region can be read";
+            self.phase = Phase::Away { why: why.to_owned() };
         } else if has_lost_data || is_stale || matches!(self.phase, Phase::Away { .. }) {
             self.decide(&senders, now);
         } else {
@@ -241,6 +276,12 @@ impl State {
         self.next_look = Some(now + pause);
     }
 
+    /// Unknown health prolongs an absence, but does not begin one.
+    fn waits_for_health(&mut self, now: Instant) -> bool {
+        matches!(self.phase, Phase::Away { .. })
+            && now - *self.health_pending_since.get_or_insert(now) < HEALTH_WAIT_MAX
+    }
+
     fn note_problems(&mut self, senders: &[Sender], now: Instant) {
         let former = std::mem::take(&mut self.problems_since);
         for sender in senders {
@@ -257,7 +298,10 @@ impl State {
     fn shows_loss(&self, sender: &Sender, is_empty: bool) -> bool {
         let is_new = self.next_look.is_some() && !self.reachable.contains_key(&sender.name);
         let is_refilling = sender.lagging.iter().any(|one| one.is_refilling);
-        sender.has_lost_data && !sender.lagging.is_empty() || is_refilling && (is_new || is_empty)
+
+        sender.awaits_refill && !sender.is_caught_up()
+            || sender.has_lost_data && !sender.lagging.is_empty()
+            || is_refilling && (is_new || is_empty)
     }
 
     /// Whether a sender is reachable again with a backlog, and the clients were there. This detects an outage during
@@ -277,16 +321,7 @@ impl State {
             senders.iter().filter_map(|one| one.unknown.clone()).collect();
         let mut held = BTreeMap::new();
         for sender in senders {
-            let is_recovering = self.recovering_from.contains(&sender.name);
-            if is_recovering && !sender.is_reachable {
-                reasons.push(format!(
-                    "this region has lost data, and {} cannot be reached to send it again: if that \
-                     region is gone, run `vaultaire site remove NAME --force` for a site, and otherwise \
-                     delete the remote or restart this node",
-                    sender.name
-                ));
-            }
-
+            let is_recovering = self.is_recovering(&sender.name);
             for lagging in &sender.lagging {
                 let since = self.problems_since.get(&(sender.name.clone(), lagging.bucket.clone()));
                 let is_stalled = since.is_some_and(|since| now - *since >= STALLED_AFTER);
@@ -319,6 +354,7 @@ impl State {
         let senders = Mutex::new(regions.collect());
         self.phase = Phase::CaughtUp(Arc::new(Return { senders, ..Return::default() }));
         self.recovering_from.clear();
+        self.health_pending_since = None;
         self.held = held;
     }
 }
@@ -474,8 +510,37 @@ mod tests {
         for _ in 0..60 {
             node.second(behind("no such bucket")).unwrap_err();
         }
-        node.second(unreachable()).unwrap_err();
         node.second(current()).unwrap();
+    }
+
+    #[test]
+    fn a_refill_is_recorded_until_its_sender_has_caught_up() {
+        let node = Node::ready();
+        let changes = |sender| {
+            let observation = Observation { senders: vec![sender], ..Observation::default() };
+            node.state.refill_changes(&observation)
+        };
+
+        assert_eq!(changes(behind("")), []);
+        assert_eq!(changes(Sender { has_lost_data: true, ..behind("") }), [("us".into(), true)]);
+        assert_eq!(changes(Sender { awaits_refill: true, ..behind("quota") }), []);
+        assert_eq!(changes(Sender { awaits_refill: true, ..current() }), [("us".into(), false)]);
+    }
+
+    #[test]
+    fn unknown_health_prolongs_an_absence_for_a_limited_time() {
+        let mut node = Node::ready();
+        let answer = |node: &mut Node, elapsed| {
+            let observation = Observation { is_health_pending: true, ..Observation::default() };
+            node.state.observe(node.state.absence(), observation, node.now + elapsed);
+            node.state.answer(node.now + elapsed)
+        };
+        answer(&mut node, Duration::ZERO).unwrap();
+
+        node.state.leave();
+        answer(&mut node, Duration::ZERO).unwrap_err();
+        answer(&mut node, HEALTH_WAIT_MAX / 2).unwrap_err();
+        answer(&mut node, HEALTH_WAIT_MAX).unwrap();
     }
 
     #[test]
