@@ -55,7 +55,10 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     let (call, sender) = (&call, Sender { name, cluster: from });
     let open = async |bucket| Destination::open(ctx, call, bucket).await;
     let answer: RegionAnswer = match request {
-        RegionRequest::Greet => notes::greet(ctx, sender, None, Vec::new()).await?,
+        RegionRequest::Greet => {
+            notes::check_is_known_site(ctx, sender).await?;
+            notes::greet(ctx, sender, None, Vec::new()).await?
+        }
         RegionRequest::Inspect { to, storage_classes, needs_lock } => {
             notes::check_is_another(ctx, sender)?;
             let destination = open(to).await?;

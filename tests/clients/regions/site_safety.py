@@ -186,6 +186,21 @@ def restored_among_new_sites(case):
     becomes_ready(eu)
 
 
+def restored_before_rebuild(case):
+    """A restored site cannot be made a remote of a site that it does not know, as it would get no revocations."""
+    eu, us = joined(case, "eu", "us", shards=1)
+    restore = back_up(us)
+    eu.burn_down()
+    us.cli("site", "remove", "eu", "--force")
+    eu.found()
+    join(eu, token_of(us, *address(us)))
+    settled(eu, us)
+    restore()
+
+    remote = ["remote", "set", "us", "--url", us.line.url, "--token-file", us.token_for(eu)]
+    eu.refuses(*remote, saying=["knows another cluster as site eu", "nothing was stored"])
+
+
 def site_without_disk(case):
     """A site whose only disk has failed leaves its clients to the other one."""
     eu, _ = joined(case, "eu", "us", shards=1)

@@ -11,6 +11,7 @@ use vaultaire_proto::region::{ProgressReport, RegionAnswer, RemoteRecoveryPoint,
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::link::{Link, Links, Taken};
 use vaultaire_proto::row::replication::{RecoveryPoint, RecoveryPointNote};
+use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::{
     BucketName, ClusterId, Consistency, GroupId, Operation, Response, TimeMs, shard_commands,
 };
@@ -19,7 +20,7 @@ use crate::call::Context;
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
-use crate::{commit, regions, request_id};
+use crate::{commit, regions, request_id, sites};
 
 /// How long a region that clients fail back to waits for the writes that they made here.
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);
@@ -57,6 +58,24 @@ pub fn check_is_another(ctx: &Context, sender: Sender<'_>) -> Result<(), Error> 
         )),
         false => Ok(()),
     }
+}
+
+/// Refuses a cluster that has the name of a joined site, but is not that site. It would send objects without the
+/// revocations that protect them.
+pub async fn check_is_known_site(ctx: &Context, sender: Sender<'_>) -> Result<(), Error> {
+    let view = sites::members(&*ctx.catalog).await?;
+    let mut members = view.entries.iter().filter_map(SiteEntry::member);
+    if !members.any(|member| member.name == sender.name && member.cluster != sender.cluster) {
+        return Ok(());
+    }
+
+    let message = format!(
+        "The destination knows another cluster as site {0}. If that cluster is lost, run `vaultaire \
+         site remove {0} --force` there. If the destination was restored to a time before {0} was \
+         rebuilt, replace it by an empty cluster.",
+        sender.name
+    );
+    Err(Error::with(Code::InvalidBucketState, message))
 }
 
 pub async fn greet(
