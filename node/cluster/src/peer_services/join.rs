@@ -10,7 +10,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::{DigitallySignedStruct, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsConnector;
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 use tonic::{Request, Response, Status};
@@ -35,6 +35,10 @@ use crate::status;
 
 /// How long a member may take to let a node in.
 const JOIN_MAX: Duration = Duration::from_secs(40);
+
+/// How long a join waits for an earlier change of the membership, and how often it tries again.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(20);
+const TURN_PAUSE: Duration = Duration::from_millis(500);
 
 /// How long a member may take to show its certificate.
 const GREETING_MAX: Duration = Duration::from_secs(5);
@@ -134,8 +138,7 @@ impl JoinHandler {
         let applicant = Applicant { name, address, role };
         let operation = join_command(support, token::hash(&secret), &applicant).await?;
 
-        // No stored response may answer a join: each one needs a token that is valid now.
-        let answer = proposer.commit_anew(GroupId::CONTROL, operation).await?;
+        let answer = commit_in_turn(proposer, operation).await?;
         let members = support.nodes().await?;
         let node = match answer {
             Answer::Node(row) => row.id,
@@ -154,6 +157,19 @@ impl JoinHandler {
             ..wire::Node::default()
         };
         Ok((node, members.map(to_proto).collect()))
+    }
+}
+
+/// The membership changes by one node at a time, so a join waits for the change before it.
+async fn commit_in_turn(proposer: &Proposer, join: Operation) -> Result<Answer, Error> {
+    let deadline = Instant::now() + TURN_WAIT_MAX;
+    loop {
+        // No stored response may answer a join: each one needs a token that is valid now.
+        let answer = proposer.commit_anew(GroupId::CONTROL, join.clone()).await?;
+        if answer != Answer::Rejected(Rejection::MembershipChanging) || Instant::now() >= deadline {
+            return Ok(answer);
+        }
+        sleep(TURN_PAUSE).await;
     }
 }
 
