@@ -163,6 +163,11 @@ fn next_steps(
         ),
     );
     add_if(
+        objects.is_none() && restored.backends.iter().any(|one| !one.problem.is_empty()),
+        "Objects on the backends with a problem CANNOT BE READ. Attach those backends. For each disk that will \
+         not return, run `vaultaire backend remove NAME --lost`.",
+    );
+    add_if(
         restored.other_nodes > 0,
         "Other nodes must join again, each with a new `data_dir`; their disks keep their data.",
     );
