@@ -63,6 +63,13 @@ groups:
         annotations:
           summary: "The metadata of {{ $labels.subject }} would not survive a restart"
           action: "Mount the file system of its `data_dir` again, and restart the node. If the files were deleted, restart it and follow its message: a member of a cluster must join again."
+      - alert: VaultaireSecretFileDamaged
+        expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="secret_file_damaged", cause=""})
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The `secrets.key` of {{ $labels.subject }} is missing or has changed, so the node would not start again"
+          action: "Copy the recovery secret, or the same file of another node, to that path before the node restarts."
       - alert: VaultaireWritesRefused
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="writes_refused", cause=""})
         for: 2m

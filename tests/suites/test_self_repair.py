@@ -238,6 +238,18 @@ def test_a_bucket_that_needs_a_full_disk_is_a_problem(mounted_site):
         eventually(lambda: node.problems("writes_refused"), bool, "the problem")
 
 
+def test_a_changed_secret_file_is_a_problem_until_it_is_restored(site):
+    node = site.one_node(disks=1)
+    file = node.data_dir / "secrets.key"
+    secret = file.read_text()
+
+    for damaged in ("0" * 64, secret[:20]):
+        file.write_text(damaged)
+        wait_until(lambda: "secret_file_damaged" in node.attempt("info").stdout, "the problem")
+        file.write_text(secret)
+        wait_until(lambda: "secret_file_damaged" not in node.attempt("info").stdout, "the end of the problem")
+
+
 def test_a_deleted_journal_is_a_problem(site):
     node = site.one_node(disks=1)
     assert "data_dir_missing" not in node.attempt("info").stdout

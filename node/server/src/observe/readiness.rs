@@ -12,6 +12,7 @@ use parking_lot::RwLock;
 use rustix::fs::statvfs;
 use tokio::time::timeout;
 use vaultaire_cluster::blobs::reserve;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::peer_services::about::SelfDiagnosis;
 use vaultaire_cluster::raft::directory::Directory;
 use vaultaire_cluster::raft::disk_watchdog::DiskStall;
@@ -63,6 +64,7 @@ pub struct Watched {
     pub data_dir: PathBuf,
     /// `None` on a gateway.
     pub journal: Option<PathBuf>,
+    pub cipher: Arc<SecretCipher>,
     pub metrics: Arc<Metrics>,
     /// `None` unless an operator has configured certificate files.
     pub certificate: Option<Arc<RenewedCertificate>>,
@@ -78,6 +80,20 @@ impl Watched {
             format!(
                 "{} no longer exists, so this node's metadata would not survive a restart",
                 journal.display()
+            )
+        })
+    }
+
+    /// The node reads its key file only when it starts. A missing data directory is a problem of its own.
+    fn damaged_secret_file(&self) -> Option<String> {
+        let path = self.cipher.path();
+        let is_intact =
+            SecretCipher::open(path).is_ok_and(|stored| stored.text() == self.cipher.text());
+
+        (!is_intact && self.missing_data_dir().is_none()).then(|| {
+            format!(
+                "{} no longer has the cluster's secret, so this node would not start again",
+                path.display()
             )
         })
     }
@@ -289,6 +305,7 @@ impl NodeReadiness {
         );
         add(Code::DataDirFull, &node, Vec::from_iter(self.full_data_dir()));
         add(Code::DataDirMissing, &node, Vec::from_iter(watched.missing_data_dir()));
+        add(Code::SecretFileDamaged, &node, Vec::from_iter(watched.damaged_secret_file()));
         add(Code::KeyUnusable, CLUSTER, self.key_health.messages(Fault::Unusable));
         add(Code::KeyTokenExpiring, CLUSTER, self.key_health.messages(Fault::TokenExpiring));
         add(

@@ -197,6 +197,7 @@ impl Node {
                 absent: Arc::clone(&engine.backends.absent),
                 data_dir: node.data_dir.path().to_owned(),
                 journal: Some(node.data_dir.path().join("journal")).filter(|path| path.exists()),
+                cipher: Arc::clone(&engine.cipher),
                 metrics: Arc::clone(&http_state.metrics),
                 certificate,
                 http_certificate,

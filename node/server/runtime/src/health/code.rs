@@ -61,6 +61,8 @@ codes! {
         "Free space in the file system of its `data_dir`, or enlarge it.";
     DataDirMissing = "data_dir_missing", Critical,
         "Mount the file system of its `data_dir` again, and restart the node. If the files were deleted, restart it and follow its message: a member of a cluster must join again.";
+    SecretFileDamaged = "secret_file_damaged", Critical,
+        "Copy the recovery secret, or the same file of another node, to that path before the node restarts.";
     WritesRefused = "writes_refused", Critical,
         "Bring back failed disks or nodes, add others, or free space. `vaultaire info` shows what uses the space.";
     BackendFailed = "backend_failed", Error,
