@@ -103,6 +103,8 @@ impl Watched {
 impl Watched {
     /// The parts of a test node without backends.
     pub fn of_test(clock: Arc<NodeClock>) -> Self {
+        use vaultaire_cluster::data_dir::secrets::generate_token;
+
         let data_dir = std::env::temp_dir();
         Self {
             node: NodeId(1),
@@ -113,6 +115,7 @@ impl Watched {
             absent: Arc::new(MissingBackends::new(&data_dir, NodeId(1))),
             data_dir,
             journal: None,
+            cipher: Arc::new(SecretCipher::between_sites(&generate_token())),
             metrics: Arc::default(),
             certificate: None,
             http_certificate: None,
